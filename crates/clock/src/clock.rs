@@ -1,11 +1,12 @@
-//! Time as an input: wall milliseconds as Kafka timestamps, and a monotonic clock for waiting.
+//! The clock abstraction: wall-clock time for Kafka timestamps and monotonic time for timeouts.
 use std::time::Duration;
 
 /// Source of time.
 pub trait Clock: Send + Sync {
-    /// Milliseconds since the Unix epoch: Kafka's timestamp. May jump.
+    /// Returns the wall-clock time in milliseconds since the Unix epoch, as used in Kafka
+    /// timestamps. It can jump in either direction.
     fn now_ms(&self) -> i64;
 
-    /// Time since some fixed moment in this process. Never goes back.
+    /// Returns the time elapsed since a fixed point in this process. It never decreases.
     fn monotonic(&self) -> Duration;
 }

@@ -1,19 +1,19 @@
-//! Time that tests make.
+//! A manually controlled clock for tests.
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use crate::Clock;
 
-/// A clock that tests move.
+/// A clock that advances only when a test moves it.
 #[derive(Debug)]
 pub struct ManualClock {
-    /// Wall time when the monotonic clock showed zero.
+    /// The wall-clock time at monotonic time zero.
     origin_ms: AtomicI64,
     elapsed_ms: AtomicI64,
 }
 
 impl ManualClock {
-    /// A clock that shows `now_ms`.
+    /// Creates a clock that starts at `now_ms`, in milliseconds since the Unix epoch.
     pub fn new(now_ms: i64) -> ManualClock {
         ManualClock { origin_ms: AtomicI64::new(now_ms), elapsed_ms: AtomicI64::new(0) }
     }
@@ -24,7 +24,8 @@ impl ManualClock {
         self.elapsed_ms.fetch_add(by_ms, Ordering::Relaxed);
     }
 
-    /// Sets the wall clock forward or back while no time passes, as NTP or an operator does.
+    /// Steps the wall clock forward or back without changing monotonic time, as NTP or an operator
+    /// might.
     pub fn step(&self, by_ms: i64) {
         self.origin_ms.fetch_add(by_ms, Ordering::Relaxed);
     }

@@ -1,14 +1,15 @@
-//! Randomness out of the operating system.
+//! Random numbers from the operating system.
 
 use std::cell::RefCell;
 
 use crate::Random;
 
-/// The operating system's random numbers. Every request to a coordinator has some, so they are fetched in stock.
+/// The operating system's random number generator. Bytes are fetched in bulk and buffered, because
+/// every coordinator request needs some.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct OsRandom;
 
-/// Random bytes that a thread has in stock, and how many of them are given away.
+/// A thread's buffer of random bytes and the number already consumed.
 struct Stock([u8; 512], usize);
 
 thread_local! {

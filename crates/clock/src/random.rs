@@ -1,18 +1,18 @@
-//! Randomness as an input.
+//! The abstraction for random number generators.
 
 /// Source of random bytes.
 pub trait Random: Send + Sync {
-    /// Fills `bytes`.
+    /// Fills `bytes` with random data.
     fn fill(&self, bytes: &mut [u8]);
 
-    /// A random 64-bit number.
+    /// Returns a random 64-bit number.
     fn next_u64(&self) -> u64 {
         let mut bytes = [0u8; 8];
         self.fill(&mut bytes);
         u64::from_le_bytes(bytes)
     }
 
-    /// A random number below `bound`, which must not be zero.
+    /// Returns a random number below `bound`. Panics if `bound` is zero.
     fn below(&self, bound: u64) -> u64 {
         assert!(bound > 0, "a bound of zero leaves nothing to choose");
         // The product's high half is uniform enough: the bias is below bound / 2^64.

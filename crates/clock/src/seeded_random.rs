@@ -1,14 +1,14 @@
-//! Chance that a seed decides.
+//! Deterministic random numbers for tests.
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::Random;
 
-/// Numbers that a seed decides (SplitMix64).
+/// A seeded pseudorandom number generator (SplitMix64).
 #[derive(Debug)]
 pub struct SeededRandom(AtomicU64);
 
 impl SeededRandom {
-    /// The sequence of `seed`.
+    /// Creates a generator. The same `seed` always produces the same sequence.
     pub fn new(seed: u64) -> SeededRandom {
         SeededRandom(AtomicU64::new(seed))
     }

@@ -1,4 +1,4 @@
-//! The clocks of the operating system.
+//! The operating system's wall clock and monotonic clock.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -11,7 +11,7 @@ pub struct SystemClock {
 }
 
 impl SystemClock {
-    /// A clock whose monotonic time starts now.
+    /// Creates a clock whose monotonic time starts at zero.
     pub fn new() -> SystemClock {
         SystemClock { start: Instant::now() }
     }
@@ -33,7 +33,7 @@ impl Clock for SystemClock {
     }
 }
 
-/// Milliseconds since the Unix epoch, negative before it.
+/// Converts a time to milliseconds since the Unix epoch. Earlier times are negative.
 pub fn milliseconds_since_epoch(time: SystemTime) -> i64 {
     match time.duration_since(UNIX_EPOCH) {
         Ok(since) => i64::try_from(since.as_millis()).unwrap_or(i64::MAX),

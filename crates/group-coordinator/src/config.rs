@@ -1,4 +1,4 @@
-//! Kafka's configuration keys that concern groups and committed offsets.
+//! Broker settings for groups and committed offsets.
 
 use ottla_machine::Millis;
 use ottla_metadata::config::{BrokerValues, list_items};
@@ -9,7 +9,7 @@ mod streams;
 
 pub use streams::StreamsConfig;
 
-/// Configuration of groups. The defaults are Kafka's.
+/// Group coordinator configuration. The defaults match Kafka's.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
     /// `group.min.session.timeout.ms`
@@ -20,11 +20,11 @@ pub struct Config {
     pub group_initial_rebalance_delay_ms: i32,
     /// `group.max.size`
     pub group_max_size: i32,
-    /// Keys of the consumer protocol.
+    /// Consumer group settings.
     pub consumer: ConsumerConfig,
-    /// Keys of share groups.
+    /// Share group settings.
     pub share: ShareConfig,
-    /// Keys of streams groups.
+    /// Streams group settings.
     pub streams: StreamsConfig,
     /// `offset.metadata.max.bytes`
     pub offset_metadata_max_bytes: i32,
@@ -51,7 +51,7 @@ impl Default for Config {
     }
 }
 
-/// The keys of the consumer protocol (KIP-848).
+/// Settings for the consumer group protocol (KIP-848).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumerConfig {
     /// `node.id`
@@ -62,11 +62,12 @@ pub struct ConsumerConfig {
     pub heartbeat_interval_ms: i32,
     /// `group.consumer.max.size`
     pub max_size: i32,
-    /// `group.consumer.assignors`; the first one is the default, and there is at least one.
+    /// `group.consumer.assignors`. Never empty; the first assignor is the default.
     pub assignors: Vec<Assignor>,
     /// `group.consumer.migration.policy`
     pub migration: Migration,
-    /// `group.consumer.assignment.interval.ms`, unless the metadata has it for this broker or for all of them.
+    /// `group.consumer.assignment.interval.ms`. A dynamic per-broker or cluster-wide value
+    /// overrides it.
     pub assignment_interval_ms: i32,
     /// `group.consumer.regex.refresh.interval.ms`
     pub regex_refresh_interval_ms: i32,
@@ -105,14 +106,14 @@ impl ConsumerConfig {
         }
     }
 
-    /// The assignor of groups whose members ask for none.
+    /// Returns the assignor to use when no member requests one.
     #[must_use]
     pub fn default_assignor(&self) -> Assignor {
         self.assignors.first().copied().unwrap_or(Assignor::Uniform)
     }
 }
 
-/// The keys of share groups (KIP-932).
+/// Share group settings (KIP-932).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShareConfig {
     /// `group.share.session.timeout.ms`
@@ -121,7 +122,8 @@ pub struct ShareConfig {
     pub heartbeat_interval_ms: i32,
     /// `group.share.max.size`
     pub max_size: i32,
-    /// `group.share.assignment.interval.ms`, unless the metadata has it for this broker or for all of them.
+    /// `group.share.assignment.interval.ms`. A dynamic per-broker or cluster-wide value overrides
+    /// it.
     pub assignment_interval_ms: i32,
     /// `group.share.initialize.retry.interval.ms`
     pub initialize_retry_interval_ms: i32,
@@ -151,7 +153,7 @@ impl ShareConfig {
     }
 }
 
-/// Online migration: the protocol changes that a group with members may make.
+/// The online migration policy: which protocol changes are allowed for a non-empty group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Migration {
     /// From classic to consumer and back.
@@ -160,12 +162,12 @@ pub enum Migration {
     Upgrade,
     /// From consumer to classic.
     Downgrade,
-    /// No change; and no classic member joins a group of the consumer protocol.
+    /// No migration. Classic members also cannot join a consumer group.
     Disabled,
 }
 
 impl Migration {
-    /// The policy for a value of the key, in any case.
+    /// Parses a policy name, ignoring case.
     #[must_use]
     pub fn of_name(name: &str) -> Option<Self> {
         match name.to_ascii_lowercase().as_str() {
@@ -187,8 +189,7 @@ impl Migration {
 }
 
 impl Config {
-    /// Configuration of the groups of a broker, whose values at run time are not among these: groups look them up in the
-    /// metadata.
+    /// Reads a broker's static group settings. Groups look up dynamic settings in the metadata.
     #[must_use]
     pub fn of(values: &BrokerValues, broker_id: i32) -> Self {
         Self {
@@ -206,21 +207,21 @@ impl Config {
         }
     }
 
-    /// Time until an unused offset expires.
+    /// Returns how long an unused offset is retained.
     #[must_use]
     pub fn offsets_retention_ms(&self) -> Millis {
         Millis::from(self.offsets_retention_minutes) * 60_000
     }
 
-    /// Largest number of members of a classic group.
+    /// Returns the maximum size of a classic group.
     #[must_use]
     pub fn members_max(&self) -> usize {
         usize::try_from(self.group_max_size).unwrap_or(0)
     }
 }
 
-/// Longest wait of a new member in its first join.
+/// Maximum time that a new member waits for its first join to complete.
 ///
-/// A new member doesn't know its id yet and can't send heartbeats, so its session time-out can't apply. Kafka fixes
-/// this at five minutes; a client that is still there joins again.
+/// A new member does not know its ID yet and cannot send heartbeats, so its session timeout cannot
+/// apply. Kafka hard-codes five minutes. A client that is still alive will rejoin.
 pub(crate) const NEW_MEMBER_JOIN_TIMEOUT_MS: i32 = 300_000;

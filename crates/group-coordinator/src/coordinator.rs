@@ -1,8 +1,8 @@
-//! State machine of one partition of `__consumer_offsets`: its groups and their offsets.
+//! The state machine for one `__consumer_offsets` partition, which holds groups and their offsets.
 //!
-//! Loading replays the records. The first `expire` after that starts the sessions, so the driver must tick as soon as
-//! [`Machine::next_deadline`] says. When leadership is lost the driver sends the answers of
-//! [`GroupCoordinator::unload`].
+//! Loading replays the partition's records. The first call to `expire` then starts the sessions, so
+//! the driver must tick as soon as [`Machine::next_deadline`] is due. When the broker loses
+//! leadership, the driver sends the responses returned by [`GroupCoordinator::unload`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
@@ -21,26 +21,28 @@ use crate::request::{Body, Request, Response};
 use crate::share::{self, ShareGroup};
 use crate::streams::{self, StreamsGroup};
 
-/// Decides the groups of one partition of `__consumer_offsets`.
+/// Coordinates the groups of one `__consumer_offsets` partition.
 #[derive(Debug)]
 #[cfg_attr(test, derive(Clone))]
 pub struct GroupCoordinator {
     config: Config,
     groups: BTreeMap<String, Group>,
-    /// Share and streams groups whose ids consumers have taken: versions that did not know these types let them.
+    /// Share and streams groups that are shadowed by a classic or consumer group with the same ID.
+    /// Versions that did not support these group types let consumers reuse their IDs.
     hidden: BTreeMap<String, Group>,
-    /// Groups with deadlines, by the time to look at them again. Never later than a group's first deadline.
+    /// Groups with deadlines, ordered by wake-up time. The wake-up time is never later than the
+    /// group's earliest deadline.
     wakes: BTreeSet<(Millis, String)>,
     offsets: Offsets,
     metadata: Metadata,
-    /// Latest rebalances by group.
+    /// Recent rebalances of each group.
     histories: BTreeMap<String, History>,
     work: GroupCounters,
-    /// Time of the load, at which histories begin.
+    /// When the partition was loaded. Rebalance histories start at this time.
     started_at: Option<Millis>,
-    /// Next search for expired offsets. `None` until the first `expire`.
+    /// When to next scan for expired offsets. `None` until the first `expire`.
     next_offset_check: Option<Millis>,
-    /// Lead of the wall clock over the time of deadlines.
+    /// Wall-clock time minus monotonic time.
     wall_clock_lead: Millis,
 }
 
@@ -55,7 +57,7 @@ pub struct CommittedOffset<'a> {
 }
 
 impl CommittedOffset<'_> {
-    /// Consumption rate over the last minute, in thousandths of a record a second.
+    /// Returns the consumption rate over the last minute, in thousandths of a record per second.
     #[must_use]
     pub fn rate_millis(&self, now: Millis) -> i64 {
         self.committed.rate_millis(now)
@@ -125,18 +127,19 @@ impl Touch {
         Self(SoftChange::Streams { group_id: group_id.to_owned(), soft })
     }
 
-    /// Adds events to the group's history; `None` if there are none.
+    /// Adds events to the group's history. Returns `None` if there are no events.
     pub(crate) fn rebalance(group_id: &str, events: Vec<Event>) -> Option<Self> {
         let group_id = (!events.is_empty()).then(|| group_id.to_owned())?;
         Some(Self(SoftChange::Rebalance { group_id, events }))
     }
 
-    /// Drops the history of a removed group: another one of its name begins anew.
+    /// Drops the history of a deleted group, so that a new group with the same ID does not inherit
+    /// it.
     pub(crate) fn forget_history(group_id: &str) -> Self {
         Self(SoftChange::ForgetHistory(group_id.to_owned()))
     }
 
-    /// Adds to the counters; `None` if there is nothing to add.
+    /// Increments the counters. Returns `None` if there is nothing to add.
     pub(crate) fn worked(work: GroupCounters) -> Option<Self> {
         (work != GroupCounters::default()).then_some(Self(SoftChange::Worked(work)))
     }
@@ -152,7 +155,7 @@ impl Machine for GroupCoordinator {
     type Record = Record;
     type Touch = Touch;
 
-    /// Decides requests that [`Request::refusal`] lets pass.
+    /// Handles a request that has passed the validation in [`Request::refusal`].
     fn decide(&self, token: Token, request: Request, now: Millis) -> Decision<Self> {
         let Request { caller, body } = request;
         match body {
@@ -218,8 +221,8 @@ impl Machine for GroupCoordinator {
                 Group::Streams(group) => self.expire_streams_group(group, now),
             });
         }
-        // Groups that have just changed must not be judged by their former state: offsets are searched in the next
-        // call, which is due at once.
+        // Offset expiration must not use the stale state of groups that have just changed. Defer
+        // the scan to the next call, which is due immediately.
         if decision.is_nothing() && next_offset_check <= now {
             return self.expire_offsets(now);
         }
@@ -274,12 +277,13 @@ impl Machine for GroupCoordinator {
                 };
                 self.apply_to_own_type(record.is_tombstone(), new, apply);
             }
-            // A newer broker has written it.
+            // Written by a newer broker.
             Record::Unknown { .. } => {}
         }
     }
 
-    /// Consecutive offsets of one group and topic are applied together, so that their map is looked up once.
+    /// Applies records, batching consecutive offsets of the same group and topic so that their map
+    /// is looked up only once.
     fn apply_all<'a>(&mut self, records: impl Iterator<Item = (Offset, &'a Record)>) {
         let mut records = records.peekable();
         while let Some((offset, record)) = records.next() {
@@ -354,7 +358,7 @@ impl Machine for GroupCoordinator {
 }
 
 impl GroupCoordinator {
-    /// A coordinator without groups, into which records are replayed.
+    /// Creates an empty coordinator, ready to replay records.
     #[must_use]
     pub fn new(config: Config, metadata: Metadata) -> Self {
         Self {
@@ -372,14 +376,14 @@ impl GroupCoordinator {
         }
     }
 
-    /// Answers to all members that wait in a join or sync, for a broker that has lost leadership: they must look for
-    /// the new coordinator.
+    /// Returns the responses to send when the broker loses leadership. They tell every member with
+    /// a pending join or sync to find the new coordinator.
     #[must_use]
     pub fn unload(&self) -> Vec<Answer<Response>> {
         self.groups().flat_map(|group| group.refuse_all(ErrorCode::NotCoordinator)).collect()
     }
 
-    /// Number of groups by state.
+    /// Counts the groups in each state.
     #[must_use]
     pub fn groups_by_state(&self) -> BTreeMap<State, usize> {
         let mut counts = BTreeMap::new();
@@ -389,13 +393,13 @@ impl GroupCoordinator {
         counts
     }
 
-    /// Events since the coordinator was loaded.
+    /// Returns the event counts since the coordinator was loaded.
     #[must_use]
     pub fn work(&self) -> GroupCounters {
         self.work
     }
 
-    /// All committed offsets.
+    /// Returns all committed offsets.
     pub fn committed_offsets(&self) -> impl Iterator<Item = CommittedOffset<'_>> {
         self.offsets.iter()
     }
@@ -412,7 +416,8 @@ impl GroupCoordinator {
         self.groups.values()
     }
 
-    /// Share or streams group whose id consumers have taken.
+    /// Returns the share or streams group that is shadowed by a classic or consumer group with this
+    /// ID.
     pub(crate) fn hidden(&self, group_id: &str) -> Option<&Group> {
         self.hidden.get(group_id)
     }
@@ -429,7 +434,7 @@ impl GroupCoordinator {
         self.histories.get(group_id)
     }
 
-    /// Time since which rebalances are recorded.
+    /// Returns the time at which rebalance histories start.
     pub(crate) fn started_at(&self) -> Option<Millis> {
         self.started_at
     }
@@ -438,7 +443,8 @@ impl GroupCoordinator {
         Draft::new(&self.config, now, self.wall_time(now), group)
     }
 
-    /// Wall time at `now`, which is the time of deadlines: for what is recorded, and compared with what is recorded.
+    /// Converts the monotonic time `now` to wall-clock time, for writing or comparing with
+    /// timestamps in records.
     pub(crate) fn wall_time(&self, now: Millis) -> Millis {
         now.saturating_add(self.wall_clock_lead)
     }
@@ -468,15 +474,15 @@ impl GroupCoordinator {
         self.offsets.insert_all(&key.group, &key.topic, commits);
     }
 
-    /// Creates a group without members for offsets of an unknown group.
+    /// Creates an empty group to hold offsets if the group does not exist.
     fn expect_group(&mut self, group_id: &str) {
         if self.group(group_id).is_none() {
             self.put_group(Group::simple(group_id.to_owned(), None));
         }
     }
 
-    /// Applies a record of a share or streams group with `apply`, which returns true if it removes the group. `new` makes
-    /// the group that the record is the first one of.
+    /// Applies a share or streams group record using `apply`, which returns true if the record
+    /// deletes the group. `new` creates the group if this is its first record.
     fn apply_to_own_type(
         &mut self,
         is_tombstone: bool,
@@ -508,7 +514,8 @@ impl GroupCoordinator {
         }
     }
 
-    /// Adds a share or streams group. Offsets may come before it: the group that they have created gives way.
+    /// Adds a share or streams group. Its offsets may precede it in the log, in which case it
+    /// replaces the simple group created for them.
     fn introduce(&mut self, group: Group) {
         let is_taken = match self.groups.get(group.id()) {
             Some(Group::Classic(known)) => !known.holds_only_offsets(),
@@ -522,7 +529,8 @@ impl GroupCoordinator {
         }
     }
 
-    /// Applies a record of a consumer group. Tombstones of groups that have become classic ones since change nothing.
+    /// Applies a consumer group record. Tombstones are ignored if the group has since become a
+    /// classic group.
     fn apply_consumer(&mut self, record: &ConsumerRecord) {
         let group_id = record.group_id();
         let is_known = matches!(self.group(group_id), Some(Group::Consumer(_)));
@@ -543,7 +551,7 @@ impl GroupCoordinator {
         }
     }
 
-    /// Changes a group in place. Most changes leave its next deadline alone.
+    /// Modifies a group in place. Most changes do not affect its next deadline.
     fn change_group(&mut self, group_id: &str, change: impl FnOnce(&mut Group)) {
         let Some(group) = self.groups.get_mut(group_id) else { return };
         let before = group.wake_at();

@@ -1,4 +1,4 @@
-//! Test harness of the group coordinator: sends requests and builds them.
+//! A test harness that builds requests and sends them to a group coordinator.
 
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
@@ -29,7 +29,7 @@ use crate::{
     TopicChanges, VisibleTopics,
 };
 
-/// Group id of most tests.
+/// The group ID used by most tests.
 pub(crate) const GROUP: &str = "group";
 pub(crate) const SESSION_MS: i32 = 10_000;
 pub(crate) const REBALANCE_MS: i32 = 60_000;
@@ -55,7 +55,7 @@ impl Subject for Groups {
 
     fn reread(record: &Record) -> Record {
         let (key, value) = record.encode().expect("records encode");
-        // Producers of transactions stand in the batch header, not in the bytes of their records.
+        // A transactional producer's ID is stored in the batch header, not in the record.
         match record {
             Record::EndTransaction(_) => record.clone(),
             Record::TransactionalOffset { producer, .. } => {
@@ -66,10 +66,10 @@ impl Subject for Groups {
     }
 }
 
-/// A coordinator on a log in memory.
+/// A coordinator backed by an in-memory log.
 pub(crate) struct Harness {
     trial: ottla_sim::Trial<Groups>,
-    /// The topics that the clients may describe.
+    /// The topics that clients are authorized to describe.
     pub(crate) visible_topics: VisibleTopics,
 }
 
@@ -94,7 +94,7 @@ impl Harness {
         Self { trial, visible_topics: VisibleTopics::default() }
     }
 
-    /// Log as keys and values.
+    /// Returns the log as encoded keys and values.
     pub(crate) fn log_bytes(&self) -> Vec<(Bytes, Option<Bytes>)> {
         self.log.iter().map(|record| record.encode().expect("records encode")).collect()
     }
@@ -111,13 +111,13 @@ impl Harness {
         self.trial.ask(|token| Request { caller: caller(token), body })
     }
 
-    /// Sends a request that is answered at once.
+    /// Sends a request and expects an immediate response.
     pub(crate) fn call(&mut self, api_version: i16, body: Body) -> Response {
         let token = self.ask(api_version, body);
         self.answer(token).expect("answered at once")
     }
 
-    /// Replaces the cluster's topics, given with their numbers of partitions.
+    /// Replaces the cluster's topics with these names and partition counts.
     pub(crate) fn set_topics(&mut self, topics: &[(&str, i32)]) {
         let before = &self.subject.metadata;
         let is_new = topics.iter().any(|(name, _)| before.id_of(name).is_none());
@@ -129,7 +129,7 @@ impl Harness {
         self.ask(0, Body::MetadataChanged(metadata));
     }
 
-    /// Number of a topic's partitions.
+    /// Returns a topic's partition count.
     pub(crate) fn partitions(&self, topic: &str) -> i32 {
         {
             let metadata = &self.subject.metadata;
@@ -140,14 +140,14 @@ impl Harness {
     pub(crate) fn joined(&mut self, token: Token) -> JoinGroupResponse {
         match self.answer(token) {
             Some(Response::JoinGroup(response)) => response,
-            other => panic!("not a join answer: {other:?}"),
+            other => panic!("expected a JoinGroup response: {other:?}"),
         }
     }
 
     pub(crate) fn synced(&mut self, token: Token) -> SyncGroupResponse {
         match self.answer(token) {
             Some(Response::SyncGroup(response)) => response,
-            other => panic!("not a sync answer: {other:?}"),
+            other => panic!("expected a SyncGroup response: {other:?}"),
         }
     }
 
@@ -155,31 +155,31 @@ impl Harness {
         let request = heartbeat_request(member_id, generation);
         match self.call(4, Body::Heartbeat(request)) {
             Response::Heartbeat(response) => code(response.error_code),
-            other => panic!("not a heartbeat answer: {other:?}"),
+            other => panic!("expected a Heartbeat response: {other:?}"),
         }
     }
 
     pub(crate) fn leave(&mut self, request: LeaveGroupRequest) -> LeaveGroupResponse {
         match self.call(5, Body::LeaveGroup(request)) {
             Response::LeaveGroup(response) => response,
-            other => panic!("not a leave answer: {other:?}"),
+            other => panic!("expected a LeaveGroup response: {other:?}"),
         }
     }
 
-    /// Commits an offset of partition 0 of `topic`, and returns the partition's error.
+    /// Commits an offset for partition 0 of `topic` and returns the partition's error code.
     pub(crate) fn commit(&mut self, member_id: &str, generation: i32, offset: i64) -> ErrorCode {
         let request = commit_request(member_id, generation, "topic", offset);
         match self.call(9, Body::OffsetCommit(request)) {
             Response::OffsetCommit(response) => code(response.topics[0].partitions[0].error_code),
-            other => panic!("not a commit answer: {other:?}"),
+            other => panic!("expected an OffsetCommit response: {other:?}"),
         }
     }
 
-    /// Committed offsets of the group: topic, partition and offset.
+    /// Returns the group's committed offsets as (topic, partition, offset).
     pub(crate) fn committed(&mut self) -> Vec<(String, i32, i64)> {
         let Response::OffsetFetch(response) = self.call(7, Body::OffsetFetch(fetch_request()))
         else {
-            panic!("not a fetch answer")
+            panic!("expected an OffsetFetch response")
         };
         let partitions = response.topics.into_iter().flat_map(|topic| {
             let name = topic.name;
@@ -190,7 +190,7 @@ impl Harness {
         partitions.collect()
     }
 
-    /// Group state in DescribeGroups.
+    /// Returns the group state reported by DescribeGroups.
     pub(crate) fn state(&mut self) -> String {
         let request = DescribeGroupsRequest {
             groups: vec![GROUP.to_owned()],
@@ -198,11 +198,11 @@ impl Harness {
         };
         match self.call(5, Body::DescribeGroups(request)) {
             Response::DescribeGroups(response) => response.groups[0].group_state.clone(),
-            other => panic!("not a describe answer: {other:?}"),
+            other => panic!("expected a DescribeGroups response: {other:?}"),
         }
     }
 
-    /// First join of a dynamic member, which gets a member id and joins with it.
+    /// Obtains an ID for a new dynamic member and joins with it.
     pub(crate) fn join_new(&mut self) -> (String, Token) {
         let token = self.ask(9, Body::JoinGroup(join_request("")));
         let refusal = self.joined(token);
@@ -224,7 +224,7 @@ impl Harness {
         self.ask(5, Body::SyncGroup(sync_request(member_id, generation, assignments)))
     }
 
-    /// Harness with a stable group of `size` members, the leader first.
+    /// Creates a harness with a stable group of `size` members. The leader's ID is returned first.
     pub(crate) fn stable(size: usize) -> (Self, Vec<String>) {
         let mut harness = Self::new(Config::default());
         let members = harness.fill(size);
@@ -252,7 +252,7 @@ impl Harness {
         members
     }
 
-    /// Syncs all members, the leader last. Each is assigned its own id.
+    /// Syncs all members, with the leader last. Each member's assignment is its own ID.
     pub(crate) fn sync_all(&mut self, members: &[String], generation: i32) {
         let assignments: Vec<(&str, &str)> =
             members.iter().map(|id| (id.as_str(), id.as_str())).collect();
@@ -278,7 +278,7 @@ pub(crate) enum Hard<'a> {
     Offset(CommittedOffset<'a>),
 }
 
-/// Hard state of all groups and offsets.
+/// Returns the hard state of all groups and offsets.
 pub(crate) fn hard_state(coordinator: &GroupCoordinator) -> Vec<Hard<'_>> {
     let groups = coordinator.groups().map(|group| match group {
         Group::Classic(group) => {
@@ -296,7 +296,7 @@ pub(crate) fn hard_state(coordinator: &GroupCoordinator) -> Vec<Hard<'_>> {
     groups.chain(coordinator.committed_offsets().map(Hard::Offset)).collect()
 }
 
-/// Metadata image with these topics, whose ids are made from their names.
+/// Builds a metadata image with these topics. Topic IDs are derived from the names.
 pub(crate) fn image_of(topics: &[(&str, i32)], version: i64) -> MetadataImage {
     let mut image = MetadataImage::empty();
     image.provenance.offset = version;
@@ -312,7 +312,7 @@ pub(crate) fn image_of(topics: &[(&str, i32)], version: i64) -> MetadataImage {
     image
 }
 
-/// Id of a topic in tests.
+/// Derives a test topic's ID from its name.
 pub(crate) fn topic_id(name: &str) -> Uuid {
     let mut bytes = [0; 16];
     for (byte, letter) in bytes.iter_mut().zip(name.bytes()) {
@@ -325,7 +325,7 @@ pub(crate) fn code(code: i16) -> ErrorCode {
     ErrorCode::try_from_code(code).expect("a code of Kafka")
 }
 
-/// Consumer protocol metadata with a subscription to `topics`.
+/// Encodes consumer protocol metadata that subscribes to `topics`.
 pub(crate) fn subscription(topics: &[&str]) -> Bytes {
     let mut bytes = vec![0, 1];
     bytes.extend((topics.len() as u32).to_be_bytes());
@@ -388,7 +388,7 @@ pub(crate) fn heartbeat_request(member_id: &str, generation: i32) -> HeartbeatRe
     }
 }
 
-/// Request for all committed offsets of the group.
+/// Builds a request for all of the group's committed offsets.
 pub(crate) fn fetch_request() -> OffsetFetchRequest {
     OffsetFetchRequest { group_id: GROUP.to_owned(), topics: None, ..OffsetFetchRequest::default() }
 }

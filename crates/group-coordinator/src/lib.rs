@@ -1,16 +1,24 @@
-//! Pure. Group coordinator: consumer groups of both protocols, share groups, streams groups, and committed offsets.
+//! Pure. The group coordinator, which manages classic, consumer, share and streams groups and their
+//! committed offsets.
 //!
-//! One [`GroupCoordinator`] per partition of `__consumer_offsets`. It has no access to the log, the network or a clock.
+//! There is one [`GroupCoordinator`] per `__consumer_offsets` partition. It has no access to the
+//! log, the network or a clock.
+//!
+//! Handling a request does not modify the coordinator. It produces a decision, which consists of
+//! records, touches and responses. Records change the hard state, which is rebuilt by replaying the
+//! log. Touches change the soft state, such as timers, which may be lost on failover. Responses are
+//! held until the records that they depend on are committed.
 //!
 //! # Layout
-//! - [`coordinator`]: the state machine: requests in, decisions out, records applied
+//! - [`coordinator`]: the state machine, which turns requests into decisions and applies records
 //! - [`request`]: its requests and responses
-//! - [`record`]: the records of `__consumer_offsets` and their format
-//! - [`config`]: Kafka's configuration keys that concern groups
-//! - `group`: requests to groups of any type; `classic`, `consumer`: the two protocols of consumers
-//! - `share`, `streams`: share groups, and groups of Kafka Streams
+//! - [`record`]: the `__consumer_offsets` records and their format
+//! - [`config`]: broker settings for groups
+//! - `group`: requests that apply to any group type
+//! - `classic`, `consumer`: the two group protocols for consumers
+//! - `share`, `streams`: share groups and Kafka Streams groups
 //! - `assignor`: server-side assignors
-//! - `offsets`: committed offsets: commit, fetch, delete, expire
+//! - `offsets`: committing, fetching, deleting and expiring offsets
 mod assignor;
 mod classic;
 pub mod config;

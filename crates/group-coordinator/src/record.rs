@@ -1,7 +1,8 @@
-//! Records of `__consumer_offsets` and their format.
+//! The `__consumer_offsets` records and their format.
 //!
-//! Keys begin with their type, values with their version. A record without a value removes what its key names. Records
-//! of unknown types are kept as they are and change nothing: a newer broker may have written them.
+//! A key starts with its type and a value starts with its version. A record with no value is a
+//! tombstone for its key. Records of unknown types, which a newer broker may have written, are
+//! preserved but ignored.
 
 mod consumer;
 mod entry;
@@ -22,13 +23,13 @@ pub use entry::Entry;
 pub use share::ShareRecord;
 pub use streams::StreamsRecord;
 
-/// Key type of commits from before Kafka 0.9; their keys and values read like today's.
+/// The key type of commits from before Kafka 0.9. They decode the same way as current commits.
 const LEGACY_OFFSET_COMMIT: i16 = 0;
 const OFFSET_COMMIT: i16 = 1;
 const GROUP_METADATA: i16 = 2;
-/// Keys have a type in place of a version: their schemas never change.
+/// Keys have a type instead of a version, because their schemas never change.
 const KEY_VERSION: i16 = 0;
-/// The only version of an offset's value with an expiry time of its own.
+/// The only offset value version that has an explicit expiration time.
 const OFFSET_VERSION_WITH_EXPIRY: i16 = 1;
 /// Versions that Kafka writes.
 const OFFSET_VERSION: i16 = 4;
@@ -70,10 +71,10 @@ pub enum RecordError {
 }
 
 impl Record {
-    /// Reads a record.
+    /// Decodes a record.
     ///
     /// # Errors
-    /// When the type is known and the rest is malformed.
+    /// Fails if a record of a known type is malformed.
     pub fn decode(key: Bytes, value: Option<Bytes>) -> Result<Self, RecordError> {
         let (key_type, key_body) = split_number(&key).map_err(RecordError::Key)?;
         match key_type {
@@ -104,10 +105,10 @@ impl Record {
         }
     }
 
-    /// Key and value as Kafka writes them.
+    /// Encodes the key and value as Kafka does.
     ///
     /// # Errors
-    /// When a string or list is too long for its schema.
+    /// Fails if a string or list is too long for its schema.
     pub fn encode(&self) -> Result<(Bytes, Option<Bytes>), EncodeError> {
         match self {
             Self::OffsetCommit { key, value } => {
@@ -142,7 +143,8 @@ impl Record {
         }
     }
 
-    /// The record as part of a transactional batch: an offset then counts only once the transaction is committed.
+    /// Marks the record as part of a transactional batch, so that an offset takes effect only when
+    /// the transaction commits.
     #[must_use]
     pub fn in_transaction(self, producer: ProducerEpoch) -> Self {
         match self {

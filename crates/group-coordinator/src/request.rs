@@ -1,8 +1,9 @@
-//! Requests to a group coordinator, and its responses.
+//! Group coordinator requests and responses.
 //!
-//! Requests and responses are the messages of the protocol in their newest version, with facts about the client's
-//! connection. The broker authorizes, resolves topic ids to names, and splits requests that concern several partitions
-//! of `__consumer_offsets` (`ListGroups`, `DescribeGroups`, `DeleteGroups`, `OffsetFetch` from version 8).
+//! These are the protocol messages in their latest version, plus information about the client's
+//! connection. The broker authorizes each request, resolves topic IDs to names, and splits requests
+//! that span several `__consumer_offsets` partitions (`ListGroups`, `DescribeGroups`,
+//! `DeleteGroups`, and `OffsetFetch` from version 8).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -35,34 +36,35 @@ pub struct Request {
     pub body: Body,
 }
 
-/// The client that sends a request, as its connection knows it.
+/// Information about the client that sent a request.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Caller {
     /// Version of the request; a few responses depend on it.
     pub api_version: i16,
-    /// The client id of the request header; empty when there is none.
+    /// The client ID from the request header, or empty if there is none.
     pub client_id: String,
-    /// The address as Kafka shows it: `/127.0.0.1`.
+    /// The client address in Kafka's format, such as `/127.0.0.1`.
     pub client_host: String,
-    /// Random bits for the member id that this request may create.
+    /// Random bits to use if the request needs a new member ID.
     pub random: u128,
     /// The topics that the client's regular expressions may match.
     pub visible_topics: VisibleTopics,
 }
 
-/// The topics that a client may describe, as its permissions are at one moment.
+/// A snapshot of which topics a client is authorized to describe.
 #[derive(Clone, Default)]
 pub struct VisibleTopics(Option<Arc<TopicFilter>>);
 
 type TopicFilter = dyn Fn(&str) -> bool + Send + Sync;
 
 impl VisibleTopics {
-    /// The topics that pass a filter. The default are all.
+    /// Restricts the visible topics to those that pass `filter`. By default, all topics are
+    /// visible.
     pub fn new(filter: impl Fn(&str) -> bool + Send + Sync + 'static) -> Self {
         Self(Some(Arc::new(filter)))
     }
 
-    /// True if the client may describe the topic.
+    /// Returns true if the client is authorized to describe the topic.
     #[must_use]
     pub fn has(&self, topic: &str) -> bool {
         self.0.as_ref().is_none_or(|filter| filter(topic))
@@ -75,7 +77,7 @@ impl fmt::Debug for VisibleTopics {
     }
 }
 
-/// Filters are equal if they are the same.
+/// Filters are compared by identity.
 impl PartialEq for VisibleTopics {
     fn eq(&self, other: &Self) -> bool {
         match (&self.0, &other.0) {
@@ -97,11 +99,12 @@ pub enum Body {
     OffsetFetch(OffsetFetchRequest),
     OffsetDelete(OffsetDeleteRequest),
     TxnOffsetCommit(TxnOffsetCommitRequest),
-    /// Writes a transaction marker: the offsets of the transaction are committed or dropped.
+    /// Writes a transaction marker, which commits or aborts the transaction's offsets.
     EndTransaction(EndedTransaction),
     ListGroups(GroupFilter),
     DescribeGroups(DescribeGroupsRequest),
-    /// Deletes groups. A share group must be alone in its request, since its state may have to be deleted first.
+    /// Deletes groups. A share group must be the only group in its request, because its share state
+    /// may have to be deleted first.
     DeleteGroups(DeleteGroupsRequest),
     ConsumerGroupHeartbeat(ConsumerGroupHeartbeatRequest),
     ConsumerGroupDescribe(ConsumerGroupDescribeRequest),
@@ -109,28 +112,30 @@ pub enum Body {
     ShareGroupDescribe(ShareGroupDescribeRequest),
     AlterShareGroupOffsets(AlterShareGroupOffsetsRequest),
     DeleteShareGroupOffsets(DeleteShareGroupOffsetsRequest),
-    /// Asks for the initialized partitions of a share group.
+    /// Lists the initialized partitions of a share group.
     SharePartitions(String),
-    /// Reports the result of the request that came with the answer to a heartbeat or an alteration of offsets.
+    /// Reports the result of the InitializeShareGroupState request triggered by a heartbeat or by
+    /// AlterShareGroupOffsets.
     ShareStateInitialized {
         group_id: String,
         response: InitializeShareGroupStateResponse,
     },
-    /// Reports topics of which the share coordinators have no state any more.
+    /// Reports the topics whose state the share coordinators have deleted.
     ShareStateDeleted {
         group_id: String,
         topics: Vec<Uuid>,
     },
     StreamsGroupHeartbeat(StreamsGroupHeartbeatRequest),
     StreamsGroupDescribe(StreamsGroupDescribeRequest),
-    /// Asks for facts about a group that the protocol does not have.
+    /// Requests details about a group that the Kafka protocol does not expose.
     ExplainGroup(String),
-    /// Replaces the cluster metadata. Sent to every coordinator; metadata older than its own changes nothing.
+    /// Replaces the cluster metadata. Sent to every coordinator, which ignores metadata older than
+    /// its own.
     MetadataChanged(Metadata),
     /// Deletes the offsets of deleted topics. Sent to every coordinator.
     TopicsDeleted(Vec<DeletedTopic>),
-    /// Deletes offsets of topics that the metadata does not have. Sent to a coordinator that was just loaded: a topic
-    /// may have been deleted while the group had no coordinator.
+    /// Deletes the offsets of topics that are not in the metadata. Sent to a newly loaded
+    /// coordinator, because a topic may have been deleted while the group had no coordinator.
     ForgetMissingTopics,
 }
 
@@ -161,17 +166,19 @@ pub enum Response {
     DeleteGroups(DeleteGroupsResponse),
     ConsumerGroupHeartbeat(ConsumerGroupHeartbeatResponse),
     ConsumerGroupDescribe(ConsumerGroupDescribeResponse),
-    /// With the request to the share coordinators that follows from it.
+    /// Includes any follow-up request for the share coordinators.
     ShareGroupHeartbeat(ShareGroupHeartbeatResponse, Option<InitializeShareGroupStateRequest>),
     ShareGroupDescribe(ShareGroupDescribeResponse),
-    /// With the request to the share coordinators that completes it.
+    /// Includes the share coordinator request that completes the operation.
     AlterShareGroupOffsets(
         AlterShareGroupOffsetsResponse,
         Option<InitializeShareGroupStateRequest>,
     ),
-    /// With the request to the share coordinators that completes it. The response has the refused topics.
+    /// Includes the share coordinator request that completes the operation. The response lists only
+    /// the rejected topics.
     DeleteShareGroupOffsets(DeleteShareGroupOffsetsResponse, Option<DeleteShareGroupStateRequest>),
-    /// Answers DeleteGroups: the state of the share group must be deleted first, and the request repeated then.
+    /// Returned for DeleteGroups when the broker must first delete the share group's state and then
+    /// retry.
     DeleteShareGroupState(DeleteShareGroupStateRequest),
     SharePartitions(SharePartitions),
     ShareStateReported,

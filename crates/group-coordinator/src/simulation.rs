@@ -1,8 +1,9 @@
-//! Simulations: many clients, coordinators that crash, and invariants that must hold nevertheless.
+//! Deterministic simulations that check invariants with many clients and crashing coordinators.
 //!
-//! A seed decides everything. Clients join, sync, commit, stall, lose responses, repeat requests and leave, while the
-//! coordinator crashes at random appends and is loaded again from its log. Then the faults end, and the group must
-//! become stable. Each test runs the same seeds every time; `cargo xtask soak` runs new ones.
+//! The seed determines the entire run. Clients join, sync, commit, stall, lose responses, repeat
+//! requests and leave, while the coordinator crashes at random appends and reloads from its log.
+//! Fault injection then stops, and the group must stabilize. Each test always runs the same seeds;
+//! `cargo xtask soak` runs new seeds.
 
 mod classic_client;
 mod classic_commits;
@@ -27,7 +28,8 @@ use streams_group::StreamsGroupRun;
 
 use crate::harness::Harness;
 
-/// Seeds that run every time, enough for the minimum numbers of events that each test asserts.
+/// Number of seeds in a regular run, enough to reach the minimum event counts that each test
+/// asserts.
 const CLASSIC_SEEDS: u64 = 30;
 const MIXED_SEEDS: u64 = 30;
 const CONSUMER_SEEDS: u64 = 30;
@@ -35,11 +37,11 @@ const SHARE_SEEDS: u64 = 30;
 const STREAMS_SEEDS: u64 = 30;
 const TRANSACTION_SEEDS: u64 = 30;
 
-/// Steps with faults in each run.
+/// Number of steps with fault injection in each run.
 const STEPS: usize = 400;
 
-/// Crashes the coordinator at one of its next appends, takes its leadership now, or has its replicas fall behind or
-/// catch up.
+/// Injects random faults: a crash at an upcoming append, an immediate loss of leadership, or
+/// replicas that fall behind or catch up.
 fn disturb(harness: &mut Harness, dice: &Dice) {
     let kept = dice.pick(&[0, 1, 2, usize::MAX]);
     if dice.one_in(15) {
@@ -58,7 +60,7 @@ fn disturb(harness: &mut Harness, dice: &Dice) {
     }
 }
 
-/// Ends these faults.
+/// Stops injecting faults.
 fn end_faults(harness: &mut Harness) {
     harness.crash = None;
     harness.lags = false;
@@ -207,7 +209,7 @@ fn share_groups_survive_faults() {
     assert!(runs == 1 || fenced > runs, "{fenced} members joined again");
 }
 
-/// Threads of an application on several processes.
+/// Simulates an application with stream threads in several processes.
 #[test]
 fn streams_groups_survive_faults() {
     let (mut crashes, mut epochs) = (0, 0);
@@ -263,7 +265,7 @@ fn transactions_are_all_or_nothing_over_partitions_and_groups() {
     assert!(runs == 1 || forged > runs, "{forged} forged requests");
 }
 
-/// A failure can be repeated from its seed only if nothing else has an influence on the run.
+/// A failure can be reproduced from its seed only if nothing else influences the run.
 #[test]
 fn a_seed_replays_bit_for_bit() {
     for seed in seeds(2) {

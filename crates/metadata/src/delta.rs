@@ -1,4 +1,4 @@
-//! One image, the records after it, and what they changed.
+//! Applies records on top of a metadata image and tracks what they change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::image::{ApplyError, ConfigResource, MetadataImage, Provenance, Resour
 #[cfg(test)]
 mod tests;
 
-/// The change of a topic as a whole.
+/// Whether a topic was created, changed or deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TopicFate {
     Created,
@@ -20,7 +20,7 @@ pub enum TopicFate {
     Deleted,
 }
 
-/// The changes of one topic.
+/// The changes to one topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicChange {
     pub name: Arc<str>,
@@ -32,12 +32,12 @@ pub struct TopicChange {
 /// The differences between two images.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Changes {
-    /// By topic id. A topic that was deleted and created again under its name is here twice.
+    /// Keyed by topic ID. A topic that was deleted and recreated with the same name appears twice.
     pub topics: BTreeMap<Uuid, TopicChange>,
     /// Brokers registered, changed or unregistered.
     pub brokers: BTreeSet<i32>,
     pub controllers: BTreeSet<i32>,
-    /// Resources whose values changed; those of a deleted topic among them.
+    /// Resources whose configuration changed, including deleted topics.
     pub configs: BTreeSet<ConfigResource>,
     pub features: bool,
     pub producer_ids: bool,
@@ -48,14 +48,14 @@ pub struct Changes {
 }
 
 impl Changes {
-    /// True when nothing changed.
+    /// Returns true if nothing changed.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 }
 
-/// An image, and the next one while its records are applied.
+/// A base image and the next image that is being built from it.
 #[derive(Clone, Debug)]
 pub struct MetadataDelta {
     base: MetadataImage,
@@ -64,13 +64,13 @@ pub struct MetadataDelta {
 }
 
 impl MetadataDelta {
-    /// A delta without changes.
+    /// Creates an empty delta.
     #[must_use]
     pub fn new(base: MetadataImage) -> Self {
         Self { next: base.clone(), base, changes: Changes::default() }
     }
 
-    /// The delta that leads from one image to another, as when a snapshot was loaded.
+    /// Computes the delta between two images, for example after loading a snapshot.
     #[must_use]
     pub fn between(base: MetadataImage, next: MetadataImage) -> Self {
         let changes = difference(&base, &next);
@@ -80,7 +80,8 @@ impl MetadataDelta {
     /// Applies one record.
     ///
     /// # Errors
-    /// [`ApplyError`] when the record does not fit; the delta is unchanged then.
+    /// Returns [`ApplyError`] and leaves the delta unchanged if the record is inconsistent with the
+    /// image.
     pub fn apply(&mut self, record: &MetadataRecord) -> Result<(), ApplyError> {
         let removed = match record {
             MetadataRecord::RemoveTopic(record) => self.next.topics.by_id(record.topic_id).cloned(),
@@ -95,25 +96,25 @@ impl MetadataDelta {
         Ok(())
     }
 
-    /// The image that the delta began with.
+    /// Returns the base image.
     #[must_use]
     pub fn base(&self) -> &MetadataImage {
         &self.base
     }
 
-    /// The image with every record so far; its provenance is still the base's.
+    /// Returns the image with all records applied so far. It still has the base image's provenance.
     #[must_use]
     pub fn next(&self) -> &MetadataImage {
         &self.next
     }
 
-    /// The changes so far.
+    /// Returns the changes so far.
     #[must_use]
     pub fn changes(&self) -> &Changes {
         &self.changes
     }
 
-    /// The next image, which ends at `provenance`.
+    /// Returns the next image with the given provenance.
     #[must_use]
     pub fn image(&self, provenance: Provenance) -> MetadataImage {
         MetadataImage { provenance, ..self.next.clone() }
@@ -179,7 +180,8 @@ impl MetadataDelta {
             self.changes.configs.remove(&resource);
         }
         match self.base.topics.by_id(id) {
-            // Created and deleted within the delta: no published image has it.
+            // The topic was created and deleted within this delta, so no published image contains
+            // it.
             None => {
                 self.changes.topics.remove(&id);
             }

@@ -1,12 +1,13 @@
-//! The cluster's metadata at one offset of the metadata log.
+//! The cluster's metadata at one offset in the metadata log.
 //!
-//! Images are made of persistent maps and shared values: a clone costs a few reference counts, and
-//! two images that differ in one partition share everything else.
+//! Images are built from persistent maps and reference-counted values. Cloning only increments a
+//! few reference counts, and two images that differ in one partition share everything else.
 //!
 //! # Layout
-//! - [`topic`], [`partition`], [`broker`], [`config`](self::config), [`security`]: the parts
-//! - [`apply`]: the effect of each record type
-//! - [`snapshot`]: an image as records
+//! - [`topic`], [`partition`], [`broker`], [`config`](self::config), [`security`]: the components
+//!   of an image
+//! - [`apply`]: applies each record type
+//! - [`snapshot`]: converts an image to records
 mod apply;
 mod broker;
 mod config;
@@ -36,14 +37,14 @@ pub use topic::{TopicImage, Topics};
 use crate::config::tiering;
 use crate::version::{KRAFT_VERSION, METADATA_VERSION, MetadataVersion};
 
-/// The last record that an image holds.
+/// Identifies the last record included in an image.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Provenance {
     /// Offset of the last record, −1 before the first.
     pub offset: i64,
-    /// The quorum's epoch in which it was appended.
+    /// The quorum epoch in which the record was appended.
     pub epoch: i32,
-    /// Time of its append, in milliseconds since the Unix epoch.
+    /// The record's append time, in milliseconds since the Unix epoch.
     pub timestamp_ms: i64,
 }
 
@@ -60,17 +61,17 @@ pub struct MetadataImage {
     pub brokers: OrdMap<i32, Arc<BrokerImage>>,
     pub controllers: OrdMap<i32, Arc<RegisterControllerRecord>>,
     pub configs: Configs,
-    /// Finalized feature levels by name, metadata.version among them. Never zero.
+    /// Finalized feature levels by name, including metadata.version. Level zero is never stored.
     pub features: Arc<BTreeMap<String, i16>>,
     /// kraft.version, which comes from the control records of the log, not from a metadata record.
     pub kraft_version: i16,
-    /// The first producer id that no block holds yet.
+    /// The first producer ID that has not been allocated to a block.
     pub next_producer_id: i64,
     pub security: Security,
 }
 
 impl MetadataImage {
-    /// The image before the first record.
+    /// Returns the image before any record is applied.
     #[must_use]
     pub fn empty() -> Self {
         Self {
@@ -86,14 +87,14 @@ impl MetadataImage {
         }
     }
 
-    /// True when the image holds nothing.
+    /// Returns true if the image is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         let empty = Self { provenance: self.provenance, ..Self::empty() };
         *self == empty
     }
 
-    /// The finalized level of a feature; zero when it is not finalized.
+    /// Returns a feature's finalized level, or zero if it is not finalized.
     #[must_use]
     pub fn feature_level(&self, name: &str) -> i16 {
         if name == KRAFT_VERSION {
@@ -102,25 +103,25 @@ impl MetadataImage {
         self.features.get(name).copied().unwrap_or(0)
     }
 
-    /// The finalized metadata.version, if the log has one.
+    /// Returns the finalized metadata.version, if any.
     #[must_use]
     pub fn metadata_version(&self) -> Option<MetadataVersion> {
         self.features.get(METADATA_VERSION).map(|level| MetadataVersion(*level))
     }
 
-    /// The broker with that id, fenced or not.
+    /// Looks up a broker by ID, whether or not it is fenced.
     #[must_use]
     pub fn broker(&self, id: i32) -> Option<&BrokerImage> {
         self.brokers.get(&id).map(Arc::as_ref)
     }
 
-    /// One partition of a topic.
+    /// Looks up a partition.
     #[must_use]
     pub fn partition(&self, topic: Uuid, partition: i32) -> Option<&PartitionImage> {
         self.topics.by_id(topic)?.partition(partition)
     }
 
-    /// The topics whose records are acknowledged by the object store, by name.
+    /// Returns the diskless topics, sorted by name.
     pub fn diskless_topics(&self) -> impl Iterator<Item = &Arc<TopicImage>> {
         let diskless = self.configs.iter().filter(|(resource, own)| {
             resource.kind == ResourceType::Topic && tiering::is_diskless(own)

@@ -1,12 +1,12 @@
-//! Pure. The cluster's metadata: the image, its deltas and the table of configuration keys.
+//! Pure. Cluster metadata: images, deltas and the definitions of configuration settings.
 //!
 //! # Layout
-//! - [`image`]: every fact of the metadata log at one offset, immutable and cheap to share
-//! - [`delta`]: one image, the records after it, and what they changed
-//! - [`replayer`]: follows a log: batches and metadata transactions in, deltas out
+//! - [`image`]: the metadata at one log offset, which is immutable and cheap to share
+//! - [`delta`]: applies records to an image and tracks what they change
+//! - [`replayer`]: turns a log's batches and metadata transactions into deltas
 //! - [`version`]: feature levels, and the record versions that each metadata.version writes
-//! - [`topic_name`]: the rules for topic names
-//! - [`config`]: the table of configuration keys
+//! - [`topic_name`]: topic name validation
+//! - [`config`]: the definitions of configuration settings
 pub mod config;
 pub mod delta;
 pub mod image;

@@ -1,14 +1,15 @@
-//! Follows a metadata log: batches in, deltas out.
+//! Replays the metadata log, turning batches into deltas.
 //!
-//! Records between begin and end of a metadata transaction become visible together, or not at all
-//! (KIP-868). A snapshot replaces everything.
+//! The records in a metadata transaction become visible atomically (KIP-868). They accumulate in a
+//! separate delta, which is published when the transaction ends and discarded if it aborts. Loading
+//! a snapshot replaces all state.
 
 use ottla_wire::messages::MetadataRecord;
 
 use crate::delta::MetadataDelta;
 use crate::image::{ApplyError, MetadataImage, Provenance};
 
-/// A reader's position in the metadata log, as an image.
+/// The image that a reader has built by replaying the metadata log.
 #[derive(Clone, Debug, Default)]
 pub struct Replayer {
     image: MetadataImage,
@@ -17,29 +18,30 @@ pub struct Replayer {
 }
 
 impl Replayer {
-    /// Begins after an image.
+    /// Starts replaying on top of `image`.
     #[must_use]
     pub fn new(image: MetadataImage) -> Self {
         Self { image, open: None }
     }
 
-    /// The last committed image.
+    /// Returns the last committed image.
     #[must_use]
     pub fn image(&self) -> &MetadataImage {
         &self.image
     }
 
-    /// True while a metadata transaction is open.
+    /// Returns true while a metadata transaction is open.
     #[must_use]
     pub fn is_in_transaction(&self) -> bool {
         self.open.is_some()
     }
 
-    /// Applies the records of one committed batch; `provenance` is that of its last record.
-    /// Returns the delta that may be published, unless a transaction is open.
+    /// Applies one committed batch, whose last record is identified by `provenance`. Returns the
+    /// delta to publish, or `None` if all changes belong to a transaction that is still open.
     ///
     /// # Errors
-    /// [`ApplyError`] when a record does not fit: the log cannot be followed any further.
+    /// Returns [`ApplyError`] if a record is inconsistent with the image. Replay cannot continue
+    /// after that.
     pub fn batch<'a>(
         &mut self,
         records: impl IntoIterator<Item = &'a MetadataRecord>,
@@ -65,15 +67,16 @@ impl Replayer {
         Ok(is_news.then_some(settled))
     }
 
-    /// Notes the level of kraft.version, which is in the log's control records.
+    /// Sets the kraft.version level, which comes from the log's control records.
     pub fn set_kraft_version(&mut self, level: i16) {
         self.image.kraft_version = level;
     }
 
-    /// Replaces everything by a snapshot's records; `provenance` is that of the last record in it.
+    /// Replaces all state with a snapshot, whose last record is identified by `provenance`.
     ///
     /// # Errors
-    /// [`ApplyError`] when a record does not fit: the snapshot is damaged.
+    /// Returns [`ApplyError`] if a record is inconsistent, which means that the snapshot is
+    /// corrupt.
     pub fn snapshot<'a>(
         &mut self,
         records: impl IntoIterator<Item = &'a MetadataRecord>,

@@ -1,12 +1,12 @@
-//! The rules for topic names.
+//! Topic name validation.
 
-/// The longest name, in characters: a file name's limit less the partition suffix.
+/// Maximum name length in characters: the file name limit minus the partition suffix.
 const LENGTH_MAX: usize = 249;
 
-/// Checks a topic name.
+/// Validates a topic name.
 ///
 /// # Errors
-/// Kafka's message for a name that is refused.
+/// Returns Kafka's error message if the name is invalid.
 pub fn check(name: &str) -> Result<(), String> {
     let reason = if name.is_empty() {
         "the empty string is not allowed".to_owned()

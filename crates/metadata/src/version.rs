@@ -1,6 +1,6 @@
 //! Feature levels, and the record versions that each metadata.version writes.
 //!
-//! The levels are those that Kafka 4.4.0 supports; a level names the records that every node of the
+//! The supported levels match Kafka 4.4.0. A level determines which records every node in the
 //! cluster can read.
 
 use std::fmt;
@@ -24,7 +24,7 @@ pub const STREAMS_VERSION: &str = "streams.version";
 /// The transaction protocol (KIP-890).
 pub const TRANSACTION_VERSION: &str = "transaction.version";
 
-/// Features of this version, by name, with the supported levels.
+/// The features that this version supports and their level ranges, sorted by name.
 pub const SUPPORTED_FEATURES: [(&str, VersionRange); 7] = [
     (ELR_VERSION, VersionRange { min: 0, max: 1 }),
     (GROUP_VERSION, VersionRange { min: 0, max: 1 }),
@@ -38,15 +38,17 @@ pub const SUPPORTED_FEATURES: [(&str, VersionRange); 7] = [
     (TRANSACTION_VERSION, VersionRange { min: 0, max: 2 }),
 ];
 
-/// The mark by which a broker's registration says that it serves Ottla's own keys of groups. No cluster has a level of this
-/// feature, and Kafka's controllers keep unknown features whose range includes 0.
+/// A pseudo-feature that a broker registers to advertise support for Ottla-specific group settings.
+/// It is never finalized, and Kafka controllers preserve unknown features whose range includes 0.
 pub const OWN_GROUP_KEYS_MARK: (&str, VersionRange) =
     ("ottla.group.keys", VersionRange { min: 0, max: 1 });
 
-/// The mark by which a broker of Ottla says that it has tiered storage switched on; as [`OWN_GROUP_KEYS_MARK`].
+/// A pseudo-feature, like [`OWN_GROUP_KEYS_MARK`], that advertises that an Ottla broker has tiered
+/// storage enabled.
 pub const TIERING_MARK: (&str, VersionRange) = ("ottla.tiering", VersionRange { min: 0, max: 1 });
 
-/// The mark by which a broker says that it has a store for snapshots and diskless topics; as [`OWN_GROUP_KEYS_MARK`].
+/// A pseudo-feature, like [`OWN_GROUP_KEYS_MARK`], that advertises that a broker has object storage
+/// for snapshots and diskless topics.
 pub const DISKLESS_MARK: (&str, VersionRange) = ("ottla.diskless", VersionRange { min: 0, max: 1 });
 
 /// The levels that a new cluster begins with, in the order in which Kafka writes them.
@@ -63,7 +65,7 @@ pub const BOOTSTRAP_FEATURES: [(&str, i16); 6] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MetadataVersion(pub i16);
 
-/// Release and its inner version for every level from [`MetadataVersion::MIN`] on.
+/// The release and internal version of each level, starting at [`MetadataVersion::MIN`].
 const NAMES: [&str; 27] = [
     "3.3-IV3", "3.4-IV0", "3.5-IV0", "3.5-IV1", "3.5-IV2", "3.6-IV0", "3.6-IV1", "3.6-IV2",
     "3.7-IV0", "3.7-IV1", "3.7-IV2", "3.7-IV3", "3.7-IV4", "3.8-IV0", "3.9-IV0", "4.0-IV0",
@@ -71,71 +73,71 @@ const NAMES: [&str; 27] = [
     "4.4-IV0", "4.4-IV1", "4.4-IV2",
 ];
 
-/// The levels that brought new metadata records or fields, as Kafka's own table has them.
+/// The levels that introduced new metadata records or fields, according to Kafka's table.
 const CHANGED_METADATA: [i16; 11] = [7, 8, 11, 13, 14, 15, 17, 23, 30, 32, 33];
 
 impl MetadataVersion {
-    /// The oldest level that can be read: 3.3-IV3, the first one of KRaft for production.
+    /// The oldest supported level: 3.3-IV3, the first production-ready KRaft version.
     pub const MIN: Self = Self(7);
     /// The level of Kafka 4.4.
     pub const LATEST: Self = Self(33);
 
-    /// The name of a supported level, as `4.3-IV0`.
+    /// Returns the name of a supported level, such as `4.3-IV0`.
     #[must_use]
     pub fn name(self) -> Option<&'static str> {
         let at = usize::try_from(self.0.checked_sub(Self::MIN.0)?).ok()?;
         NAMES.get(at).copied()
     }
 
-    /// The level for a name as `4.3-IV0`.
+    /// Parses a level name such as `4.3-IV0`.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         (Self::MIN.0..=Self::LATEST.0).map(Self).find(|level| level.name() == Some(name))
     }
 
-    /// KIP-858: records name the log directories of brokers and replicas.
+    /// Returns true if records include the log directories of brokers and replicas (KIP-858).
     #[must_use]
     pub fn tells_directories(self) -> bool {
         self >= Self(17)
     }
 
-    /// KIP-919: controllers register.
+    /// Returns true if controllers register themselves (KIP-919).
     #[must_use]
     pub fn registers_controllers(self) -> bool {
         self >= Self(15)
     }
 
-    /// KIP-966: records carry eligible leader replicas.
+    /// Returns true if records include eligible leader replicas (KIP-966).
     #[must_use]
     pub fn tells_elr(self) -> bool {
         self >= Self(23)
     }
 
-    /// KIP-1066: brokers cordon log directories.
+    /// Returns true if brokers can cordon log directories (KIP-1066).
     #[must_use]
     pub fn cordons_directories(self) -> bool {
         self >= Self(30)
     }
 
-    /// Controllers that have left are unregistered.
+    /// Returns true if controllers can be unregistered.
     #[must_use]
     pub fn unregisters_controllers(self) -> bool {
         self >= Self(33)
     }
 
-    /// True when a downgrade to `lower` could lose records or fields.
+    /// Returns true if a downgrade to `lower` could lose records or fields.
     #[must_use]
     pub fn loses_metadata_at(self, lower: Self) -> bool {
         CHANGED_METADATA.iter().any(|level| lower.0 < *level && *level <= self.0)
     }
 
-    /// KIP-868: batches of records may be tied together in a metadata transaction.
+    /// Returns true if batches can be grouped into metadata transactions (KIP-868).
     #[must_use]
     pub fn has_transactions(self) -> bool {
         self >= Self(13)
     }
 
-    /// The version of Fetch that followers send at this level.
+    /// Returns the Fetch version that followers use at this level.
     #[must_use]
     pub const fn fetch_version(self) -> i16 {
         match self.0 {
@@ -148,7 +150,7 @@ impl MetadataVersion {
         }
     }
 
-    /// The newest version of ListOffsets that followers send at this level.
+    /// Returns the highest ListOffsets version that followers use at this level.
     #[must_use]
     pub const fn list_offsets_version(self) -> i16 {
         match self.0 {
@@ -160,7 +162,7 @@ impl MetadataVersion {
         }
     }
 
-    /// The version in which a record is written at this level.
+    /// Returns the version used to write a record at this level.
     #[must_use]
     pub fn record_version(self, record: &MetadataRecord) -> i16 {
         match record {
@@ -180,7 +182,7 @@ impl MetadataVersion {
 }
 
 impl Default for MetadataVersion {
-    /// The newest level.
+    /// Returns the latest level.
     fn default() -> Self {
         Self::LATEST
     }

@@ -1,4 +1,5 @@
-//! `docs/configuration.md` is what the tables of keys say. `cargo xtask docs` writes it anew.
+//! Checks that `docs/configuration.md` matches the tables of settings. `cargo xtask docs`
+//! regenerates it.
 
 use std::fmt::Write as _;
 
@@ -12,34 +13,33 @@ use ottla_settings::page::{rows, rows_with};
 #[path = "../../settings/tests/page/mod.rs"]
 mod page;
 
-const HEAD: &str = "\
-# Configuration
+const HEAD: &str = "# Configuration
 
-Written by `cargo xtask docs` from the tables in `crates/metadata/src/config`; changes belong there.
+Written by `cargo xtask docs` from the tables in `crates/metadata/src/config`; make changes there.
 
-These are the keys of a node, its topics and its groups. [Clients](configuration-clients.md),
-[Kafka Streams](configuration-streams.md), [Kafka Connect](configuration-connect.md) with its connectors,
-[the schema registry](configuration-registry.md) and [SQL](configuration-sql.md) have pages of their own.
+This page lists the node, topic and group settings. There are separate pages for [clients](configuration-clients.md),
+[Kafka Streams](configuration-streams.md), [Kafka Connect](configuration-connect.md) and its connectors,
+[the schema registry](configuration-registry.md) and [SQL](configuration-sql.md).
 
-A node reads a `server.properties` file, `--override key=value` on its command line, and what was set
-while it ran (`kafka-configs.sh`). The nearest wins: what is set for one broker, then for all brokers,
-then the file, then the default. Keys of topics and groups begin with their own values and fall back to
-the broker's key named beside them. An unknown key causes a warning that names the nearest known one.
-A key with **No effect** is accepted, so that Kafka's files and tools work. The log names
-those of a node's file, and those of topics and groups when they are set.
+A node reads its settings from a `server.properties` file, from `--override key=value` on the command line,
+and from dynamic updates (`kafka-configs.sh`). The order of precedence is the per-broker dynamic value, the
+cluster-wide dynamic value, the file, and the default. A topic or group setting that is not set falls back to
+the broker setting listed next to it. An unknown setting causes a warning that suggests the closest known name.
+Settings marked **No effect** are accepted so that Kafka's configuration files and tools keep working. The node
+logs them at startup if they are in its file, and when they are set on a topic or group.
 
-*Change* says whether a key may change while the node runs: **no**, for one **broker** at a time, or for
-the whole **cluster** at once (and for one broker).
+The *change* column shows whether a setting can be updated without a restart: **no**, per **broker**, or for
+the whole **cluster** (as well as per broker).
 
-Keys of TLS, SASL and connections may be set for one listener, as `listener.name.external.ssl.client.auth`
-for the listener `EXTERNAL`, and those of logins for one of its mechanisms:
-`listener.name.external.plain.sasl.jaas.config`. The nearest wins.
+TLS, SASL and connection settings can be set per listener, such as `listener.name.external.ssl.client.auth`
+for the listener `EXTERNAL`. SASL settings can also be set per mechanism, such as
+`listener.name.external.plain.sasl.jaas.config`. The most specific value takes precedence.
 
-## The ten keys that matter most
+## The ten most important settings
 
 ";
 
-/// The keys to look at first, in the order in which a node is set up.
+/// The most important settings, in the order in which they are needed to set up a node.
 const FIRST: [&str; 10] = [
     "log.dirs",
     "listeners",
@@ -87,12 +87,16 @@ fn wanted() -> String {
         &rows_with("falls back to", topics),
         "\n## Group\n\n",
         &rows_with("falls back to", groups),
-        "\nThese are Ottla's own ([queues.md](queues.md)). They are refused while a broker of Apache Kafka is registered.\n\n",
+        "\n\
+         The following settings are specific to Ottla ([queues.md](queues.md)). They are \
+         rejected while an Apache Kafka broker is registered.\n\n",
         &rows(OWN_GROUP_KEYS.iter().map(|entry| &entry.key)),
-        "\n## Subscription to client metrics\n\n",
+        "\n## Client metrics subscription\n\n",
         &rows(CLIENT_METRICS_KEYS),
-        "\n## Keys of Apache Kafka without a part here\n\n\
-         A file that sets one of these starts, and the node says that the key has no effect.\n\n",
+        "\n\
+         ## Unsupported Apache Kafka settings\n\n\
+         A node still starts if one of these is set, but warns that the setting has no \
+         effect.\n\n",
     ] {
         page += part;
     }
@@ -102,7 +106,9 @@ fn wanted() -> String {
     for name in names {
         let _ = writeln!(page, "- `{name}`");
     }
-    page += "\nThese name Java classes that restrict clients. A node does not start with one, as it would let them do more:\n\n";
+    page += "\n\
+         The following settings name Java classes that restrict clients. A node does not start if \
+         one is set, because ignoring it would lift the restriction:\n\n";
     for (name, instead) in GUARDS {
         let _ = writeln!(page, "- `{name}`: {instead}");
     }

@@ -1,4 +1,5 @@
-//! Checks the behavior that Ottla relies on against an empty prefix of a bucket, and leaves its objects there.
+//! Checks that a bucket has the behavior that Ottla relies on. It needs an empty prefix and does
+//! not delete the objects that it creates.
 //!
 //! Usage: `check_store URL [ENDPOINT]`, with credentials in the environment.
 
@@ -7,7 +8,7 @@ mod contract;
 
 use ottla_object_store::{Environment, StoreSettings};
 
-/// More objects than one page of a listing has.
+/// More objects than fit in one page of a listing.
 const OBJECTS: usize = 1010;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

@@ -1,10 +1,13 @@
-//! A container of Azure Blob Storage.
+//! The Azure Blob Storage backend.
 //!
-//! Listings and deletions are our own requests. The library's listing leaves out the blob whose name equals the prefix,
-//! and it deletes only through the batch API, which takes other permissions.
+//! List and delete requests bypass the `object_store` library. Its listing omits a blob whose name
+//! equals the prefix, and it deletes only through the batch API, which requires different
+//! permissions.
 //!
 //! # Layout
-//! - `container`: the URL; `login`: the endpoint and the choice of credentials; `listing`: responses to List Blobs
+//! - `container`: the container URL
+//! - `login`: endpoint and credential selection
+//! - `listing`: List Blobs responses
 
 mod container;
 mod listing;
@@ -82,7 +85,8 @@ impl Azure {
         }
     }
 
-    /// A hierarchical namespace sorts `/` before all other characters, so only a complete listing can be put in order.
+    /// Fetches all pages and sorts them. A hierarchical namespace sorts `/` before all other
+    /// characters, so only a complete listing can be put in byte order.
     async fn list_hierarchy(&self, prefix: &str) -> Result<Listing> {
         let mut objects = Vec::new();
         let mut marker = None;

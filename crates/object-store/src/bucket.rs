@@ -1,9 +1,12 @@
-//! The operations of a store on a bucket of any cloud. The differences between the clouds are behind [`Service`].
+//! Implements object storage operations on a cloud bucket. [`Service`] abstracts the differences
+//! between providers.
 //!
 //! # Layout
-//! - `service`: the trait, and the library's client; `endpoint`: checks of addresses and names
-//! - `http`: requests of the library over our own client; `errors`: its errors as ours
-//! - `unfinished`: uploads that nobody has completed
+//! - `service`: that trait and the `object_store` library's client
+//! - `endpoint`: validation of URLs and names
+//! - `http`: sends the library's requests through Ottla's HTTP client
+//! - `errors`: converts the library's errors
+//! - `unfinished`: incomplete multipart uploads
 
 pub(crate) mod endpoint;
 mod errors;
@@ -27,7 +30,7 @@ pub(crate) struct Bucket {
     service: Box<dyn Service>,
     /// URL of the bucket for other programs, such as `s3://bucket`.
     root: String,
-    /// Empty, or with `/` at its end.
+    /// Either empty or ending in `/`.
     prefix: String,
 }
 
@@ -108,7 +111,8 @@ impl ObjectStore for Bucket {
         loop {
             let listing = self.service.list(&whole, after.as_deref(), token).await;
             let Listing { objects, next } = self.ours(prefix, listing)?;
-            // Consoles mark folders by keys that end with `/`, which the library cuts off. Azure starts at `after`.
+            // Cloud consoles mark folders with keys that end in `/`, which the library strips.
+            // Azure's listing includes `after` itself.
             let is_next = |object: &Object| {
                 object.key.starts_with(&whole)
                     && after.as_ref().is_none_or(|last| object.key > *last)
@@ -117,7 +121,7 @@ impl ObjectStore for Bucket {
             for object in &mut objects {
                 object.key.drain(..self.prefix.len());
             }
-            // A page may be empty and not the last.
+            // An empty page is not necessarily the last.
             let is_last = next.is_none();
             if !objects.is_empty() || is_last {
                 return Ok(Page { objects, is_last });

@@ -1,4 +1,5 @@
-//! A directory as a store: an object is a file, which is written aside and gets its name when it is on disk.
+//! Object storage backed by a local directory. Each object is written to a temporary file, synced,
+//! and then moved into place.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write as _};
@@ -13,7 +14,7 @@ use ottla_world::{OsRandom, Random as _};
 use crate::store::{PAGE_OBJECTS, check_key, within};
 use crate::{Object, ObjectStore, StoreError};
 
-/// Directory of the unfinished writes, with a directory for each key.
+/// The directory for incomplete writes, with a subdirectory for each key.
 const UPLOADS: &str = ".uploads";
 
 #[derive(Debug)]
@@ -21,7 +22,7 @@ pub(crate) struct Folder {
     root: PathBuf,
 }
 
-/// The places of one key.
+/// The file system paths for one key.
 struct Paths {
     object: PathBuf,
     uploads: PathBuf,
@@ -44,7 +45,7 @@ impl Folder {
     }
 }
 
-/// Runs work on the disk beside the runtime's workers.
+/// Runs disk I/O on the blocking thread pool.
 async fn beside<T: Send + 'static>(
     url: String,
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
@@ -65,7 +66,8 @@ impl Paths {
     fn begin(&self) -> io::Result<String> {
         let id = format!("{:016x}", OsRandom.next_u64());
         let create = || fs::create_dir_all(self.uploads.join(&id));
-        // Another writer of the key may have just finished, and removed the directory between.
+        // Retry once, because another writer of the key may have just finished and removed the
+        // parent directory.
         create().or_else(|_| create()).map_err(|error| match error.kind() {
             // These errors are about a directory, such as a link whose target is not mounted, and not about the object.
             ErrorKind::AlreadyExists | ErrorKind::NotFound => io::Error::other(error),
@@ -74,7 +76,8 @@ impl Paths {
         Ok(id)
     }
 
-    /// Ends an upload: its content is written to a file, which `name` makes the object.
+    /// Completes an upload by writing its contents to a file, which `name` then renames or links
+    /// into place.
     fn finish(
         &self,
         id: &str,
@@ -90,7 +93,7 @@ impl Paths {
         let named = name(upload.join("whole"), self.object.clone());
         File::open(parent)?.sync_all()?;
         unless_absent(fs::remove_dir_all(upload))?;
-        // It stays while the key has other uploads.
+        // This fails harmlessly if the key has other uploads.
         let _ = fs::remove_dir(&self.uploads);
         named
     }
@@ -121,7 +124,7 @@ struct Page {
 }
 
 impl Page {
-    /// Adds the objects below `directory`, which is empty or ends with `/`, in the order of their keys.
+    /// Adds the objects under `directory` in key order. `directory` is either empty or ends in `/`.
     fn fill(&mut self, directory: &str) -> io::Result<()> {
         let mut keys = Vec::new();
         for entry in unless_absent(fs::read_dir(self.root.join(directory)))?.into_iter().flatten() {

@@ -1,7 +1,7 @@
-//! A bucket of Google Cloud Storage, through its XML API.
+//! The Google Cloud Storage backend, which uses the XML API.
 //!
-//! Listings, ranges and multipart uploads are those of S3. A conditional write is `x-goog-if-generation-match: 0`, because
-//! Google ignores `If-None-Match` on writes.
+//! Listings, range reads and multipart uploads work as in S3. Conditional writes use
+//! `x-goog-if-generation-match: 0`, because Google ignores `If-None-Match` on writes.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -20,10 +20,11 @@ use crate::bucket::unfinished::UnfinishedUploads;
 
 const PUBLIC_ENDPOINT: &str = "https://storage.googleapis.com";
 
-/// The file that `gcloud auth application-default login` writes, below the home directory.
+/// The file that `gcloud auth application-default login` writes, relative to the home directory.
 const GCLOUD_FILE: &str = ".config/gcloud/application_default_credentials.json";
 
-/// Google accepts one write per second to the same key, and responds with 429 to more. Two such pauses outlast that second.
+/// Google allows one write per second to a key and returns 429 beyond that. Two backoffs of this
+/// length exceed one second.
 const RETRY_PAUSE: Duration = Duration::from_millis(600);
 
 pub(crate) struct Gcs {
@@ -92,12 +93,13 @@ impl Login {
         if let Some(token) = environment.get("GOOGLE_OAUTH_ACCESS_TOKEN").map(str::trim) {
             if !token.chars().all(|letter| letter.is_ascii_graphic()) {
                 return Err(
-                    "GOOGLE_OAUTH_ACCESS_TOKEN has spaces, or characters beyond ASCII".into()
+                    "GOOGLE_OAUTH_ACCESS_TOKEN contains spaces or non-ASCII characters".into()
                 );
             }
             return Ok(Self::Token(token.to_owned()));
         }
-        // Only emulators speak plain HTTP. They need no token, and must not get the one of this user or machine.
+        // Only emulators use plain HTTP. They need no token and must not receive the user's or
+        // machine's real token.
         if endpoint.starts_with("http://") {
             return Ok(Self::Token("anonymous".to_owned()));
         }

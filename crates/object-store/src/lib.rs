@@ -1,14 +1,17 @@
-//! Objects in a bucket or a folder, and a store in memory that fails from a seed.
+//! Object storage in a cloud bucket or local directory, and an in-memory implementation with seeded
+//! faults.
 //!
-//! Keys are relative to the place of a store, and their parts are joined by `/`. No request waits for ever, and none is
-//! repeated for long: callers try again.
+//! Keys are relative to the configured URL and use `/` as the separator. Every request has a
+//! timeout and is retried only briefly, so callers must handle longer outages.
 //!
 //! # Layout
-//! - `store`: the trait and its errors; `upload`: large objects in parts
-//! - `settings`: the place of a store, and the environment that completes it
-//! - `bucket`: the operations on a bucket; `s3`, `azure`, `gcs`: the three clouds
-//! - `folder`: a directory of this machine
-//! - `memory`: objects in memory, for simulations
+//! - `store`: the trait and its errors
+//! - `upload`: multipart uploads of large objects
+//! - `settings`: the storage location and the environment variables that supplement it
+//! - `bucket`: operations on a cloud bucket
+//! - `s3`, `azure`, `gcs`: the cloud providers
+//! - `folder`: a local directory
+//! - `memory`: in-memory objects for simulations
 
 mod azure;
 mod bucket;

@@ -1,6 +1,7 @@
-//! Objects in memory, behind a network that loses, delays and repeats requests by a seed.
+//! In-memory object storage with a simulated network that drops, delays and duplicates requests
+//! based on a seed.
 //!
-//! Time is tokio's, so a paused runtime passes hours at once.
+//! It uses tokio's clock, so a paused runtime can skip hours instantly.
 
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
@@ -17,18 +18,18 @@ use tokio::time::Instant;
 use crate::store::{PAGE_OBJECTS, check_key, within};
 use crate::{Object, ObjectStore, StoreError};
 
-/// Failures of requests. A chance is one in so many; 0 means never.
+/// Injected request faults. A value of N means a probability of one in N, and 0 means never.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Faults {
-    /// Each request takes up to so long.
+    /// Maximum latency of a request.
     pub delay_max: Duration,
-    /// The request fails and is not carried out.
+    /// The request fails and has no effect.
     pub lost_request: u64,
-    /// The request is carried out, and fails.
+    /// The request takes effect but returns an error.
     pub lost_answer: u64,
-    /// The request fails, and is carried out up to `late_max` later.
+    /// The request returns an error but takes effect up to `late_max` later.
     pub late: u64,
-    /// The request succeeds, and is carried out again up to `late_max` later.
+    /// The request succeeds and is applied again up to `late_max` later.
     pub repeated: u64,
     pub late_max: Duration,
 }
@@ -36,7 +37,7 @@ pub struct Faults {
 #[derive(Debug, Default)]
 struct Contents {
     objects: BTreeMap<String, (Bytes, i64)>,
-    /// Parts by key and id of their upload.
+    /// Uploaded parts by object key and upload ID.
     uploads: BTreeMap<(String, String), BTreeMap<usize, Bytes>>,
     uploads_begun: u64,
     now_ms: i64,
@@ -60,12 +61,12 @@ struct State {
     contents: Contents,
     faults: Faults,
     away_until: Option<Instant>,
-    /// By the time at which they arrive, and their number.
+    /// Delayed requests by arrival time and request number.
     late: BTreeMap<(Instant, u64), LateRequest>,
     requests: u64,
 }
 
-/// A store for simulations.
+/// In-memory object storage for simulations.
 pub struct MemoryStore {
     state: Mutex<State>,
     random: SeededRandom,
@@ -80,7 +81,7 @@ impl std::fmt::Debug for MemoryStore {
 }
 
 impl MemoryStore {
-    /// An empty store without faults, whose clock shows `now_ms`.
+    /// Creates an empty, fault-free store whose clock starts at `now_ms`.
     #[must_use]
     pub fn new(seed: u64, now_ms: i64) -> Arc<Self> {
         let (random, begun) = (SeededRandom::new(seed), Instant::now());
@@ -92,30 +93,30 @@ impl MemoryStore {
         self.state().faults = faults;
     }
 
-    /// Fails all requests from now on for so long.
+    /// Simulates an outage by failing all requests for the given duration.
     pub fn go_away(&self, time: Duration) {
         self.state().away_until = Some(Instant::now() + time);
     }
 
-    /// Keys of all objects.
+    /// Returns the keys of all objects.
     #[must_use]
     pub fn keys(&self) -> Vec<String> {
         self.state().contents.objects.keys().cloned().collect()
     }
 
-    /// Keys of the unfinished uploads.
+    /// Returns the keys of incomplete uploads.
     #[must_use]
     pub fn unfinished_uploads(&self) -> Vec<String> {
         self.state().contents.uploads.keys().map(|(key, _)| key.clone()).collect()
     }
 
-    /// Number of requests so far.
+    /// Returns the number of requests so far.
     #[must_use]
     pub fn requests(&self) -> u64 {
         self.state().requests
     }
 
-    /// The state, after the late requests that are due.
+    /// Locks the state and applies any delayed requests that are due.
     fn state(&self) -> MutexGuard<'_, State> {
         let (mut guard, now) = (self.state.lock(), Instant::now());
         let state = &mut *guard;
@@ -138,7 +139,7 @@ impl MemoryStore {
         effect: impl Fn(&mut Contents, &str) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreError> {
         let delay = self.up_to(self.state().faults.delay_max);
-        // The request is on its way before its sender can give up.
+        // Apply the request before sleeping, so that canceling the future does not prevent it.
         let outcome = self.carry_out(key, effect);
         if !delay.is_zero() {
             tokio::time::sleep(delay).await;
@@ -161,12 +162,12 @@ impl MemoryStore {
             return failed("the request was lost");
         }
         let is_late = one_in(faults.late);
-        let outcome = if is_late { failed("no answer") } else { effect(&mut state.contents, key) };
+        let outcome = if is_late { failed("no response") } else { effect(&mut state.contents, key) };
         if is_late || one_in(faults.repeated) {
             let (due, key) = ((now + self.up_to(faults.late_max), state.requests), key.to_owned());
             state.late.insert(due, Box::new(move |contents| drop(effect(contents, &key))));
         }
-        if one_in(faults.lost_answer) { failed("the answer was lost") } else { outcome }
+        if one_in(faults.lost_answer) { failed("the response was lost") } else { outcome }
     }
 }
 

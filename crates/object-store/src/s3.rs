@@ -1,7 +1,8 @@
-//! A bucket of S3, or of a server that is compatible with it.
+//! The backend for S3 and S3-compatible servers.
 //!
 //! # Layout
-//! - `login`: the choice of credentials; `profile`: those in the profile file
+//! - `login`: credential selection
+//! - `profile`: credentials from the shared credentials file
 
 mod login;
 mod profile;
@@ -33,7 +34,8 @@ impl S3 {
         let builder = AmazonS3Builder::new()
             .with_bucket_name(name)
             .with_region(&region)
-            // The library then takes the endpoint as it is, wherever it names the bucket.
+            // This makes the library use the endpoint unchanged, whether the bucket is in its host
+            // or its path.
             .with_virtual_hosted_style_request(true)
             .with_endpoint(&address)
             .with_allow_http(true)
@@ -65,14 +67,14 @@ impl Service for S3 {
     }
 }
 
-/// URL of HTTP for a bucket.
+/// Returns a bucket's HTTP URL.
 fn address(bucket: &str, settings: &StoreSettings) -> Result<String, String> {
     let region = settings.effective_region();
     let domain = if region.starts_with("cn-") { "amazonaws.com.cn" } else { "amazonaws.com" };
     let amazon = format!("https://s3.{region}.{domain}");
     let (endpoint, is_in_host) = match settings.effective_endpoint() {
         Some(endpoint) => (endpoint.trim(), settings.is_bucket_in_host),
-        // Amazon's certificate is not for names with further dots.
+        // Amazon's wildcard certificate does not cover bucket names that contain dots.
         None => (amazon.as_str(), !bucket.contains('.')),
     };
     let (scheme, rest) = endpoint.split_once("://").unwrap_or(("https", endpoint));

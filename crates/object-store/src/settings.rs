@@ -1,4 +1,4 @@
-//! The place of a store, and the environment that completes it.
+//! The object storage location and the environment variables that supplement it.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,15 +12,15 @@ use crate::folder::Folder;
 use crate::gcs::Gcs;
 use crate::s3::S3;
 
-/// The forms of a store's URL, for messages.
+/// The supported URL formats, for use in messages.
 pub const URL_FORMS: &str = "s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, \
     abfss://CONTAINER@ACCOUNT.dfs.core.windows.net/PREFIX or file:///FOLDER";
 
-/// Prefixes and names of the variables that the clouds' clients read.
+/// Prefixes and names of the environment variables that cloud clients read.
 const VARIABLE_PREFIXES: [&str; 3] = ["AWS_", "AZURE_", "GOOGLE_"];
 const VARIABLES: [&str; 4] = ["HOME", "IDENTITY_ENDPOINT", "NO_GCE_CHECK", "STORAGE_EMULATOR_HOST"];
 
-/// A text that `Debug` does not show.
+/// A string that is hidden in `Debug` output.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Secret(pub String);
 
@@ -47,24 +47,24 @@ pub enum AzureLogin {
     SasToken(Secret),
 }
 
-/// Encryption by the S3 server.
+/// S3 server-side encryption.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Encryption {
-    /// With keys of S3 (`AES256`).
+    /// S3-managed keys (`AES256`).
     Managed,
-    /// With a key of KMS (`aws:kms`); the account's own if none is named.
+    /// A KMS key (`aws:kms`). `None` selects the account's AWS managed key.
     Kms(Option<String>),
-    /// With this key, in Base64 (SSE-C).
+    /// A customer-provided key, in Base64 (SSE-C).
     Customer(Secret),
 }
 
-/// The variables of a process that say where a bucket is, and how to authenticate there.
+/// The environment variables that specify a bucket's location and credentials.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Environment(BTreeMap<String, Secret>);
 
 impl Environment {
-    /// Keeps those of the variables that count.
+    /// Collects the relevant variables and ignores the rest.
     pub fn new<T: AsRef<std::ffi::OsStr>>(variables: impl IntoIterator<Item = (T, T)>) -> Self {
         let counted = variables.into_iter().filter_map(|(name, value)| {
             let (name, value) = (name.as_ref().to_str()?, value.as_ref().to_str()?);
@@ -80,31 +80,34 @@ impl Environment {
     }
 }
 
-/// Settings of a store. All but the URL are for buckets alone.
+/// Object storage settings. All except the URL apply only to cloud buckets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StoreSettings {
     /// One of [`URL_FORMS`].
     pub url: String,
-    /// A compatible server, an emulator or a private endpoint; else the one in the cloud's variables, or the public one.
+    /// A compatible server, emulator or private endpoint. Defaults to the provider's environment
+    /// variables, then its public endpoint.
     pub endpoint: Option<String>,
-    /// Else `AWS_REGION`, `AWS_DEFAULT_REGION`, `us-east-1`.
+    /// Defaults to `AWS_REGION`, then `AWS_DEFAULT_REGION`, then `us-east-1`.
     pub region: Option<String>,
-    /// Puts the bucket in front of the endpoint's host, and not of the path. Amazon's endpoints are always asked so,
-    /// unless the name of the bucket has a dot.
+    /// Uses virtual-hosted-style rather than path-style requests. Amazon's endpoints always use
+    /// that style unless the bucket name contains a dot.
     pub is_bucket_in_host: bool,
-    /// Else those of the variables, the profile file, a web identity, the container, the instance.
+    /// Defaults to credentials from the environment, the profile file, a web identity, the
+    /// container or the instance, in that order.
     pub credentials: Option<Credentials>,
     pub encryption: Option<Encryption>,
-    /// Else the secrets in the variables, a service principal, a workload identity, a managed identity.
+    /// Defaults to secrets from the environment, a service principal, a workload identity or a
+    /// managed identity.
     pub azure_login: Option<AzureLogin>,
-    /// A credentials file for Google Cloud Storage; else the application default credentials.
+    /// A Google Cloud Storage credentials file. Defaults to the application default credentials.
     pub gcs_credentials_path: Option<String>,
     pub environment: Environment,
 }
 
 impl StoreSettings {
-    /// The store at a URL, with nothing else set.
+    /// Creates default settings for a URL.
     #[must_use]
     pub fn new(url: &str, environment: Environment) -> Self {
         Self {
@@ -120,7 +123,8 @@ impl StoreSettings {
         }
     }
 
-    /// The endpoint that requests go to; `None` for the cloud's public one, and for one in Azure's connection string.
+    /// Returns the custom endpoint, or `None` if the provider's public endpoint or the endpoint in
+    /// Azure's connection string applies.
     #[must_use]
     pub fn effective_endpoint(&self) -> Option<&str> {
         let variables: &[&str] = match self.kind() {
@@ -132,7 +136,7 @@ impl StoreSettings {
         self.endpoint.as_deref().or_else(in_variables)
     }
 
-    /// The region that requests to S3 are signed for.
+    /// Returns the region used to sign S3 requests.
     #[must_use]
     pub fn effective_region(&self) -> &str {
         let variable = |name| self.environment.get(name);
@@ -140,7 +144,8 @@ impl StoreSettings {
         named.or_else(|| variable("AWS_DEFAULT_REGION")).unwrap_or("us-east-1")
     }
 
-    /// Properties by which Iceberg's clients find the store, if they reach it at `endpoint`. They hold no credentials.
+    /// Returns the properties that Iceberg clients need to reach the bucket at `endpoint`. They
+    /// contain no credentials.
     #[must_use]
     pub fn iceberg_properties(&self, endpoint: Option<&str>) -> BTreeMap<&'static str, String> {
         let endpoint = endpoint.map(|endpoint| {
@@ -168,12 +173,12 @@ impl StoreSettings {
         properties
     }
 
-    /// The store. No request is sent.
+    /// Opens the object store without sending any request.
     ///
     /// # Errors
-    /// A sentence about the setting that is wrong.
+    /// Returns a message that describes the invalid setting.
     pub fn open(&self) -> Result<Arc<dyn ObjectStore>, String> {
-        let kind = self.kind().ok_or_else(|| format!("the URL of a store is {URL_FORMS}"))?;
+        let kind = self.kind().ok_or_else(|| format!("the object storage URL must be {URL_FORMS}"))?;
         self.check_settings_apply_to(kind)?;
         let (authority, path) = self.authority_and_path();
         Ok(match kind {
@@ -201,11 +206,12 @@ impl StoreSettings {
         rest.split_once('/').unwrap_or((rest, ""))
     }
 
-    /// Rejects the settings of another cloud, so that nobody relies on an encryption or an identity that is not used.
+    /// Rejects settings meant for a different provider, so that users do not rely on encryption or
+    /// credentials that are ignored.
     fn check_settings_apply_to(&self, kind: Kind) -> Result<(), String> {
         let is_other_cloud = matches!(kind, Kind::Azure | Kind::Gcs);
         if is_other_cloud && self.url.contains('?') {
-            return Err("the URL of a store has no query; a SAS token is a separate setting".into());
+            return Err("the object storage URL must have no query string; a SAS token is a separate setting".into());
         }
         let misplaced = [
             (is_other_cloud && self.region.is_some(), "a region", "s3"),

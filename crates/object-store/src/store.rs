@@ -1,4 +1,4 @@
-//! The operations of a store.
+//! The object storage interface.
 
 use std::fmt::Debug;
 use std::ops::Range;
@@ -6,35 +6,36 @@ use std::ops::Range;
 use async_trait::async_trait;
 use bytes::Bytes;
 
-/// Objects that one call of [`ObjectStore::list`] asks for.
+/// Number of objects requested per call to [`ObjectStore::list`].
 pub(crate) const PAGE_OBJECTS: usize = 1000;
 
-/// Failure of a request. Its text names the object, and no secret.
+/// A failed request. The message names the object and contains no secrets.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StoreError {
     #[error("{url} does not exist")]
     NotFound { url: String },
-    #[error("{url} exists already")]
+    #[error("{url} already exists")]
     AlreadyExists { url: String },
-    /// Settings, permissions or the key are wrong: the same request fails until a person changes something.
+    /// The settings, permissions or key are invalid. Retrying will not help until an operator fixes
+    /// them.
     #[error("the request for {url} was refused: {detail}")]
     Refused { url: String, detail: String },
-    /// The outcome is unknown: the request may have been carried out, or may be yet.
+    /// The outcome is unknown: the request may have taken effect, or may still do so.
     #[error("the request for {url} failed: {detail}")]
     Failed { url: String, detail: String },
 }
 
-/// Entry of a listing.
+/// An entry in a listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Object {
     pub key: String,
     pub bytes: u64,
-    /// Time of the write by the store's clock, in milliseconds since the Unix epoch.
+    /// Last modification time according to the server, in milliseconds since the Unix epoch.
     pub modified_ms: i64,
 }
 
-/// One response to a listing.
+/// One page of a listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Page {
     pub objects: Vec<Object>,
@@ -42,45 +43,48 @@ pub struct Page {
     pub is_last: bool,
 }
 
-/// A store of objects. An object is there whole or not at all, and is durable once its write has returned.
+/// An object store. Writes are atomic and are durable once they return.
 #[async_trait]
 pub trait ObjectStore: Debug + Send + Sync {
-    /// Address of an object for other programs: `s3://bucket/prefix/KEY`, `gs://…`, `abfss://…` or `file:///folder/KEY`.
+    /// Returns an object's URL for use by other programs: `s3://bucket/prefix/KEY`, `gs://…`,
+    /// `abfss://…` or `file:///directory/KEY`.
     fn url(&self, key: &str) -> String;
 
-    /// Writes an object, in place of any with this key.
+    /// Writes an object, replacing any object with the same key.
     async fn put(&self, key: &str, bytes: Bytes) -> Result<(), StoreError>;
 
-    /// Writes an object unless the key is taken. [`StoreError::AlreadyExists`] may be the answer to a repetition of this
-    /// very request.
+    /// Writes an object unless the key exists. A retry of this same request can also cause
+    /// [`StoreError::AlreadyExists`].
     async fn put_if_absent(&self, key: &str, bytes: Bytes) -> Result<(), StoreError>;
 
     /// Reads a whole object.
     async fn get(&self, key: &str) -> Result<Bytes, StoreError>;
 
-    /// Reads a range that is not empty and begins within the object. It is cut at the object's end.
+    /// Reads a non-empty range that starts within the object. The range is clamped to the object's
+    /// end.
     async fn get_range(&self, key: &str, range: Range<u64>) -> Result<Bytes, StoreError>;
 
-    /// Bytes of an object.
+    /// Returns an object's size in bytes.
     async fn size(&self, key: &str) -> Result<u64, StoreError>;
 
-    /// The next objects whose keys begin with the text `prefix` and follow `after`, in order; none at the end.
+    /// Returns the next page of objects whose keys start with `prefix` and sort after `after`, in
+    /// key order. An empty result marks the end.
     async fn list(&self, prefix: &str, after: Option<&str>) -> Result<Vec<Object>, StoreError>;
 
-    /// As [`ObjectStore::list`]. A store that bills requests overrides this to report its last page, which saves the
-    /// request for an empty one.
+    /// Like [`ObjectStore::list`], but also reports whether this is the last page. Backends that
+    /// bill per request override it to avoid requesting a final empty page.
     async fn list_page(&self, prefix: &str, after: Option<&str>) -> Result<Page, StoreError> {
         let objects = self.list(prefix, after).await?;
         Ok(Page { is_last: objects.is_empty(), objects })
     }
 
-    /// Deletes an object; fine if there is none.
+    /// Deletes an object. Succeeds if it does not exist.
     async fn delete(&self, key: &str) -> Result<(), StoreError>;
 
-    /// Begins an upload in parts and returns its id. Writers use [`crate::Upload`].
+    /// Starts a multipart upload and returns its ID. Writers should use [`crate::Upload`].
     async fn begin_upload(&self, key: &str) -> Result<String, StoreError>;
 
-    /// Writes the part with this index, from 0, and returns its tag.
+    /// Uploads the part with this zero-based index and returns its tag.
     async fn put_part(
         &self,
         key: &str,
@@ -89,7 +93,7 @@ pub trait ObjectStore: Debug + Send + Sync {
         bytes: Bytes,
     ) -> Result<String, StoreError>;
 
-    /// Joins the parts with these tags into the object.
+    /// Completes an upload by assembling the parts with these tags.
     async fn complete_upload(
         &self,
         key: &str,
@@ -97,15 +101,18 @@ pub trait ObjectStore: Debug + Send + Sync {
         tags: &[String],
     ) -> Result<(), StoreError>;
 
-    /// Ends all unfinished uploads of one key, of any process. Their parts are in no listing, and are billed. Azure
-    /// cannot end an upload, and discards its parts after a week, so this is no fence against a writer.
+    /// Aborts all incomplete uploads for a key, including those of other processes. Their parts are
+    /// billed even though listings do not show them.
+    ///
+    /// This does not fence a writer: Azure cannot abort an upload and only discards its parts after
+    /// a week.
     async fn abort_uploads(&self, key: &str) -> Result<(), StoreError>;
 }
 
-/// All objects whose keys begin with `prefix`, in order.
+/// Lists all objects whose keys start with `prefix`, in key order.
 ///
 /// # Errors
-/// As [`ObjectStore::list`].
+/// See [`ObjectStore::list`].
 pub async fn list_all(store: &dyn ObjectStore, prefix: &str) -> Result<Vec<Object>, StoreError> {
     let mut all: Vec<Object> = Vec::new();
     loop {
@@ -117,17 +124,17 @@ pub async fn list_all(store: &dyn ObjectStore, prefix: &str) -> Result<Vec<Objec
     }
 }
 
-/// Refuses keys that would name another place than they seem to.
+/// Rejects keys that could resolve to an unexpected path.
 pub(crate) fn check_key(store: &dyn ObjectStore, key: &str) -> Result<(), StoreError> {
     if key.split('/').any(|part| matches!(part, "" | "." | "..")) || key.contains(char::is_control)
     {
-        let detail = "a key has no control characters, and no part of it is empty, . or ..";
+        let detail = "a key must not contain control characters, or path segments that are empty, . or ..";
         return Err(StoreError::Refused { url: store.url(key), detail: detail.to_owned() });
     }
     Ok(())
 }
 
-/// The part of a range that lies within an object of `bytes`.
+/// Clamps a range to an object of size `bytes`. Fails if the result is empty.
 pub(crate) fn within(
     range: &Range<u64>,
     bytes: u64,
@@ -135,7 +142,7 @@ pub(crate) fn within(
 ) -> Result<Range<u64>, StoreError> {
     let within = range.start..range.end.min(bytes);
     if within.is_empty() {
-        let detail = format!("it has {bytes} bytes, and none of {range:?}");
+        let detail = format!("the object has {bytes} bytes, none of which are in the range {range:?}");
         return Err(StoreError::Refused { url, detail });
     }
     Ok(within)

@@ -1,4 +1,4 @@
-//! Objects that are written piece by piece.
+//! Writes objects incrementally using multipart uploads.
 
 use std::sync::Arc;
 
@@ -6,12 +6,13 @@ use bytes::{Bytes, BytesMut};
 
 use crate::{ObjectStore, StoreError};
 
-/// Smallest part, other than the last, that S3 takes.
+/// S3's minimum size for any part except the last.
 pub const PART_BYTES_MIN: usize = 5 << 20;
 
-/// An object that is being written, with at most one part in memory. One that fits into a part takes a single request.
+/// An upload in progress, which buffers at most one part. An object that fits in one part is
+/// written with a single request.
 ///
-/// After a failure, or a crash, [`ObjectStore::abort_uploads`] removes its parts.
+/// After a failure or crash, use [`ObjectStore::abort_uploads`] to remove the uploaded parts.
 #[derive(Debug)]
 pub struct Upload {
     store: Arc<dyn ObjectStore>,
@@ -23,17 +24,18 @@ pub struct Upload {
 }
 
 impl Upload {
-    /// An empty object. Nothing is sent yet.
+    /// Creates an empty upload without sending a request.
     #[must_use]
     pub fn new(store: Arc<dyn ObjectStore>, key: String, part_bytes: usize) -> Self {
         let part_bytes = part_bytes.max(1);
         Self { store, key, part_bytes, unsent: BytesMut::new(), id: None, tags: Vec::new() }
     }
 
-    /// Adds bytes, and sends the parts that they fill.
+    /// Appends bytes and uploads any parts that are now full.
     ///
     /// # Errors
-    /// A request failed. The bytes are kept: the next call, which may add none, sends them again.
+    /// Fails if a request fails. The bytes stay buffered, and the next call retries them even if it
+    /// appends nothing.
     pub async fn write(&mut self, bytes: &[u8]) -> Result<(), StoreError> {
         self.unsent.extend_from_slice(bytes);
         while self.unsent.len() > self.part_bytes {
@@ -42,17 +44,17 @@ impl Upload {
         Ok(())
     }
 
-    /// Bytes in memory.
+    /// Returns the number of buffered bytes.
     #[must_use]
     pub fn unsent_bytes(&self) -> usize {
         self.unsent.len()
     }
 
-    /// Sends the rest, and makes the object visible.
+    /// Uploads the remaining bytes and makes the object visible.
     ///
     /// # Errors
-    /// A request failed. The call may be repeated; if the store then knows the upload no longer, the first call may have
-    /// completed it.
+    /// Fails if a request fails. The call can be retried. If the upload is then not found, the
+    /// first call may have completed it.
     pub async fn finish(&mut self) -> Result<(), StoreError> {
         self.write(&[]).await?;
         let Some(id) = self.id.clone() else {

@@ -1,20 +1,21 @@
-//! The refusal of a value.
+//! The error for an invalid configuration value.
 
 use std::fmt;
 
-/// A refused value, with the words of Kafka's `ConfigException`.
+/// An invalid value. The message matches Kafka's `ConfigException`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Invalid {
-    /// The key; empty for a conflict between several.
+    /// The setting's name, or empty for a conflict between several settings.
     pub key: String,
-    /// The value as the message shows it; `None` for null.
+    /// The value as shown in the message, or `None` for null.
     pub value: Option<String>,
-    /// Kafka's reason. Some of its reasons are whole sentences, which begin with "Configuration" or "Missing".
+    /// Kafka's reason. A reason that starts with "Configuration" or "Missing" is a complete
+    /// sentence and is displayed on its own.
     pub reason: String,
 }
 
 impl Invalid {
-    /// The refusal of a configuration without a key that it must have.
+    /// Creates the error for a missing required setting.
     #[must_use]
     pub fn missing(key: &str) -> Self {
         let reason =

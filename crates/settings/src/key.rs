@@ -1,4 +1,4 @@
-//! One configuration key, and the texts of its values.
+//! The definition of a setting, and the parsing and formatting of its values.
 
 use std::collections::BTreeMap;
 
@@ -7,41 +7,44 @@ use crate::kind::{Kind, Value, list_items};
 use crate::rule::Rule;
 use crate::secrets::is_secret;
 
-/// The effect of setting a key.
+/// Whether a setting has an effect in Ottla.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
     Full,
-    /// None: accepted for the sake of existing files. The text gives the reason.
+    /// The setting has no effect but is accepted for compatibility with existing files. The string
+    /// explains why.
     None(&'static str),
-    /// None, though the key is there to protect, mask or narrow something: values that ask for it are refused. The text
-    /// gives the reason, and a way out where there is one.
+    /// The setting is unsupported, and values that enable it are rejected because it is meant to
+    /// protect, mask or restrict something. The string explains why and gives an alternative if
+    /// there is one.
     Refused(&'static str),
 }
 
-/// One configuration key.
+/// The definition of a setting.
 #[derive(Clone, Copy, Debug)]
 pub struct Key {
     pub name: &'static str,
     pub kind: Kind,
-    /// `None`: no default, Kafka's `null`.
+    /// The default value, or `None` if there is none (`null` in Kafka).
     pub default: Option<&'static str>,
     pub rule: Rule,
     pub effect: Effect,
-    /// Values beside the default with which a key without effect lacks nothing. Java's classes may stand
-    /// without their packages.
+    /// For an unsupported setting, the values other than the default that need no warning or error.
+    /// Java class names can omit their package.
     pub idle: &'static [&'static str],
-    /// One sentence for people.
+    /// A one-sentence description for users.
     pub doc: &'static str,
 }
 
 impl Key {
-    /// A key that takes any value of its type, has no default and has its full effect.
+    /// Defines a fully supported setting that accepts any value of its type and has no default.
     #[must_use]
     pub const fn new(name: &'static str, kind: Kind, doc: &'static str) -> Key {
         Key { name, kind, default: None, rule: Rule::Any, effect: Effect::Full, idle: &[], doc }
     }
 
-    /// A key that is accepted for the sake of existing files, for this reason.
+    /// Defines a setting that has no effect, for the given reason, but is accepted for
+    /// compatibility.
     #[must_use]
     pub const fn unused(
         name: &'static str,
@@ -52,7 +55,8 @@ impl Key {
         Key::new(name, kind, "").or(default).effect(Effect::None(reason))
     }
 
-    /// A key that would protect something, and is refused unless it has its default.
+    /// Defines an unsupported protective setting, which is rejected unless it has its default
+    /// value.
     #[must_use]
     pub const fn refused(
         name: &'static str,
@@ -63,40 +67,40 @@ impl Key {
         Key::new(name, kind, "").or(default).effect(Effect::Refused(reason))
     }
 
-    /// The key with a default.
+    /// Sets the default value.
     #[must_use]
     pub const fn or(self, default: &'static str) -> Key {
         Key { default: Some(default), ..self }
     }
 
-    /// The key with a rule.
+    /// Sets the validation rule.
     #[must_use]
     pub const fn rule(self, rule: Rule) -> Key {
         Key { rule, ..self }
     }
 
-    /// The key with another effect.
+    /// Sets the effect.
     #[must_use]
     pub const fn effect(self, effect: Effect) -> Key {
         Key { effect, ..self }
     }
 
-    /// The key with values that ask for nothing.
+    /// Sets the values that need no warning or error even though the setting is unsupported.
     #[must_use]
     pub const fn idle(self, idle: &'static [&'static str]) -> Key {
         Key { idle, ..self }
     }
 
-    /// True for passwords and other secrets, whose values are never shown.
+    /// Returns true for passwords and other secrets, whose values are never shown.
     #[must_use]
     pub fn is_secret(&self) -> bool {
         self.kind == Kind::Password || is_secret(self.name)
     }
 
-    /// Reads a value and checks it.
+    /// Parses and validates a value.
     ///
     /// # Errors
-    /// [`Invalid`] with Kafka's words for what is wrong.
+    /// Returns [`Invalid`] with Kafka's error message.
     pub fn read(&self, text: &str) -> Result<Value, Invalid> {
         let read = self.kind.read(text);
         let checked = read.and_then(|value| {
@@ -110,7 +114,8 @@ impl Key {
         })
     }
 
-    /// The value in a configuration. The default if there is none or an invalid one, null without a default.
+    /// Returns this setting's value in a configuration. A missing or invalid value falls back to
+    /// the default, or to null if there is no default.
     #[must_use]
     pub fn value_in(&self, given: &BTreeMap<String, String>) -> Value {
         let given = given.get(self.name).map(String::as_str);
@@ -118,16 +123,16 @@ impl Key {
         read.find_map(Result::ok).unwrap_or(Value::Null)
     }
 
-    /// Checks a value's type and range.
+    /// Validates a value's type and range.
     ///
     /// # Errors
-    /// [`Invalid`] with Kafka's words for what is wrong.
+    /// Returns [`Invalid`] with Kafka's error message.
     pub fn validate(&self, text: &str) -> Result<(), Invalid> {
         self.read(text).map(|_| ())
     }
 
-    /// The value as a refusal shows it: a number as Java prints it; of a list the wrong item, or the whole list as Java
-    /// prints it; anything else as it was given.
+    /// Formats a value for an error message. Numbers use Java's format. A list is shown as its
+    /// invalid item or in Java's list format. Anything else is shown as given.
     fn blamed(&self, given: &str) -> String {
         if self.is_secret() {
             return "[hidden]".to_owned();
@@ -147,8 +152,9 @@ impl Key {
         }
     }
 
-    /// A valid value as Kafka describes it: passwords as they are, all else without spaces around it,
-    /// numbers without sign or leading zeros, truth values in lower case, lists without spaces and repeated items.
+    /// Returns a valid value in the canonical form that Kafka reports. Passwords are unchanged and
+    /// all other values are trimmed. Numbers lose any plus sign and leading zeros, booleans are
+    /// lowercased, and lists lose spaces and duplicates.
     #[must_use]
     pub fn canonical(&self, text: &str) -> String {
         match self.kind.read(text) {
@@ -161,7 +167,7 @@ impl Key {
     fn list_text(&self, text: &str) -> String {
         let mut items: Vec<&str> = Vec::new();
         for item in list_items(text) {
-            // The validator of throttled replicas is the only one that keeps repetitions.
+            // Only the throttled replicas validator keeps duplicates.
             if matches!(self.rule, Rule::ThrottledReplicas) || !items.contains(&item) {
                 items.push(item);
             }
@@ -169,7 +175,7 @@ impl Key {
         items.join(",")
     }
 
-    /// True if a value asks for something that a key without effect does not give.
+    /// Returns true if the value requests behavior that an unsupported setting would not provide.
     #[must_use]
     pub fn asks(&self, value: &str) -> bool {
         let value = value.trim();
@@ -183,7 +189,8 @@ impl Key {
         };
         let is_default =
             self.default.map(|default| self.canonical(default)) == Some(self.canonical(value));
-        // Numbers of refused keys are limits, and one that is not positive limits nothing.
+        // Numeric values of rejected settings are limits, and zero or a negative value means no
+        // limit.
         let is_no_limit = matches!(self.effect, Effect::Refused(_))
             && match self.kind.read(value) {
                 Ok(Value::Number(limit)) => limit <= 0,

@@ -1,4 +1,4 @@
-//! Types of values, and values by their type.
+//! Setting types and typed values.
 
 use std::fmt;
 
@@ -14,13 +14,13 @@ pub enum Kind {
     Long,
     Double,
     List,
-    /// Name of a Java class, or of what stands for it here.
+    /// The name of a Java class or of its Ottla equivalent.
     Class,
     /// A secret, which is never shown.
     Password,
 }
 
-/// A value by its type.
+/// A typed value.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
     Null,
@@ -32,7 +32,7 @@ pub enum Value {
 }
 
 impl Kind {
-    /// The code of the type in a DescribeConfigs response.
+    /// Returns the type's code in a DescribeConfigs response.
     #[must_use]
     pub const fn code(self) -> i8 {
         match self {
@@ -48,7 +48,7 @@ impl Kind {
         }
     }
 
-    /// The type's name in messages and documentation.
+    /// Returns the type's name for messages and documentation.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -64,10 +64,10 @@ impl Kind {
         }
     }
 
-    /// Reads a value; spaces around it do not count, but in a password.
+    /// Parses a value. Surrounding whitespace is ignored, except in a password.
     ///
     /// # Errors
-    /// Kafka's reason against a text of another type.
+    /// Returns Kafka's error message if the string is not a valid value of this type.
     pub fn read(self, text: &str) -> Result<Value, String> {
         let trimmed = text.trim();
         match self {
@@ -91,7 +91,7 @@ impl Kind {
         format!("Not a number of type {}", self.name())
     }
 
-    /// True when a whole number fits the type.
+    /// Returns true if the integer is within the type's range.
     fn holds(self, number: i64) -> bool {
         match self {
             Self::Int => i32::try_from(number).is_ok(),
@@ -101,13 +101,13 @@ impl Kind {
     }
 }
 
-/// The items of a list value: separated by commas, trimmed; an empty value has none.
+/// Splits a list value on commas and trims each item. An empty value has no items.
 pub fn list_items(value: &str) -> impl Iterator<Item = &str> {
     let value = value.trim();
     value.split(',').map(str::trim).filter(move |_| !value.is_empty())
 }
 
-/// The value as Java prints it in messages.
+/// Formats the value as Java does in messages.
 impl fmt::Display for Value {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

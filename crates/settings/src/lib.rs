@@ -1,15 +1,17 @@
-//! Pure. Configuration keys as Kafka defines them: brokers, topics, groups, clients, Streams, Connect, connectors, the
-//! registry and SQL each keep tables of [`Key`]s, and this crate reads, checks, refuses and documents their values.
+//! Pure. Kafka-style configuration settings. Brokers, topics, groups, clients, Streams, Connect,
+//! connectors, the schema registry and SQL each define tables of [`Key`]s, and this crate parses,
+//! validates and documents their values.
 //!
 //! # Layout
-//! - [`key`]: one key, and the texts of its values
-//! - [`kind`]: types, and values by their type
-//! - [`rule`]: bounds on values beyond their type
-//! - [`invalid`]: the refusal of a value, in Kafka's words
-//! - [`values`]: values of a part's configuration, by key
-//! - [`review`](mod@review): notices about keys that are unknown or have no effect, refusals of those that would protect
-//! - [`page`]: tables of keys in the manual
-//! - `secrets`: settings that are not shown
+//! - [`key`]: the definition of a setting
+//! - [`kind`]: types and typed values
+//! - [`rule`]: validation rules beyond the type
+//! - [`invalid`]: the error for an invalid value, with Kafka's message
+//! - [`values`]: a component's parsed configuration
+//! - [`review`](mod@review): notices for settings that are unknown or have no effect, and errors
+//!   for unsupported protective settings
+//! - [`page`]: reference tables for the manual
+//! - `secrets`: redaction of sensitive values
 
 pub mod invalid;
 pub mod key;

@@ -1,5 +1,5 @@
-//! Tables of keys in the manual, as Markdown. A test of the crate that has the keys compares its page with the file, and
-//! writes it for `cargo xtask docs`:
+//! Renders Markdown reference tables for the manual. A test in the crate that defines the settings
+//! compares the rendered page with the file, and rewrites the file during `cargo xtask docs`:
 //!
 //! ```ignore
 //! #[path = "../../settings/tests/page/mod.rs"]
@@ -14,14 +14,16 @@
 use crate::key::{Effect, Key};
 use crate::rule::Rule;
 
-/// A table of keys: name, default, values, meaning. A key without effect says so, with the reason.
+/// Renders a table with each setting's name, default, valid values and description. A setting with
+/// no effect is marked, with the reason.
 #[must_use]
 pub fn rows<'k>(keys: impl IntoIterator<Item = &'k Key>) -> String {
     let rows = keys.into_iter().map(|key| row(key, &[]));
     table(&["key", "default", "values", "what it does"], rows)
 }
 
-/// As [`rows`], with one more column before the meaning: its head, and a cell for each key.
+/// Like [`rows`], but with an extra column before the description. `column` is its heading, and
+/// each setting is paired with its cell.
 #[must_use]
 pub fn rows_with<'k>(column: &str, keys: impl IntoIterator<Item = (&'k Key, String)>) -> String {
     let rows = keys.into_iter().map(|(key, cell)| row(key, &[cell]));

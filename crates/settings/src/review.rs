@@ -1,4 +1,5 @@
-//! Notices about keys that are unknown or have no effect, refusals of those that would protect.
+//! Reports settings that are unknown or have no effect, and rejects unsupported protective
+//! settings.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,12 +9,12 @@ use ottla_java::similar::nearest;
 use crate::invalid::Invalid;
 use crate::key::{Effect, Key};
 
-/// A key that the user should look at.
+/// A setting that the user should review.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
-    /// The part has no such key.
+    /// The component has no such setting.
     Unknown { key: String, nearest: Option<&'static str> },
-    /// The value has no effect here.
+    /// The value has no effect in Ottla.
     NoEffect { key: String, reason: &'static str },
 }
 
@@ -21,18 +22,18 @@ impl fmt::Display for Notice {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unknown { key, nearest: Some(near) } => {
-                write!(out, "unknown key {key} is ignored; hint: did you mean {near}?")
+                write!(out, "unknown setting {key} is ignored; hint: did you mean {near}?")
             }
-            Self::Unknown { key, nearest: None } => write!(out, "unknown key {key} is ignored"),
+            Self::Unknown { key, nearest: None } => write!(out, "unknown setting {key} is ignored"),
             Self::NoEffect { key, reason } => write!(out, "{key} has no effect: {reason}"),
         }
     }
 }
 
-/// Checks a configuration against the keys of a part.
+/// Checks a configuration against a component's settings.
 ///
 /// # Errors
-/// Every value that is invalid, or that asks for protection which is not served.
+/// Returns every value that is invalid or that requests unsupported protection.
 pub fn review(
     values: &BTreeMap<String, String>,
     keys: impl Iterator<Item = &'static Key>,

@@ -1,26 +1,28 @@
-//! Bounds on values beyond their type, with Kafka's words for what is out of them.
+//! Validation rules for values, with Kafka's error messages.
 
 use ottla_java::number::double_text;
 
 use crate::kind::{Kind, Value};
 
-/// A bound on values beyond their type.
+/// A constraint on a value in addition to its type.
 #[derive(Clone, Copy, Debug)]
 pub enum Rule {
     Any,
-    /// A list whose reader drops empty items, which Kafka refuses otherwise.
+    /// A list that may contain empty items, which its reader drops. Kafka rejects them in other
+    /// lists.
     AnyItems,
     AtLeast(i64),
-    /// A range. Kafka has whole numbers as bounds of some doubles too, and prints them so.
+    /// An inclusive range. Kafka also uses integer bounds for some doubles and prints them as
+    /// integers.
     Between(i64, i64),
     /// A range, or one value outside it that means "the codec's own default".
     BetweenOr(i64, i64, i64),
     /// A range of doubles whose bounds Kafka prints as doubles.
     Fraction(f64, f64),
     OneOf(&'static [&'static str]),
-    /// As `OneOf`; upper and lower case are the same.
+    /// Like `OneOf`, but case-insensitive.
     OneOfAnyCase(&'static [&'static str]),
-    /// A list whose items come from these; may be empty when `empty` holds.
+    /// A list of values from `items`. It can be empty only if `empty` is true.
     ListOf {
         items: &'static [&'static str],
         empty: bool,
@@ -28,15 +30,16 @@ pub enum Rule {
     NonEmpty,
     /// `[partition]:[broker],…` or `*`.
     ThrottledReplicas,
-    /// A rule of one part: `Err` has Kafka's reason. It gets the name of the key.
+    /// A custom validator, which receives the setting's name and value and returns Kafka's reason
+    /// in `Err`.
     Own(fn(&str, &Value) -> Result<(), String>),
 }
 
 impl Rule {
-    /// Checks a value that has the key's type.
+    /// Validates a value that already has the setting's type.
     ///
     /// # Errors
-    /// Kafka's reason against it.
+    /// Returns Kafka's reason for rejecting the value.
     pub fn check(self, name: &str, kind: Kind, value: &Value) -> Result<(), String> {
         let reason = match value {
             Value::Null | Value::Boolean(_) => None,
@@ -118,7 +121,7 @@ impl Rule {
             return Some(format!("Configuration '{name}' values must not be empty."));
         }
         let Rule::ListOf { items: choices, .. } = self else { return None };
-        // An item may come twice: Kafka drops the second one before it looks.
+        // Duplicates are allowed, because Kafka removes them before validating.
         let is_unknown = items.iter().any(|item| !choices.contains(&item.as_str()));
         is_unknown.then(|| format!("String must be one of: {}", choices.join(", ")))
     }

@@ -1,9 +1,10 @@
-//! Settings that are not shown to all who may see the others.
+//! Detects and redacts sensitive configuration values.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// True for a key whose value is a secret, by the names that Kafka and its connectors have for them.
+/// Returns true if a setting holds a secret, judging by the naming conventions of Kafka and its
+/// connectors.
 #[must_use]
 pub fn is_secret(key: &str) -> bool {
     const PARTS: [&str; 6] =
@@ -21,7 +22,8 @@ pub fn is_secret(key: &str) -> bool {
     PARTS.iter().any(|part| key.contains(part)) || ENDS.iter().any(|end| key.ends_with(end))
 }
 
-/// The text without the names and passwords that addresses in it have, as in `https://name:password@host`.
+/// Redacts the usernames and passwords of any URLs in a string, such as
+/// `https://name:password@host`.
 #[must_use]
 pub fn without_logins(text: &str) -> String {
     const START: &str = "://";
@@ -30,7 +32,7 @@ pub fn without_logins(text: &str) -> String {
     while let Some((before, address)) = rest.split_once(START) {
         shown.push_str(before);
         shown.push_str(START);
-        // A password may have a space or a slash, though a URL should have them encoded.
+        // A password may contain a space or slash, even though a URL should encode them.
         let word = address.split(char::is_whitespace).next().unwrap_or_default();
         let own = word.split(START).next().unwrap_or_default();
         let authority = address.split('/').next().unwrap_or_default();
@@ -45,7 +47,7 @@ pub fn without_logins(text: &str) -> String {
     without_oracle_logins(&(shown + rest))
 }
 
-/// Oracle's addresses have their own form: `jdbc:oracle:thin:name/password@host`.
+/// Redacts credentials in Oracle URLs, which have the form `jdbc:oracle:thin:name/password@host`.
 fn without_oracle_logins(text: &str) -> String {
     const START: &str = "jdbc:oracle:";
     let mut pieces = text.split(START);
@@ -65,7 +67,7 @@ fn without_oracle_logins(text: &str) -> String {
     shown
 }
 
-/// Settings whose `Debug` text has no secrets.
+/// Wraps a configuration so that its `Debug` output hides secrets.
 pub struct WithoutSecrets<'s>(pub &'s BTreeMap<String, String>);
 
 impl fmt::Debug for WithoutSecrets<'_> {

@@ -1,4 +1,4 @@
-//! Values of a part's configuration, by key.
+//! A component's parsed configuration.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,11 +6,11 @@ use std::time::Duration;
 use crate::key::Key;
 use crate::kind::Value;
 
-/// Values by key, as they are given or else by default. A key that the part does not have is null.
+/// The configured or default value of each setting. Unknown settings are null.
 pub struct Values(BTreeMap<&'static str, Value>);
 
 impl Values {
-    /// Reads a configuration by the keys of a part.
+    /// Parses a configuration using a component's setting definitions.
     #[must_use]
     pub fn read(
         given: &BTreeMap<String, String>,
@@ -19,7 +19,7 @@ impl Values {
         Self(keys.into_iter().map(|key| (key.name, key.value_in(given))).collect())
     }
 
-    /// Text of a key; `None` for null.
+    /// Returns a string setting, or `None` if it is null.
     #[must_use]
     pub fn text(&self, name: &str) -> Option<&str> {
         match self.0.get(name) {
@@ -28,19 +28,19 @@ impl Values {
         }
     }
 
-    /// Text of a key; empty for null.
+    /// Returns a string setting, or an empty string if it is null.
     #[must_use]
     pub fn string(&self, name: &str) -> String {
         self.text(name).unwrap_or_default().to_owned()
     }
 
-    /// A flag; false for null.
+    /// Returns a boolean setting, or false if it is null.
     #[must_use]
     pub fn flag(&self, name: &str) -> bool {
         self.0.get(name) == Some(&Value::Boolean(true))
     }
 
-    /// A whole number, if it fits the type that is asked for; `None` for null.
+    /// Returns an integer setting, or `None` if it is null or does not fit in `T`.
     #[must_use]
     pub fn number<T: TryFrom<i64>>(&self, name: &str) -> Option<T> {
         match self.0.get(name) {
@@ -49,13 +49,13 @@ impl Values {
         }
     }
 
-    /// A time in milliseconds; zero for null and for less than nothing.
+    /// Returns a millisecond setting as a duration, or zero if it is null or negative.
     #[must_use]
     pub fn millis(&self, name: &str) -> Duration {
         Duration::from_millis(self.number(name).unwrap_or(0))
     }
 
-    /// A list; empty for null.
+    /// Returns a list setting, or an empty list if it is null.
     #[must_use]
     pub fn list(&self, name: &str) -> &[String] {
         match self.0.get(name) {

@@ -1,4 +1,4 @@
-//! Values against their keys, with Kafka's words.
+//! Tests value validation against Kafka's error messages.
 
 use ottla_settings::{Effect, Invalid, Key, Kind, Notice, Rule, page, review};
 

@@ -1,8 +1,8 @@
-//! Limit of open files: those used least recently are closed for others.
+//! Limits the number of open files by closing the least recently used files.
 //!
-//! Shared by the logs of a broker. A closed file is opened again on demand; one that is being read, sent or
-//! synced stays open until that is done. Such a file still counts toward the limit, so that wide fetches cannot use up
-//! the descriptors that appends need.
+//! All of a broker's logs share the limit. An evicted file is reopened on demand. A file that is
+//! being read, sent or synced stays open until that operation finishes, and still counts toward the
+//! limit, so that fetches across many partitions cannot use up the descriptors that appends need.
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -13,19 +13,21 @@ use parking_lot::Mutex;
 use crate::File;
 use crate::disk::is_out_of_descriptors;
 
-/// Share of the files that is closed when the system runs out of descriptors before the limit.
+/// One in this many files is closed if the system runs out of descriptors before the limit is
+/// reached.
 const GIVEN_BACK_SHARE: usize = 4;
 
-/// Time of the last use and number of a file: the order in which files are closed.
+/// The eviction order: a file's last-use time, then its number.
 type Turn = (u64, u64);
 
 /// The open files of a broker's logs.
 #[derive(Debug)]
 pub struct Descriptors {
     most: usize,
-    /// Counts openings. Uses between two openings are of the same age.
+    /// Number of files opened so far, which serves as the LRU clock. All uses between two opens
+    /// have the same time.
     openings: AtomicU64,
-    /// By the use that was known when the file was placed here, which may not be its last.
+    /// Keyed by each file's last-use time at insertion, which may be stale.
     open: Mutex<BTreeMap<Turn, Arc<OpenFile>>>,
     /// Files that were evicted while they were in use.
     pinned: Mutex<Vec<Weak<dyn File>>>,
@@ -39,12 +41,12 @@ pub struct OpenFile {
     file: Arc<dyn File>,
     number: u64,
     used: AtomicU64,
-    /// The first half of its key in the table; changed under the table's lock alone.
+    /// The time component of the file's key in the table. Changed only under the table's lock.
     placed: AtomicU64,
 }
 
 impl OpenFile {
-    /// The file itself.
+    /// Returns the underlying file.
     pub fn file(&self) -> &Arc<dyn File> {
         &self.file
     }
@@ -58,7 +60,7 @@ impl Default for Descriptors {
 }
 
 impl Descriptors {
-    /// At most `most` files at once, and at least one.
+    /// Creates a limit of `most` open files, with a minimum of one.
     pub fn new(most: usize) -> Descriptors {
         Descriptors {
             most: most.max(1),
@@ -69,12 +71,13 @@ impl Descriptors {
         }
     }
 
-    /// Number of open files, without those that are closed and still being read.
+    /// Returns the number of open files, excluding evicted files that are still in use.
     pub fn open_files(&self) -> usize {
         self.open.lock().len()
     }
 
-    /// True when files that cannot be closed take up half of the limit. Reads that can wait should not open more.
+    /// Returns true if files that cannot be closed take up half of the limit. Reads that can wait
+    /// should not open more.
     pub fn is_congested(&self) -> bool {
         let limit = self.most.div_ceil(2);
         self.pinned_count.load(Ordering::Relaxed) >= limit && self.count_pinned() >= limit
@@ -105,10 +108,10 @@ impl Descriptors {
         }
     }
 
-    /// Opens a file, closing others when there are too many.
+    /// Opens a file, evicting others if too many are open.
     ///
     /// # Errors
-    /// As `open`.
+    /// Returns the error from `open`.
     pub fn open(&self, open: impl Fn() -> io::Result<Arc<dyn File>>) -> io::Result<Arc<OpenFile>> {
         loop {
             match open() {
@@ -134,12 +137,12 @@ impl Descriptors {
         admitted
     }
 
-    /// The file is used now.
+    /// Marks the file as recently used.
     pub fn used(&self, file: &OpenFile) {
         file.used.store(self.openings.load(Ordering::Relaxed), Ordering::Relaxed);
     }
 
-    /// Closes a file that is not used again.
+    /// Closes a file that will not be used again.
     pub fn close(&self, file: &OpenFile) {
         let mut open = self.open.lock();
         let closed = open.remove(&(file.placed.load(Ordering::Relaxed), file.number));
@@ -147,7 +150,7 @@ impl Descriptors {
         drop(closed);
     }
 
-    /// Closes some, since others need descriptors; returns how many.
+    /// Evicts some files to free descriptors, and returns how many.
     fn give_back(&self) -> usize {
         let mut open = self.open.lock();
         let count = open.len().div_ceil(GIVEN_BACK_SHARE);
@@ -159,7 +162,7 @@ impl Descriptors {
     }
 }
 
-/// Takes out the files that were used least recently.
+/// Removes and returns the least recently used files.
 fn take_oldest(open: &mut BTreeMap<Turn, Arc<OpenFile>>, count: usize) -> Vec<Arc<OpenFile>> {
     let mut taken = Vec::with_capacity(count);
     while taken.len() < count

@@ -1,7 +1,7 @@
-//! The disk: files read and written by position, directories, locks.
+//! The file system abstraction: positional file I/O, directories and locks.
 //!
-//! A write is in the page cache until [`File::sync_data`] or [`File::sync_all`] returns; a created,
-//! renamed or removed name is durable once [`Disk::sync_dir`] of its parent returns.
+//! A write is durable only once [`File::sync_data`] or [`File::sync_all`] returns. Creating,
+//! renaming or removing a file is durable only once [`Disk::sync_dir`] on its parent returns.
 use std::fmt::Debug;
 use std::io::{self, ErrorKind, IoSlice};
 use std::ops::Range;
@@ -14,59 +14,59 @@ use crate::room::ZEROS;
 /// Mode of [`Disk::open`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OpenMode {
-    /// Existing, for reading.
+    /// Opens an existing file for reading.
     Read,
-    /// Existing, for reading and writing.
+    /// Opens an existing file for reading and writing.
     Write,
-    /// Reading and writing; created when absent.
+    /// Opens a file for reading and writing, creating it if necessary.
     Create,
-    /// Reading and writing; refused when present.
+    /// Creates a file for reading and writing, and fails if it already exists.
     CreateNew,
-    /// Reading and writing; created when absent, emptied when present.
+    /// Creates or truncates a file for reading and writing.
     Truncate,
 }
 
-/// Entry of a directory.
+/// A directory entry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Entry {
     /// Name without its directory. Names that are not UTF-8 are not listed.
     pub name: String,
-    /// A directory, and not a file.
+    /// Whether the entry is a directory.
     pub is_dir: bool,
 }
 
 /// Metadata of a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Metadata {
-    /// Bytes.
+    /// Size in bytes.
     pub len: u64,
-    /// A directory, and not a file.
+    /// Whether the path is a directory.
     pub is_dir: bool,
     /// Last modification, milliseconds since the Unix epoch.
     pub modified_ms: i64,
 }
 
-/// An open file. Clones of the handle share the file; every call names its position.
+/// An open file. Cloned handles share the file, and every read and write specifies its offset.
 pub trait File: Debug + Send + Sync {
-    /// Reads at `offset`; may return less than asked. Zero means the end of the file.
+    /// Reads at `offset`, possibly fewer bytes than requested. Returns zero at the end of the file.
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize>;
 
-    /// Writes the slices one after the other at `offset`; may write less than given.
+    /// Writes the slices consecutively at `offset`. The write may be short.
     fn write_at(&self, slices: &[IoSlice<'_>], offset: u64) -> io::Result<usize>;
 
-    /// Current size in bytes.
+    /// Returns the current size in bytes.
     fn len(&self) -> io::Result<u64>;
 
-    /// True when the file has no bytes.
+    /// Returns true if the file is empty.
     fn is_empty(&self) -> io::Result<bool> {
         Ok(self.len()? == 0)
     }
 
-    /// Cuts the file, or extends it with zeros that take no room.
+    /// Truncates the file or extends it sparsely with zeros.
     fn set_len(&self, len: u64) -> io::Result<()>;
 
-    /// Reserves room for `len` bytes and sets the size to at least that. It never shortens the file, and must not run
-    /// concurrently with a write that extends the file.
+    /// Reserves space for `len` bytes and sets the size to at least `len`. It never shortens the
+    /// file, and must not run concurrently with a write that extends the file.
     fn allocate(&self, len: u64) -> io::Result<()>;
 
     /// Makes the written bytes and the size durable.
@@ -75,18 +75,18 @@ pub trait File: Debug + Send + Sync {
     /// Makes bytes and all metadata durable.
     fn sync_all(&self) -> io::Result<()>;
 
-    /// True when a read of this range would probably not wait for the disk: both ends are checked. Also true where
-    /// the system cannot tell.
+    /// Returns true if this range is probably in the page cache, judging by its two ends. Also
+    /// returns true if the system cannot tell.
     fn is_in_memory(&self, range: Range<u64>) -> bool {
         let _ = range;
         true
     }
 
-    /// The descriptor, where there is one, for `sendfile`.
+    /// Returns the file descriptor for `sendfile`, if there is one.
     fn as_fd(&self) -> Option<BorrowedFd<'_>>;
 }
 
-/// Exclusive lock, until it is dropped.
+/// An exclusive lock that is released on drop.
 pub trait Lock: Debug + Send + Sync {}
 
 /// A file system.
@@ -94,38 +94,38 @@ pub trait Disk: Debug + Send + Sync {
     /// Opens a file.
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>>;
 
-    /// Metadata of `path`; `NotFound` when it does not exist.
+    /// Returns the metadata of `path`, or `NotFound` if it does not exist.
     fn metadata(&self, path: &Path) -> io::Result<Metadata>;
 
     /// Sets the modification time (milliseconds since the Unix epoch).
     fn set_modified(&self, path: &Path, modified_ms: i64) -> io::Result<()>;
 
-    /// Creates a directory and its parents; fine when it exists.
+    /// Creates a directory and its parents. Succeeds if it already exists.
     fn create_dir_all(&self, path: &Path) -> io::Result<()>;
 
-    /// The entries of a directory, in name order.
+    /// Lists a directory's entries, sorted by name.
     fn read_dir(&self, path: &Path) -> io::Result<Vec<Entry>>;
 
-    /// Moves a file or directory; replaces a file that is in the way.
+    /// Renames a file or directory, replacing any file at the destination.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
 
     /// Removes a file.
     fn remove_file(&self, path: &Path) -> io::Result<()>;
 
-    /// Removes a directory and what it holds.
+    /// Removes a directory and its contents.
     fn remove_dir_all(&self, path: &Path) -> io::Result<()>;
 
-    /// Makes the names in a directory durable.
+    /// Makes a directory's entries durable.
     fn sync_dir(&self, path: &Path) -> io::Result<()>;
 
-    /// Total and free bytes of the file system that holds `path`.
+    /// Returns the total and free space of the file system that contains `path`.
     fn space(&self, path: &Path) -> io::Result<Space>;
 
-    /// Takes the exclusive lock on `path` (created when absent); `WouldBlock` when another process or this one
-    /// has it.
+    /// Takes an exclusive lock on `path`, creating the file if necessary. Returns `WouldBlock` if
+    /// this or another process holds the lock.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>>;
 
-    /// True when something is at `path`.
+    /// Returns true if `path` exists.
     fn exists(&self, path: &Path) -> io::Result<bool> {
         match self.metadata(path) {
             Ok(_) => Ok(true),
@@ -135,20 +135,22 @@ pub trait Disk: Debug + Send + Sync {
     }
 }
 
-/// True when a file has no room to grow: the disk is full, or the process may not write files that large.
+/// Returns true if a file cannot grow because the disk is full or a quota or file size limit was
+/// reached.
 pub fn is_without_room(error: &io::Error) -> bool {
     use ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
     matches!(error.kind(), StorageFull | QuotaExceeded | FileTooLarge)
 }
 
-/// True for `EMFILE` and `ENFILE`: this process, or the whole system, has no file descriptor left.
+/// Returns true for `EMFILE` and `ENFILE`, which mean that the process or system is out of file
+/// descriptors.
 pub fn is_out_of_descriptors(error: &io::Error) -> bool {
     const ENFILE: i32 = 23;
     const EMFILE: i32 = 24;
     matches!(error.raw_os_error(), Some(ENFILE | EMFILE))
 }
 
-/// Returns the text of an error, with a hint if a limit of the operating system caused it.
+/// Formats an error, with a hint if an operating system limit caused it.
 pub fn describe_error(error: &io::Error) -> String {
     if is_out_of_descriptors(error) {
         format!("{error}; hint: raise the limit on open files (ulimit -n)")
@@ -157,16 +159,16 @@ pub fn describe_error(error: &io::Error) -> String {
     }
 }
 
-/// Room in a file system.
+/// The capacity and free space of a file system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Space {
-    /// All bytes it can hold.
+    /// Total capacity in bytes.
     pub total_bytes: u64,
     /// Bytes that this process may still use.
     pub free_bytes: u64,
 }
 
-/// Fills `buffer` from `offset`; `UnexpectedEof` when the file is shorter.
+/// Fills `buffer` from `offset`. Returns `UnexpectedEof` if the file is too short.
 pub fn read_exact_at(file: &dyn File, buffer: &mut [u8], offset: u64) -> io::Result<()> {
     let filled = read_up_to(file, buffer, offset)?;
     if filled < buffer.len() {
@@ -210,8 +212,8 @@ pub fn write_all_at(
     Ok(())
 }
 
-/// Writes at least the first `needed` bytes of `slices`; returns how many were written. What comes
-/// after them is welcome where the disk has room for it.
+/// Writes at least the first `needed` bytes of `slices` and returns the number written. The
+/// remaining bytes are optional and may be omitted if the disk is full.
 pub fn write_needed_at(
     file: &dyn File,
     mut slices: &mut [IoSlice<'_>],
@@ -234,7 +236,8 @@ pub fn write_needed_at(
     Ok(written)
 }
 
-/// Writes the first `len` bytes again as they are, so that the next sync has them to write.
+/// Rewrites the first `len` bytes unchanged, which marks them dirty so that the next sync flushes
+/// them.
 pub fn write_again(file: &dyn File, len: u64) -> io::Result<()> {
     const PIECE_BYTES: u64 = 1 << 20;
     let mut piece = vec![0; len.min(PIECE_BYTES) as usize];
@@ -259,14 +262,14 @@ pub fn fill_with_zeros(file: &dyn File, range: Range<u64>) -> io::Result<()> {
     Ok(())
 }
 
-/// Contents of a file, refused above `len_max` bytes.
+/// Reads a whole file. Fails if it is larger than `len_max` bytes.
 pub fn read_file(disk: &dyn Disk, path: &Path, len_max: u64) -> io::Result<Vec<u8>> {
     let file = disk.open(path, OpenMode::Read)?;
     let len = file.len()?;
     if len > len_max {
         return Err(io::Error::new(
             ErrorKind::FileTooLarge,
-            format!("{} bytes where at most {len_max} make sense", len),
+            format!("the file has {} bytes, which exceeds the limit of {len_max}", len),
         ));
     }
     let mut contents = vec![0; len as usize];
@@ -275,8 +278,8 @@ pub fn read_file(disk: &dyn Disk, path: &Path, len_max: u64) -> io::Result<Vec<u
     Ok(contents)
 }
 
-/// Replaces `path` by `contents` so that a crash leaves the old file or the new one, never a mixture:
-/// write beside it, sync, rename, sync the directory.
+/// Atomically replaces `path` with `contents`, so that a crash leaves either the old file or the
+/// new file. Writes and syncs a temporary file, renames it, and syncs the directory.
 pub fn replace_file(disk: &dyn Disk, path: &Path, contents: &[u8]) -> io::Result<()> {
     write_and_rename(disk, path, contents, true)?;
     match path.parent() {
@@ -285,8 +288,8 @@ pub fn replace_file(disk: &dyn Disk, path: &Path, contents: &[u8]) -> io::Result
     }
 }
 
-/// Like [`replace_file`] without waiting for the disk: readers see the old file or the new one, a
-/// crash may leave either or an empty file. For what can be rebuilt.
+/// Like [`replace_file`], but without syncing. Readers see either the old or the new file, but a
+/// crash may also leave an empty file. Use it only for data that can be rebuilt.
 pub fn replace_file_unsynced(disk: &dyn Disk, path: &Path, contents: &[u8]) -> io::Result<()> {
     write_and_rename(disk, path, contents, false)
 }
@@ -296,7 +299,7 @@ fn write_and_rename(disk: &dyn Disk, path: &Path, contents: &[u8], sync: bool) -
     let file = disk.open(&temporary, OpenMode::Truncate)?;
     let written = write_all_at(file.as_ref(), &mut [IoSlice::new(contents)], 0);
     if written.as_ref().is_err_and(is_without_room) {
-        // What it has taken is missing elsewhere. The first error counts.
+        // Free the space that the partial file uses. The write error is the one to report.
         let _ = disk.remove_file(&temporary);
     }
     written?;
@@ -306,7 +309,7 @@ fn write_and_rename(disk: &dyn Disk, path: &Path, contents: &[u8], sync: bool) -
     disk.rename(&temporary, path)
 }
 
-/// The name Kafka writes a file under before it takes its place.
+/// Returns the temporary name that Kafka uses for a file before renaming it into place.
 fn temporary_path(path: &Path) -> PathBuf {
     let mut name = path.file_name().unwrap_or_default().to_os_string();
     name.push(".tmp");

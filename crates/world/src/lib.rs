@@ -1,15 +1,19 @@
-//! Access to clock, disk and randomness, behind small object-safe traits.
+//! Access to the clock, disk and randomness through small object-safe traits.
 //!
-//! No crate above this one opens a file, asks the time or draws a random number itself, so that a test can run
-//! the same code on a disk that loses unsynced writes and on a clock that it moves by hand.
+//! Crates that depend on this one never open files, read the time or generate random numbers
+//! directly. Tests can therefore run the same code with a manual clock and a disk that loses
+//! unsynced writes.
 //!
 //! # Layout
-//! - [`Clock`] and [`Random`] come from `ottla-clock`; [`steady`]: time for deadlines in memory
-//! - [`disk`]: the traits [`disk::Disk`] and [`disk::File`]; atomic replacement of a file; [`lines`]: small
-//!   text files as Kafka writes them
-//! - [`descriptors`]: limit of open files; [`room`]: zeros ahead of a file that grows fast
-//! - [`real`]: the machine itself; [`platform`]: the choice between calls of Linux and portable ones
-//! - [`memory`]: a disk in memory with faults and crashes from a seed; a clock moved by hand
+//! - [`Clock`] and [`Random`]: re-exported from `ottla-clock`
+//! - [`steady`]: monotonic time for in-memory deadlines
+//! - [`disk`]: the [`disk::Disk`] and [`disk::File`] traits, and atomic file replacement
+//! - [`lines`]: Kafka's checkpoint file format
+//! - [`descriptors`]: the limit on open files
+//! - [`room`]: zero padding at the end of fast-growing files
+//! - [`real`]: implementations backed by the operating system
+//! - [`platform`]: the choice between Linux-specific and portable system calls
+//! - [`memory`]: an in-memory disk with seeded faults and crashes, and a manual clock
 pub mod descriptors;
 pub mod disk;
 pub mod lines;

@@ -1,4 +1,4 @@
-//! Small text files as Kafka writes its checkpoints: a version, a count, one entry a line.
+//! Kafka's checkpoint file format: a version, an entry count, and one entry per line.
 
 use std::fmt::Write as _;
 use std::io::{self, ErrorKind};
@@ -8,11 +8,11 @@ use crate::disk::{Disk, read_file};
 
 const VERSION: &str = "0";
 
-/// Reads the entries of such a file, refused above `len_max` bytes; none when there is no file, or nothing
-/// in it.
+/// Reads the entries of a checkpoint file. A missing or empty file has no entries.
 ///
 /// # Errors
-/// `InvalidData`, saying why, when it is not whole.
+/// Returns `InvalidData` with the reason if the file is truncated or malformed, and `FileTooLarge`
+/// if it exceeds `len_max` bytes.
 pub fn read<T>(
     disk: &dyn Disk,
     path: &Path,
@@ -32,7 +32,7 @@ fn entries<T>(bytes: Vec<u8>, parse: impl Fn(&str) -> Option<T>) -> Result<Vec<T
     let text = String::from_utf8(bytes).map_err(|_| "it is not text")?;
     // A crash may have cut the last number short.
     if !text.is_empty() && !text.ends_with('\n') {
-        return Err("its last line has no end".to_owned());
+        return Err("its last line is incomplete".to_owned());
     }
     let mut lines = text.lines();
     match lines.next() {
@@ -41,18 +41,18 @@ fn entries<T>(bytes: Vec<u8>, parse: impl Fn(&str) -> Option<T>) -> Result<Vec<T
         Some(other) => return Err(format!("unrecognized version {other:?}")),
     }
     let count = lines.next().and_then(|line| line.parse::<usize>().ok());
-    let count = count.ok_or("its second line is no count")?;
+    let count = count.ok_or("its second line is not an entry count")?;
     let mut entries = Vec::new();
     for line in lines {
         entries.push(parse(line).ok_or_else(|| format!("malformed line {line:?}"))?);
     }
     if entries.len() != count {
-        return Err(format!("it says {count} entries and holds {}", entries.len()));
+        return Err(format!("it declares {count} entries but contains {}", entries.len()));
     }
     Ok(entries)
 }
 
-/// The text of such a file.
+/// Formats entries as a checkpoint file.
 pub fn text(entries: impl ExactSizeIterator<Item = String>) -> String {
     let mut text = format!("{VERSION}\n{}\n", entries.len());
     for entry in entries {

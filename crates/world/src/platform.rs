@@ -1,14 +1,14 @@
-//! The choice between system calls that only Linux has and their portable replacements.
+//! Chooses between Linux-specific system calls and their portable replacements.
 //!
-//! The replacements are compiled on every system. `OTTLA_PORTABLE_IO=1` selects them on Linux too, so that the code
-//! that runs on macOS can be tested there.
+//! The replacements are compiled on every platform. `OTTLA_PORTABLE_IO=1` selects them on Linux
+//! too, so that the code that runs on macOS can be tested there.
 use std::ffi::OsStr;
 use std::sync::LazyLock;
 
 /// Environment variable that selects the portable implementations, unless it is empty or `0`.
 const PORTABLE_IO: &str = "OTTLA_PORTABLE_IO";
 
-/// Returns true if this process avoids the calls that only Linux has. The environment is read once.
+/// Returns true if this process avoids Linux-specific system calls. The environment is read once.
 pub fn uses_portable_io() -> bool {
     static IS_PORTABLE: LazyLock<bool> = LazyLock::new(|| {
         !cfg!(target_os = "linux") || is_enabled(std::env::var_os(PORTABLE_IO).as_deref())

@@ -1,21 +1,23 @@
-//! Zeros written ahead of the end of a file that grows fast.
+//! Pads a fast-growing file with zeros after its last record.
 //!
-//! A file system looks for memory whenever a file grows. Growing by 64 KiB at a time costs less than
-//! half of growing by batches of 16 KB whose ends lie anywhere: 0.27 instead of 0.42 CPU-seconds a
-//! GB on ext4. A slow log is written exactly; a fast one is cut to size once it is quiet, rolled or
-//! closed. After a crash recovery finds zeros where a batch should begin, and cuts them off.
+//! The file system allocates memory whenever a file grows. Growing in aligned 64 KiB steps is
+//! cheaper than growing by unaligned 16 KB batches: 0.27 instead of 0.42 CPU-seconds per GB on
+//! ext4.
+//!
+//! A slow log gets no padding. A fast log is truncated to its real size when it becomes idle, rolls
+//! or closes. After a crash, recovery finds zeros where a batch should start and truncates them.
 
 /// A file grows to a multiple of this.
 pub const ROOM_BYTES: usize = 64 * 1024;
 
-/// A file that took longer for its last 64 KiB is not fast; one that was not written for so long is
-/// quiet.
+/// A file is considered fast if it wrote its last 64 KiB within this time, and idle if it has not
+/// been written for this long.
 pub const QUIET_MS: i64 = 250;
 
 /// Zeros to copy from.
 pub static ZEROS: [u8; ROOM_BYTES] = [0; ROOM_BYTES];
 
-/// Space of a file behind its records.
+/// Tracks the space in a file after its last record.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Room {
     /// End of the space that records may fill without the file growing.
@@ -24,17 +26,17 @@ pub struct Room {
     crossed_ms: Option<i64>,
     /// Time of the last write.
     written_ms: i64,
-    /// True when zeros were written ahead, and not merely reserved.
+    /// Whether zero padding was written, as opposed to space only being reserved.
     has_zeros: bool,
 }
 
 impl Room {
-    /// Room that lies there for good, as Kafka's `preallocate` makes it.
+    /// Creates the state for permanently reserved space, as with Kafka's `preallocate`.
     pub fn preallocated(end: u64) -> Room {
         Room { end, ..Room::default() }
     }
 
-    /// Number of zeros to write behind records that will end at `end`.
+    /// Returns the number of zeros to write after records that will end at `end`.
     pub fn ahead(&self, end: u64, now_ms: i64) -> usize {
         let is_fast =
             self.crossed_ms.is_some_and(|crossed| (0..QUIET_MS).contains(&(now_ms - crossed)));
@@ -45,7 +47,7 @@ impl Room {
         (ROOM_BYTES - over) % ROOM_BYTES
     }
 
-    /// Records now reach from `start` to `end`, with zeros behind them.
+    /// Records a write from `start` to `end`, followed by `zeros` bytes of padding.
     pub fn written(&mut self, start: u64, end: u64, zeros: u64, now_ms: i64) {
         if start / ROOM_BYTES as u64 != end / ROOM_BYTES as u64 {
             self.crossed_ms = Some(now_ms);
@@ -55,7 +57,8 @@ impl Room {
         self.written_ms = now_ms;
     }
 
-    /// True when zeros have to be cut off behind records that end at `end`; `None` while the file is written.
+    /// Returns whether the padding after `end` should be truncated, or `None` if the file is padded
+    /// but still being written.
     pub fn is_left_over(&self, end: u64, now_ms: i64) -> Option<bool> {
         if !self.is_ahead_of(end) {
             return Some(false);
@@ -64,7 +67,7 @@ impl Room {
         is_quiet.then_some(true)
     }
 
-    /// True when zeros lie behind records that end at `end`.
+    /// Returns true if there is padding after the records that end at `end`.
     pub fn is_ahead_of(&self, end: u64) -> bool {
         self.has_zeros && self.end > end
     }
@@ -76,7 +79,7 @@ mod tests {
 
     const ROOM: u64 = ROOM_BYTES as u64;
 
-    /// Writes `bytes` at each of these times; returns the zeros behind each.
+    /// Simulates writes of the given sizes and times, and returns the padding after each.
     fn write(room: &mut Room, writes: &[(u64, i64)]) -> Vec<usize> {
         let mut start = 0;
         let mut ahead = Vec::new();
@@ -94,7 +97,8 @@ mod tests {
     fn fast_file_grows_by_whole_pieces() {
         let fast =
             write(&mut Room::default(), &[(60_000, 0), (10_000, 10), (10_000, 20), (60_000, 30)]);
-        // The first piece has no piece before it, and the second grew before it was known to be fast.
+        // The first block has no predecessor, and the second was started before the file was known
+        // to be fast.
         assert_eq!(fast, [0, 0, 2 * ROOM_BYTES - 80_000, 3 * ROOM_BYTES - 140_000]);
         let slow = write(&mut Room::default(), &[(70_000, 0), (10_000, QUIET_MS), (60_000, 999)]);
         assert_eq!(slow, [0, 0, 0]);

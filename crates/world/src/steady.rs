@@ -1,15 +1,15 @@
-//! Time for sessions, time-outs and every other deadline that lives in memory.
+//! Monotonic time for sessions, timeouts and all other in-memory deadlines.
 //!
-//! Wall clocks step: NTP at boot, a resumed machine, an operator. What has to pass is counted from here;
-//! timestamps that are written down come from [`Clock::now_ms`].
+//! The wall clock can jump because of NTP at boot, a machine resuming, or an operator. Measure
+//! elapsed time with this clock, and take persisted timestamps from [`Clock::now_ms`].
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::Clock;
 
-/// Milliseconds since the Unix epoch that follow the monotonic clock: the wall time of its creation, and
-/// what has passed since.
+/// A monotonic clock in milliseconds since the Unix epoch: the wall-clock time at its creation plus
+/// the time elapsed since.
 #[derive(Clone)]
 pub struct SteadyClock {
     clock: Arc<dyn Clock>,
@@ -18,14 +18,15 @@ pub struct SteadyClock {
 }
 
 impl SteadyClock {
-    /// A steady clock that begins with the wall time of `clock`.
+    /// Creates a steady clock that starts at the current wall-clock time of `clock`.
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>) -> Self {
         let (began_ms, began) = (clock.now_ms(), clock.monotonic());
         Self { clock, began_ms, began }
     }
 
-    /// Milliseconds since the Unix epoch, as of the wall clock at the beginning. Never goes back or jumps.
+    /// Returns milliseconds since the Unix epoch, anchored to the wall clock at creation. The value
+    /// never decreases or jumps.
     #[must_use]
     pub fn now_ms(&self) -> i64 {
         let elapsed = self.clock.monotonic().saturating_sub(self.began);

@@ -1,4 +1,4 @@
-//! Input of the assignors.
+//! The input to the server-side assignors, and the selection of an assignor by name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,13 +21,13 @@ pub(crate) struct Subscriber {
 #[derive(Clone, Debug)]
 pub(crate) struct GroupSpec {
     pub(crate) members: BTreeMap<String, Subscriber>,
-    /// Number of partitions by topic.
+    /// Partition count of each topic.
     pub(crate) partitions: BTreeMap<Uuid, i32>,
     /// Set if all members subscribe to the same topics.
     pub(crate) is_homogeneous: bool,
 }
 
-/// Server-side assignors, by `group.consumer.assignors`.
+/// A server-side assignor that can be listed in `group.consumer.assignors`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Assignor {
     Uniform,
@@ -35,7 +35,7 @@ pub enum Assignor {
 }
 
 impl Assignor {
-    /// Assignor by its name, or by its class in Apache Kafka.
+    /// Looks up an assignor by its name or by its Apache Kafka class name.
     #[must_use]
     pub fn of_name(name: &str) -> Option<Self> {
         const PACKAGE: &str = "org.apache.kafka.coordinator.group.assignor.";
@@ -54,7 +54,7 @@ impl Assignor {
         }
     }
 
-    /// Target assignment of each member.
+    /// Computes the target assignment of each member.
     pub(crate) fn assign(self, spec: &GroupSpec) -> BTreeMap<String, Assignment> {
         match self {
             Self::Range => range::assign(spec),

@@ -1,7 +1,8 @@
-//! Uniform assignor for members with different subscriptions.
+//! The uniform assignor for members with heterogeneous subscriptions.
 //!
-//! Members keep the partitions that they still subscribe to, free ones go to the least loaded subscriber, and then
-//! partitions move from the most to the least loaded members, topic by topic, until nothing more is gained.
+//! Members first keep their partitions of topics that they still subscribe to. Each unassigned
+//! partition then goes to the least loaded subscriber. Finally, partitions move from the most
+//! loaded to the least loaded members, topic by topic, until the balance stops improving.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +12,8 @@ use ottla_wire::Uuid;
 use super::GroupSpec;
 use crate::consumer::Assignment;
 
-/// Most rounds over all topics: overlapping subscriptions may take many rounds for ever smaller gains.
+/// Maximum number of balancing passes over all topics. Overlapping subscriptions can take many
+/// passes with diminishing returns.
 const ROUNDS_MAX: usize = 16;
 
 struct Balance<'a> {
@@ -71,8 +73,8 @@ impl<'a> Balance<'a> {
         }
     }
 
-    /// Topics in the order of assignment: many partitions for each subscriber first, then few subscribers, which leave
-    /// the least choice.
+    /// Returns the topics in assignment order. Topics with more partitions per subscriber come
+    /// first. Ties go to the topic with fewer subscribers, because it leaves the least choice.
     fn topics(&self) -> Vec<Uuid> {
         let mut topics: Vec<Uuid> = self.subscribers.keys().copied().collect();
         topics.sort_by(|one, other| {
@@ -86,7 +88,7 @@ impl<'a> Balance<'a> {
         topics
     }
 
-    /// Subscribers of a topic, the least loaded first.
+    /// Returns the subscribers of a topic, least loaded first.
     fn by_load(&self, topic: &Uuid) -> BTreeSet<(usize, usize)> {
         self.subscribers[topic].iter().map(|index| (self.loads[*index], *index)).collect()
     }

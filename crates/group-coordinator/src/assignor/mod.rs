@@ -1,12 +1,12 @@
-//! Pure. Server-side assignors (KIP-848). The same input has the same result, whatever the order in which members
-//! joined.
+//! Pure. Server-side assignors (KIP-848). The same input always gives the same result, regardless
+//! of the order in which members joined.
 //!
 //! # Layout
-//! - `group_spec`: input of the assignors
-//! - `uniform`: equal shares and few moves, for members with the same subscription
-//! - `mixed`: the same for members with different subscriptions
-//! - `range`: a range of partitions of each topic
-//! - [`simple`]: the assignor of share groups
+//! - `group_spec`: the input to the assignors
+//! - `uniform`: balanced, sticky assignment for members with the same subscription
+//! - `mixed`: balanced, sticky assignment for members with different subscriptions
+//! - `range`: assigns each member a range of partitions from each topic
+//! - [`simple`]: the share group assignor
 mod group_spec;
 mod mixed;
 mod range;

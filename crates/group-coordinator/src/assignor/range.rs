@@ -1,7 +1,8 @@
-//! Range assignor: every member gets a contiguous range of each topic that it subscribes to.
+//! The range assignor: every member gets a contiguous range of partitions from each topic that it
+//! subscribes to.
 //!
-//! Members are ordered by instance id, then by member id, so that static members keep their ranges and topics with the
-//! same number of partitions are assigned alike.
+//! Members are sorted by instance ID, then by member ID, so that static members keep their ranges
+//! and topics with the same partition count are co-partitioned.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +15,7 @@ use crate::consumer::Assignment;
 struct Shares {
     partitions: i32,
     each: i32,
-    /// Members that get one partition more.
+    /// Number of members that still get an extra partition.
     extra: i32,
     next: i32,
 }

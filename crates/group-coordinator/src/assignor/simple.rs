@@ -1,18 +1,19 @@
-//! Assignor of share groups: several members may have a partition.
+//! The share group assignor, which can assign a partition to several members.
 //!
-//! Each partition goes to the same number of members, ⌈members ÷ partitions⌉, and the members' shares differ by one at
-//! most. Present assignments are kept as far as these numbers allow.
+//! Each partition goes to the same number of members, ⌈members ÷ partitions⌉, and the members'
+//! quotas differ by at most one. Current assignments are preserved as far as these limits allow.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_wire::Uuid;
 
-/// Name in descriptions.
+/// The assignor name reported by ShareGroupDescribe.
 pub(crate) const NAME: &str = "simple";
 
 type Partition = (Uuid, i32);
 
-/// Pairs of members and partitions. `is_current` says whether a member has a partition now.
+/// Returns the assignment as (member, partition) pairs. `is_current` reports whether a partition is
+/// currently assigned to a member.
 pub(crate) fn assign<'a>(
     members: &[&'a str],
     partitions: &[Partition],
@@ -26,7 +27,7 @@ pub(crate) fn assign<'a>(
     let mut owners: BTreeMap<Partition, usize> =
         partitions.iter().map(|partition| (*partition, 0)).collect();
     let mut assigned: Vec<BTreeSet<Partition>> = vec![BTreeSet::new(); members.len()];
-    // Numbers of partitions that each member may still get.
+    // The remaining quota of each member.
     let bound = |index: usize| (total * index).div_ceil(members.len());
     let mut room: Vec<usize> =
         (0..members.len()).map(|index| bound(index + 1) - bound(index)).collect();
@@ -39,7 +40,7 @@ pub(crate) fn assign<'a>(
             }
         }
     }
-    // Members take turns, so that the partitions of a topic are spread.
+    // Assign round-robin to spread each topic's partitions across members.
     let mut next = 0;
     for (partition, owners) in &mut owners {
         for _ in 0..members.len() {

@@ -1,4 +1,4 @@
-//! Balance and stickiness of the assignors.
+//! Tests that the assignors are balanced and sticky.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,7 +12,8 @@ fn id(topic: u8) -> Uuid {
     Uuid::from_halves(0, u64::from(topic))
 }
 
-/// Input with members and their topics, and topics with their numbers of partitions.
+/// Builds an assignor input from members with their subscriptions and topics with their partition
+/// counts.
 fn spec(members: &[(&str, &[u8])], topics: &[(u8, i32)]) -> GroupSpec {
     let sets: BTreeSet<&[u8]> = members.iter().map(|(_, topics)| *topics).collect();
     let members = members.iter().map(|(member, topics)| {
@@ -42,7 +43,7 @@ fn sizes(assignments: &BTreeMap<String, Assignment>) -> Vec<usize> {
     assignments.values().map(size).collect()
 }
 
-/// Number of partitions that have a new owner.
+/// Counts the partitions that have a new owner.
 fn moves(spec: &GroupSpec, assignments: &BTreeMap<String, Assignment>) -> usize {
     let gained = assignments.iter().flat_map(|(member, assignment)| {
         let before = &spec.members[member].current;
@@ -132,8 +133,8 @@ fn different_subscriptions_are_balanced_as_far_as_possible() {
     assert_eq!(sizes(&second), [10, 5, 5]);
 }
 
-/// Members join, leave and change their subscriptions. After each change every partition has one owner, and shares are
-/// even.
+/// Members join, leave and change their subscriptions. After each change, every partition has one
+/// owner and the assignment is balanced.
 #[test]
 fn every_sequence_of_changes_is_balanced() {
     for seed in 0..200_u64 {
@@ -163,7 +164,8 @@ fn every_sequence_of_changes_is_balanced() {
             let mut spec = spec(&members, &topics);
             spec.is_homogeneous = same;
             keep_assignments(&mut spec, &assignments);
-            // Topics never lose partitions in a cluster, but here each round has a cluster of its own.
+            // A real topic never loses partitions, but here each round generates new partition
+            // counts.
             for member in spec.members.values_mut() {
                 let mut current = Assignment::clone(&member.current);
                 for (topic, partitions) in &mut current {

@@ -1,5 +1,5 @@
-//! Uniform assignor for members with the same subscription: shares differ by one partition at most, with as few moves
-//! as that allows.
+//! The uniform assignor for members with the same subscription. Assignment sizes differ by at most
+//! one partition, and as few partitions as possible are moved.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,12 +8,12 @@ use ottla_wire::Uuid;
 use super::{GroupSpec, Subscriber};
 use crate::consumer::Assignment;
 
-/// Remaining shares.
+/// The partition quotas that remain to be allocated.
 struct Quotas {
     each: usize,
-    /// Members that may have one partition more.
+    /// Number of members that can still get an extra partition.
     extra: usize,
-    /// Members without a share so far.
+    /// Number of members that have no quota yet.
     members_left: usize,
 }
 
@@ -52,7 +52,7 @@ pub(super) fn assign(spec: &GroupSpec) -> BTreeMap<String, Assignment> {
     assignments
 }
 
-/// Partitions that a member keeps, and the number that it has still room for.
+/// Returns the partitions that a member keeps and its remaining quota.
 fn keep(
     member: &Subscriber,
     topics: &BTreeSet<Uuid>,
@@ -72,7 +72,8 @@ fn keep(
             }
         }
     }
-    // A member that does not fill the larger share leaves it to others, unless it is one of the last.
+    // A member that does not already fill the larger quota leaves the extra partition to a later
+    // member, unless too few members remain.
     if room > 0 && has_extra && quotas.members_left > quotas.extra {
         room -= 1;
         has_extra = false;

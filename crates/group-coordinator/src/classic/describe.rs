@@ -1,11 +1,12 @@
-//! Classic groups in DescribeGroups.
+//! Builds the DescribeGroups response for a classic group.
 
 use ottla_wire::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 
 use super::{ClassicGroup, Member, State};
 
 impl ClassicGroup {
-    /// Only a stable group has a chosen protocol, with member metadata that belongs to it.
+    /// Describes the group. The selected protocol and the members' metadata for it are reported
+    /// only when the group is stable.
     pub(crate) fn described(&self) -> DescribedGroup {
         let protocol = self.protocol.as_deref().filter(|_| self.state == State::Stable);
         DescribedGroup {

@@ -1,4 +1,4 @@
-//! Deadlines of classic groups: sessions, and the phases of a rebalance.
+//! Classic group timeouts: member sessions, and the join and sync phases of a rebalance.
 
 use ottla_machine::{Decision, Millis};
 
@@ -9,7 +9,7 @@ use crate::group::CauseKind;
 /// A deadline that has passed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Due {
-    /// A client was given a member id and has not joined with it.
+    /// A client was issued a member ID but has not joined with it.
     PendingJoin(String),
     Session(String),
     JoinPhase,
@@ -17,7 +17,7 @@ enum Due {
 }
 
 impl GroupCoordinator {
-    /// Handles the deadlines of one group that have passed.
+    /// Handles a group's expired deadlines.
     pub(crate) fn expire_classic_group(&self, group: &ClassicGroup, now: Millis) -> Decision<Self> {
         let mut draft = self.draft(group.clone(), now);
         for (_, due) in group.due(now) {
@@ -27,8 +27,9 @@ impl GroupCoordinator {
         draft.into_decision()
     }
 
-    /// Starts the timers of a loaded group, with a fresh session for every member. A group above `group.max.size`
-    /// rebalances, and the last members to join are refused; so does a group that was about to rebalance.
+    /// Starts the timers of a loaded group, with a fresh session for every member. A group that
+    /// exceeds `group.max.size` rebalances, and the last members to rejoin are rejected. A group
+    /// that had a rebalance pending also rebalances.
     pub(crate) fn start_classic_group(&self, group: &ClassicGroup, now: Millis) -> Decision<Self> {
         let mut draft = self.draft(group.clone(), now);
         for member_id in group.members.keys() {
@@ -49,7 +50,7 @@ impl GroupCoordinator {
 }
 
 impl ClassicGroup {
-    /// Deadlines that have passed, earliest first.
+    /// Returns the expired deadlines, earliest first.
     fn due(&self, now: Millis) -> Vec<(Millis, Due)> {
         let pending = self
             .pending_joins
@@ -76,7 +77,8 @@ impl ClassicGroup {
 }
 
 impl Draft<'_> {
-    /// Handles one deadline. Those before it may have changed the group, so each case checks again.
+    /// Handles one deadline. Earlier deadlines may have changed the group, so each case rechecks
+    /// its condition.
     fn expire(&mut self, due: &Due) {
         match due {
             Due::PendingJoin(member_id) => {
@@ -95,14 +97,14 @@ impl Draft<'_> {
             return;
         }
         if member.is_kept_alive() {
-            // The session restarts when the wait ends.
+            // The session restarts when the pending request completes.
             self.group.update(member_id, |member| member.session_deadline = None);
             return;
         }
         self.note_member(
             CauseKind::SessionExpired,
             member_id,
-            "no heartbeat within its session time-out",
+            "no heartbeat within its session timeout",
         );
         self.remove_member(member_id);
         match self.group.state {
@@ -127,7 +129,7 @@ impl Draft<'_> {
         }
     }
 
-    /// Removes members that have not synced: they may not know of the generation.
+    /// Removes members that have not synced, because they may be unaware of the new generation.
     fn end_sync_phase(&mut self) {
         if self.group.sync_deadline.is_none_or(|until| until > self.now) {
             return;
@@ -135,7 +137,7 @@ impl Draft<'_> {
         self.group.sync_deadline = None;
         let missing: Vec<String> = self.group.pending_syncs.iter().cloned().collect();
         for member_id in &missing {
-            let reason = "it did not sync within its rebalance time-out";
+            let reason = "it did not sync within its rebalance timeout";
             self.note_member(CauseKind::SyncTimedOut, member_id, reason);
             self.remove_member(member_id);
         }

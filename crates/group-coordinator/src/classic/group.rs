@@ -1,9 +1,11 @@
-//! State of a classic group: its members and the phase of its rebalance.
+//! The state of a classic group: its members and its rebalance phase.
 //!
-//! Hard state is what the last `GroupMetadata` record holds. During a rebalance the group runs ahead of that record:
-//! waiting members, generations without an assignment and timers are soft state, and a reload falls back to the record.
+//! The hard state is the content of the latest `GroupMetadata` record. During a rebalance, the
+//! in-memory group is ahead of that record. Pending requests, timers and a generation that has no
+//! assignment yet are soft state, and a reload reverts to the record.
 //!
-//! Members are shared values in persistent maps, so that a decision can work on a cheap copy of the group.
+//! Members are reference-counted and held in persistent maps, so a decision can work on a cheap
+//! copy of the group.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,7 +19,7 @@ use ottla_wire::messages::GroupMetadataValue;
 use super::member::Member;
 use super::protocols::SupportedProtocols;
 
-/// Protocol type of Kafka's consumers, the only one whose metadata the coordinator reads.
+/// The protocol type of Kafka consumers. The coordinator parses member metadata only for this type.
 const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
 
 /// State of a classic group, as in Kafka.
@@ -25,16 +27,16 @@ const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
 pub enum State {
     /// No members; offsets may remain.
     Empty,
-    /// Waits for its members to join.
+    /// Waiting for members to join.
     PreparingRebalance,
-    /// Waits for the leader's assignment.
+    /// Waiting for the leader's assignment.
     CompletingRebalance,
     /// Every member has its assignment.
     Stable,
 }
 
 impl State {
-    /// Name in responses.
+    /// Returns the state name used in responses.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -49,10 +51,10 @@ impl State {
 /// Deadline of the join phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum JoinDeadline {
-    /// Initial delay of a new group (`group.initial.rebalance.delay.ms`). A member that joins during `delay_ms`
-    /// prolongs it, as long as `remaining_ms` is left.
+    /// The initial delay of a new group (`group.initial.rebalance.delay.ms`). A member that joins
+    /// within `delay_ms` extends the delay, until `remaining_ms` is used up.
     Initial { at: Millis, delay_ms: i32, remaining_ms: i32 },
-    /// Longest rebalance time-out of the members.
+    /// Expires after the longest rebalance timeout of any member.
     Rejoin { at: Millis },
 }
 
@@ -71,7 +73,8 @@ pub(crate) struct ClassicGroup {
     pub(super) state: State,
     /// Set if the group was empty before this rebalance.
     pub(super) initial_rebalance: bool,
-    /// Wall time at which the group entered its state; `None` for groups from very old logs and for simple consumers.
+    /// Wall-clock time at which the group entered its state. `None` for simple groups and for
+    /// groups loaded from very old logs.
     pub(super) state_since: Option<Millis>,
     pub(super) generation: i32,
     /// `None` for a simple group, which only holds offsets.
@@ -82,23 +85,24 @@ pub(crate) struct ClassicGroup {
     pub(super) members: OrdMap<String, Arc<Member>>,
     /// Member ids by group instance id.
     pub(super) static_members: OrdMap<String, String>,
-    /// Member ids that were given out and not used to join yet, each with its deadline.
+    /// Member IDs that have been issued but not yet used to join, each with its deadline.
     pub(super) pending_joins: OrdMap<String, Millis>,
     /// Members of this generation that have not synced yet.
     pub(super) pending_syncs: OrdSet<String>,
     pub(super) supported: SupportedProtocols,
-    /// Subscribed topics, as far as the coordinator understands the members' metadata.
+    /// Subscribed topics, or `None` if the coordinator cannot parse the members' metadata.
     pub(super) subscribed: Option<Arc<BTreeSet<String>>>,
     pub(super) join_deadline: Option<JoinDeadline>,
     pub(super) sync_deadline: Option<Millis>,
     pub(super) new_member_added: bool,
     pub(super) awaiting_joins: usize,
-    /// Lower bound of the group's deadlines. It is not raised when deadlines move, and is computed anew when it is due.
+    /// Lower bound on the group's deadlines. It is recomputed when it expires, not when a deadline
+    /// is extended.
     pub(super) wake_at: Option<Millis>,
 }
 
 impl ClassicGroup {
-    /// A group without members.
+    /// Creates a group with no members.
     pub(crate) fn empty(id: String, state_since: Option<Millis>) -> Self {
         Self {
             id,
@@ -123,7 +127,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Returns true for a group that exists because of its offsets alone: no record says more of it.
+    /// Returns true if the group exists only because it has offsets, with no group metadata record.
     pub(crate) fn holds_only_offsets(&self) -> bool {
         self.state == State::Empty
             && self.generation == 0
@@ -131,7 +135,7 @@ impl ClassicGroup {
             && self.protocol_type.is_none()
     }
 
-    /// Reads a group from its record. Sessions start when the coordinator does.
+    /// Restores a group from its record. Sessions do not begin until the coordinator starts.
     pub(crate) fn from_record(id: String, value: &GroupMetadataValue) -> Self {
         let mut group = Self::empty(id, Some(value.current_state_timestamp).filter(|at| *at != -1));
         group.generation = value.generation;
@@ -150,7 +154,8 @@ impl ClassicGroup {
         group
     }
 
-    /// Downgrade of a consumer group: the group epoch becomes the generation.
+    /// Creates the classic group for a downgraded consumer group. The group epoch becomes the
+    /// generation.
     pub(crate) fn downgraded(
         id: String,
         generation: i32,
@@ -169,7 +174,7 @@ impl ClassicGroup {
         group
     }
 
-    /// Metadata of a member for the group's protocol.
+    /// Returns a member's metadata for the group's selected protocol.
     pub(crate) fn metadata_of(&self, member_id: &str) -> Bytes {
         let member = self.member(member_id);
         member.map(|member| member.metadata(self.protocol.as_deref())).unwrap_or_default()
@@ -183,12 +188,12 @@ impl ClassicGroup {
         self.generation
     }
 
-    /// `None` for a simple group, which only holds offsets.
+    /// Returns the protocol type, or `None` for a simple group, which only holds offsets.
     pub(crate) fn protocol_type(&self) -> Option<&str> {
         self.protocol_type.as_deref()
     }
 
-    /// Protocol of this generation.
+    /// Returns the protocol selected for this generation.
     pub(crate) fn protocol(&self) -> Option<&str> {
         self.protocol.as_deref()
     }
@@ -197,7 +202,7 @@ impl ClassicGroup {
         self.state
     }
 
-    /// Returns true if the group has no members. Member ids that were only given out don't count, as in Kafka.
+    /// Returns true if the group has no members. As in Kafka, pending member IDs are not counted.
     pub(crate) fn is_empty(&self) -> bool {
         self.state == State::Empty
     }
@@ -222,20 +227,22 @@ impl ClassicGroup {
         self.protocol_type.as_deref() == Some(CONSUMER_PROTOCOL_TYPE)
     }
 
-    /// Longest rebalance time-out of the members.
+    /// Returns the longest rebalance timeout of any member.
     pub(super) fn rebalance_timeout_ms(&self) -> i32 {
         self.members.values().map(|member| member.rebalance_timeout_ms).max().unwrap_or(0).max(0)
     }
 
-    /// Returns true if every member has joined, and no given-out member id is awaited.
+    /// Returns true if every member has joined and no member ID is pending.
     pub(super) fn has_everyone_joined(&self) -> bool {
         self.members.len() == self.awaiting_joins && self.pending_joins.is_empty()
     }
 
-    /// Checks that `member_id` is a member, and the current one of its instance id.
+    /// Checks that `member_id` is a member and, if it is static, the current owner of its instance
+    /// ID.
     ///
     /// # Errors
-    /// `UNKNOWN_MEMBER_ID`, or `FENCED_INSTANCE_ID` if another member has taken the instance id over.
+    /// Returns `UNKNOWN_MEMBER_ID`, or `FENCED_INSTANCE_ID` if another member now owns the instance
+    /// ID.
     pub(crate) fn validate_member(
         &self,
         member_id: &str,
@@ -251,7 +258,7 @@ impl ClassicGroup {
         self.member(member_id).ok_or(ErrorCode::UnknownMemberId)
     }
 
-    /// Adds a member, or replaces it when the id is known.
+    /// Adds a member, replacing any member with the same ID.
     pub(super) fn insert(&mut self, member: Member) {
         self.take(&member.id);
         if let Some(instance_id) = &member.instance_id {
@@ -267,7 +274,8 @@ impl ClassicGroup {
         self.members.insert(member.id.clone(), Arc::new(member));
     }
 
-    /// Takes a member out to change it; only the counts change. [`ClassicGroup::insert`] puts it back.
+    /// Temporarily removes a member so that it can be modified, updating only the counters.
+    /// [`ClassicGroup::insert`] puts it back.
     pub(super) fn take(&mut self, member_id: &str) -> Option<Member> {
         let member = self.members.remove(member_id)?;
         self.supported.remove(&member);
@@ -275,7 +283,7 @@ impl ClassicGroup {
         Some(Arc::unwrap_or_clone(member))
     }
 
-    /// Changes a member in place. Its protocols and id must stay.
+    /// Modifies a member in place. Its protocols and ID must not change.
     pub(super) fn update(&mut self, member_id: &str, change: impl FnOnce(&mut Member)) {
         let Some(member) = self.members.get_mut(member_id) else { return };
         let member = Arc::make_mut(member);
@@ -287,7 +295,8 @@ impl ClassicGroup {
         self.wake_by(deadline);
     }
 
-    /// Removes a member or a given-out member id. The first of the other members becomes the leader.
+    /// Removes a member or a pending member ID. If it was the leader, the first remaining member
+    /// becomes the leader.
     pub(super) fn remove(&mut self, member_id: &str) -> Option<Member> {
         let removed = self.take(member_id);
         if let Some(instance_id) = removed.as_ref().and_then(|member| member.instance_id.as_ref()) {

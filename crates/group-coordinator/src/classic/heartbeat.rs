@@ -1,6 +1,7 @@
-//! Heartbeat, for groups of all types.
+//! Handles Heartbeat for all group types.
 //!
-//! Renews the member's session, and tells the member when it must join again. v3: static members.
+//! A heartbeat renews the member's session and tells the member when it must rejoin. Version 3 adds
+//! static members.
 
 use ottla_machine::{Decision, Millis, Token};
 use ottla_wire::ErrorCode;
@@ -31,7 +32,7 @@ impl GroupCoordinator {
         decision.and_answer(token, Response::Heartbeat(response))
     }
 
-    /// Error code for the member, and the renewal of its session.
+    /// Returns the error code for the response and the decision that renews the member's session.
     fn heartbeat_classic_group(
         &self,
         group: &ClassicGroup,

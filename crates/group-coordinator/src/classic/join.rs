@@ -1,8 +1,10 @@
-//! JoinGroup, for groups of all types.
+//! Handles JoinGroup for all group types. The response is sent when the join phase ends.
 //!
-//! The response is sent when the join phase ends. v1: rebalance time-out.  v4: a dynamic member without an id is given
-//! one and must join again with it, so that a lost response leaves no member behind (KIP-394).  v5: static members
-//! (KIP-345).  v9: a static leader that restarts need not assign (KIP-814).
+//! - v1 adds the rebalance timeout.
+//! - v4 issues an ID to a new dynamic member and requires it to rejoin with that ID, so that a lost
+//!   response does not leave an orphaned member (KIP-394).
+//! - v5 adds static members (KIP-345).
+//! - v9 lets a restarted static leader skip the assignment (KIP-814).
 
 use ottla_machine::{Decision, Millis, Token};
 use ottla_wire::ErrorCode;
@@ -17,7 +19,7 @@ use crate::group::{CauseKind, Group};
 use crate::record::Record;
 use crate::request::{Caller, Response};
 
-/// First version in which a dynamic member must join with an id that the coordinator gave it.
+/// First version in which a dynamic member must join with an ID issued by the coordinator.
 const FIRST_VERSION_WITH_REQUIRED_MEMBER_ID: i16 = 4;
 
 /// A JoinGroup request and the destination of its response.
@@ -28,13 +30,13 @@ pub(super) struct Join<'a> {
 }
 
 impl Join<'_> {
-    /// Reason given by the client (KIP-800).
+    /// Returns the reason supplied by the client (KIP-800).
     pub(super) fn reason(&self) -> &str {
         self.request.reason.as_deref().unwrap_or_default()
     }
 }
 
-/// Error of a refused join, and the member id for the response.
+/// The error code and member ID to return for a rejected join.
 pub(super) struct Refusal(ErrorCode, String);
 
 impl GroupCoordinator {
@@ -134,7 +136,7 @@ pub(crate) fn validate_join(config: &Config, request: &JoinGroupRequest) -> Resu
     }
 }
 
-/// Response to a refused join.
+/// Rejects a JoinGroup request.
 fn refuse_join(waiting: Waiting, member_id: &str, error: ErrorCode) -> Decision<GroupCoordinator> {
     let answer = join_answer(waiting, join_refusal(member_id, error));
     Decision::answer(answer.token, answer.response)
@@ -163,7 +165,7 @@ impl Draft<'_> {
         }
         if self.group.pending_joins.contains_key(&request.member_id) {
             if request.group_instance_id.is_some() {
-                // Only dynamic members are given an id before they join.
+                // Only dynamic members are issued an ID before they join.
                 return Err(Refusal(ErrorCode::UnknownServerError, String::new()));
             }
             self.add_member(join, request.member_id.clone());
@@ -172,8 +174,9 @@ impl Draft<'_> {
         self.join_with_id(join).map_err(refusal)
     }
 
-    /// Returns true if the member may join without exceeding `group.max.size`. During a rebalance only members that
-    /// have joined count: this removes the last ones after the limit was lowered.
+    /// Returns true if the member can join without exceeding `group.max.size`. During a rebalance,
+    /// only members that have rejoined are counted, so lowering the limit evicts the last members
+    /// to rejoin.
     fn has_room_for(&self, member_id: &str) -> bool {
         let members_max = self.config.members_max();
         let member = self.group.member(member_id);
@@ -216,12 +219,14 @@ impl Draft<'_> {
         match self.group.state {
             State::Empty => return Err(ErrorCode::UnknownMemberId),
             State::PreparingRebalance => self.rejoin(join),
-            // Unchanged metadata: the response was lost, and the generation is still valid.
+            // The metadata is unchanged, so the member lost the response and the generation is
+            // still valid.
             State::CompletingRebalance if !has_changed => {
                 let response = self.group.joined(&request.member_id);
                 self.answer_join(join.waiting, response);
             }
-            // The leader also joins again when topics that only it watches have changed.
+            // This shortcut is for followers only: the leader also rejoins to trigger a rebalance
+            // when topic metadata that only it watches has changed.
             State::Stable if !has_changed && !is_leader => {
                 let response = self.group.joined(&request.member_id);
                 self.answer_join(join.waiting, response);
@@ -240,7 +245,8 @@ impl Draft<'_> {
         let displaced = member.awaiting_join.replace(join.waiting);
         self.group.insert(member);
         if let Some(waiting) = displaced {
-            // The first request would never be answered. A client that still waits for it joins again.
+            // The superseded request would otherwise never get a response. A client that is still
+            // waiting for it will rejoin.
             let refusal = join_refusal(&join.request.member_id, ErrorCode::RebalanceInProgress);
             self.answer_join(waiting, refusal);
         }
@@ -264,7 +270,7 @@ impl Draft<'_> {
     }
 }
 
-/// A unique member id: the instance or client id, and a random UUID.
+/// Generates a unique member ID from the instance ID or client ID and a random UUID.
 fn new_member_id(caller: &Caller, instance_id: Option<&str>) -> String {
     const VERSION: u128 = 0xf << 76;
     const VARIANT: u128 = 0b11 << 62;

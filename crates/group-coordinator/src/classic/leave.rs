@@ -1,7 +1,9 @@
-//! LeaveGroup, for groups of all types.
+//! Handles LeaveGroup for all group types.
 //!
-//! v3: several members at once, and static members by their instance id, which is how administrators remove them.  v5:
-//! a reason.  Up to v2 there is one member, and its error is the response's.
+//! - Up to v2, a request names one member, whose error is the top-level error of the response.
+//! - v3 removes several members at once and can identify static members by instance ID, which is
+//!   how administrators remove them.
+//! - v5 adds a reason.
 
 use ottla_machine::{Decision, Millis, Token};
 use ottla_wire::ErrorCode;
@@ -49,7 +51,7 @@ impl GroupCoordinator {
     }
 }
 
-/// Leaving members, in the format of the later versions.
+/// Returns the leaving members in the batched format of v3 and later.
 fn leaving_members(
     caller: &Caller,
     member_id: String,
@@ -61,7 +63,7 @@ fn leaving_members(
     }
 }
 
-/// Response to a request that is refused as a whole.
+/// Builds a response with a top-level error.
 pub(crate) fn leave_refused(error: ErrorCode) -> Response {
     Response::LeaveGroup(LeaveGroupResponse {
         error_code: error.code(),
@@ -69,7 +71,7 @@ pub(crate) fn leave_refused(error: ErrorCode) -> Response {
     })
 }
 
-/// Response with the result of each member.
+/// Builds a response with a result for each member.
 fn leave_answer(
     caller: &Caller,
     members: &[MemberIdentity],

@@ -9,11 +9,11 @@ use ottla_wire::messages::group_metadata_value::MemberMetadata;
 
 use crate::request::Caller;
 
-/// A request that waits for a later decision.
+/// A pending request that a later decision will complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Waiting {
     pub(crate) token: Token,
-    /// Version of the request, which shapes the response.
+    /// The request version, which determines the response format.
     pub(crate) api_version: i16,
 }
 
@@ -37,15 +37,15 @@ pub(crate) struct Member {
     pub(crate) assignment: Bytes,
     /// Set until the member has completed its first join phase.
     pub(crate) is_new: bool,
-    /// End of the session; `None` before the coordinator has started, and while a waiting request keeps the member
-    /// alive.
+    /// When the session expires. `None` before the coordinator has started and while a pending
+    /// request keeps the member alive.
     pub(crate) session_deadline: Option<Millis>,
     pub(crate) awaiting_join: Option<Waiting>,
     pub(crate) awaiting_sync: Option<Waiting>,
 }
 
 impl Member {
-    /// A new member.
+    /// Creates a member from its JoinGroup request.
     pub(crate) fn joining(id: String, caller: &Caller, request: &JoinGroupRequest) -> Self {
         Self {
             id,
@@ -63,7 +63,7 @@ impl Member {
         }
     }
 
-    /// Reads a member from its record. It supports the one protocol that the record has.
+    /// Restores a member from its record, which stores only the selected protocol.
     pub(crate) fn from_record(value: &MemberMetadata, protocol: Option<&str>) -> Self {
         let metadata = detached(&value.subscription);
         Self {
@@ -88,19 +88,19 @@ impl Member {
         }
     }
 
-    /// Takes over the changes of a repeated join.
+    /// Updates the protocols and timeouts of a rejoining member.
     pub(crate) fn rejoin(&mut self, caller: &Caller, request: &JoinGroupRequest) {
         self.protocols = protocols_of(request);
         self.rebalance_timeout_ms = rebalance_timeout_ms(caller, request);
         self.session_timeout_ms = request.session_timeout_ms;
     }
 
-    /// Returns true if the join has the member's protocols in the same order.
+    /// Returns true if the request lists the member's current protocols in the same order.
     pub(crate) fn matches(&self, request: &JoinGroupRequest) -> bool {
         self.protocols == protocols_of(request)
     }
 
-    /// Metadata for `protocol`; empty if the member doesn't support it.
+    /// Returns the metadata for `protocol`, or empty bytes if the member does not support it.
     pub(crate) fn metadata(&self, protocol: Option<&str>) -> Bytes {
         self.protocols
             .iter()
@@ -109,14 +109,14 @@ impl Member {
             .unwrap_or_default()
     }
 
-    /// Returns true if a waiting request proves that the member is alive. A new member's join may be left over from a
-    /// closed connection, so it proves nothing.
+    /// Returns true if a pending request shows that the member is alive. A new member's join does
+    /// not qualify, because it may be left over from a closed connection.
     pub(crate) fn is_kept_alive(&self) -> bool {
         !self.is_new && (self.awaiting_join.is_some() || self.awaiting_sync.is_some())
     }
 }
 
-/// Version 0 has no rebalance time-out: the session time-out stands for both.
+/// Returns the rebalance timeout. Version 0 lacks this field and uses the session timeout instead.
 fn rebalance_timeout_ms(caller: &Caller, request: &JoinGroupRequest) -> i32 {
     match caller.api_version {
         0 => request.session_timeout_ms,

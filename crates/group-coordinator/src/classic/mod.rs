@@ -1,10 +1,22 @@
-//! Groups of the classic protocol: members join, the leader assigns, all members sync.
+//! The classic group protocol, in which one of the members computes the assignment.
+//!
+//! A rebalance has two phases. In the join phase, the coordinator holds each JoinGroup request
+//! until all members have joined or the rebalance timeout expires. It then bumps the generation,
+//! selects a protocol, and sends every member's metadata to the leader. In the sync phase, it holds
+//! each SyncGroup request until the leader supplies the assignment.
+//!
+//! The assignment is committed to the log before any member receives it, so it survives a
+//! coordinator failover. Heartbeats, syncs and offset commits carry the generation, which fences
+//! members that have missed a rebalance.
 //!
 //! # Layout
-//! - `group`, `member`, `protocols`, `subscription`: state of a group
-//! - `join`, `sync`, `heartbeat`, `leave`: requests of members; `rebalance`: the steps of a rebalance
-//! - `static_member`: static members that restart under a new member id
-//! - `expire`: deadlines; `describe`: DescribeGroups; `offset_access`: checks for offsets
+//! - `group`, `member`, `protocols`, `subscription`: group state
+//! - `join`, `sync`, `heartbeat`, `leave`: member requests
+//! - `rebalance`: the steps of a rebalance
+//! - `static_member`: static members that restart with a new member ID
+//! - `expire`: timeouts
+//! - `describe`: DescribeGroups
+//! - `offset_access`: validation of offset requests
 mod describe;
 mod expire;
 mod group;

@@ -1,4 +1,4 @@
-//! Checks for commits, deletion and expiry of a classic group's offsets.
+//! Rules for committing, deleting and expiring a classic group's offsets.
 
 use ottla_machine::Answer;
 use ottla_wire::ErrorCode;
@@ -10,10 +10,11 @@ use crate::group::Expiry;
 use crate::request::Response;
 
 impl ClassicGroup {
-    /// Checks the member of an OffsetCommit and returns it; `None` for a client that is no member.
+    /// Validates and returns the member that sent an OffsetCommit request. Returns `None` for a
+    /// client that commits without being a member.
     ///
     /// # Errors
-    /// The error for every partition of the commit.
+    /// The error applies to every partition in the commit.
     pub(crate) fn validate_commit(
         &self,
         request: &OffsetCommitRequest,
@@ -31,18 +32,18 @@ impl ClassicGroup {
             return Err(ErrorCode::IllegalGeneration);
         }
         match self.state {
-            // The member is between join and sync: it must neither believe that it has lost its partitions nor that it
-            // may keep them.
+            // The member has joined but not yet synced. The error must imply neither that it has
+            // lost its partitions nor that it can keep them.
             State::CompletingRebalance => Err(ErrorCode::RebalanceInProgress),
             State::Empty => Ok(None),
             State::PreparingRebalance | State::Stable => Ok(Some(member)),
         }
     }
 
-    /// Checks the member of a TxnOffsetCommit. Producers of old versions name none.
+    /// Validates the member in a TxnOffsetCommit request. Older producers do not specify a member.
     ///
     /// # Errors
-    /// The error for every partition of the commit.
+    /// The error applies to every partition in the commit.
     pub(crate) fn validate_transactional_commit(
         &self,
         request: &TxnOffsetCommitRequest,
@@ -61,10 +62,12 @@ impl ClassicGroup {
         }
     }
 
-    /// Checks that OffsetDelete is allowed. A consumer group may lose offsets of topics that it doesn't subscribe to.
+    /// Checks that OffsetDelete is allowed. An active group of consumers allows it for topics that
+    /// the group does not subscribe to.
     ///
     /// # Errors
-    /// `NON_EMPTY_GROUP` if the group has members whose subscriptions the coordinator can't read.
+    /// Returns `NON_EMPTY_GROUP` if the group has members whose subscriptions the coordinator
+    /// cannot parse.
     pub(crate) fn validate_offset_delete(&self) -> Result<(), ErrorCode> {
         match self.state {
             State::Empty => Ok(()),
@@ -73,7 +76,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Time from which offsets without a subscribed member are unused; `None` while subscriptions are unknown.
+    /// Returns when the retention period starts for offsets of unsubscribed topics, or `None` while
+    /// the subscriptions are unknown.
     pub(crate) fn offset_expiry(&self) -> Option<Expiry> {
         if self.protocol_type.is_none() {
             return Some(Expiry::SinceCommit);
@@ -85,7 +89,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Refuses all waiting joins and syncs.
+    /// Fails all pending JoinGroup and SyncGroup requests.
     pub(crate) fn refuse_all(&self, error: ErrorCode) -> impl Iterator<Item = Answer<Response>> {
         self.members().flat_map(move |member| {
             let join = member

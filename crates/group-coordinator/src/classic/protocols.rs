@@ -1,4 +1,4 @@
-//! Choice of the assignment protocol among those that all members support.
+//! Selects an assignment protocol that all members support.
 
 use std::collections::BTreeMap;
 
@@ -45,8 +45,8 @@ impl ClassicGroup {
             && protocols.any(|name| self.supported.is_supported_by(name, self.members.len()))
     }
 
-    /// Protocol with the most votes among those that every member supports. Each member votes for the first one in its
-    /// order; the first by name wins a tie.
+    /// Selects a protocol by vote. Each member votes for its most preferred protocol that all
+    /// members support. Ties are broken alphabetically.
     pub(super) fn choose_protocol(&self) -> Option<String> {
         let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
         for member in self.members.values() {

@@ -1,7 +1,9 @@
-//! Steps of a rebalance, on a copy of the group that becomes the decision's touch.
+//! The steps of a classic rebalance. They modify a copy of the group, which the decision then
+//! installs as a soft state change.
 //!
-//! `prepare_rebalance` opens the join phase, `complete_join` closes it and starts the new generation; the leader's sync
-//! (in `sync`) ends the rebalance. Responses leave once the records of the same decision are committed.
+//! `prepare_rebalance` starts the join phase, and `complete_join` ends it and starts the new
+//! generation. The leader's SyncGroup request (in `sync`) completes the rebalance. Responses are
+//! sent once the decision's records are committed.
 
 use ottla_machine::{Answer, Decision, Millis};
 use ottla_wire::ErrorCode;
@@ -17,21 +19,21 @@ use crate::group::{CauseKind, Event, Group};
 use crate::record::Record;
 use crate::request::Response;
 
-/// Shortest pause before checking again whether a static member has joined: members may ask for a rebalance time-out of
-/// zero.
+/// Minimum delay before checking again whether a static member has joined. It is needed because
+/// members can request a rebalance timeout of zero.
 const NO_MEMBER_JOINED_PAUSE_MS: i32 = 100;
 
-/// Copy of a group for one decision, with the records and answers so far.
+/// A working copy of a group for one decision, with the records and responses produced so far.
 pub(crate) struct Draft<'a> {
     pub(super) config: &'a Config,
-    /// Time of deadlines.
+    /// Monotonic time, used for deadlines.
     pub(super) now: Millis,
-    /// Wall time, for what is recorded.
+    /// Wall-clock time, used in records.
     pub(super) wall_time: Millis,
     pub(super) group: ClassicGroup,
     records: Vec<Record>,
     answers: Vec<Answer<Response>>,
-    /// Causes of a rebalance that has not begun.
+    /// Causes of a rebalance that has not started yet.
     causes: Vec<Cause>,
     events: Vec<Event>,
 }
@@ -55,12 +57,12 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Adds a cause of a rebalance.
+    /// Records a rebalance cause.
     pub(crate) fn note(&mut self, cause: Cause) {
         self.causes.push(cause);
     }
 
-    /// Adds a cause by a member.
+    /// Records a rebalance cause attributed to a member.
     pub(super) fn note_member(&mut self, kind: CauseKind, member_id: &str, reason: &str) {
         let member = self.group.member(member_id);
         let (client_id, host) = member
@@ -74,7 +76,7 @@ impl<'a> Draft<'a> {
         self.events.push(Event::Ended { at: self.now, generation, members });
     }
 
-    /// Decision with the records, the answers and the changed group.
+    /// Converts the draft into a decision with its records, responses and updated group.
     pub(crate) fn into_decision(self) -> Decision<GroupCoordinator> {
         let mut events = self.events;
         events.extend(self.causes.into_iter().map(Event::Caused));
@@ -87,7 +89,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Deadline in `timeout_ms`. A negative time-out has passed already.
+    /// Returns the deadline `timeout_ms` from now. A negative timeout expires immediately.
     pub(super) fn after(&self, timeout_ms: i32) -> Millis {
         self.now.saturating_add(Millis::from(timeout_ms.max(0)))
     }
@@ -100,8 +102,8 @@ impl<'a> Draft<'a> {
         self.answers.push(Answer { token: waiting.token, response: Response::SyncGroup(response) });
     }
 
-    /// Begins a rebalance after a change that affects the assignment. If one is in its join phase, completes the phase
-    /// as soon as all members have joined.
+    /// Starts a rebalance after a change that affects the assignment. If the group is already in
+    /// the join phase, completes that phase once all members have joined.
     pub(super) fn rebalance(&mut self) {
         match self.group.state {
             State::PreparingRebalance => self.try_complete_join(),
@@ -109,7 +111,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Opens the join phase. Members that wait for an assignment must join again.
+    /// Starts the join phase. Members that are waiting for an assignment must rejoin.
     pub(crate) fn prepare_rebalance(&mut self) {
         if self.group.state == State::CompletingRebalance {
             self.withdraw_syncs();
@@ -154,12 +156,13 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Deadline of the member's session after a sign of life.
+    /// Returns the deadline that the member's session would have if it were renewed now.
     pub(super) fn session_deadline(&self, member_id: &str) -> Option<Millis> {
         self.group.member(member_id).map(|member| self.after(member.session_timeout_ms))
     }
 
-    /// Completes the join phase if all members have joined. The first one of a new group only ends by its delay.
+    /// Completes the join phase if all members have joined. A new group always waits out its
+    /// initial delay.
     pub(super) fn try_complete_join(&mut self) {
         if self.group.state == State::PreparingRebalance
             && !self.group.initial_rebalance
@@ -184,8 +187,9 @@ impl<'a> Draft<'a> {
         });
     }
 
-    /// Completes the join phase. Members that have not joined are removed, except for static ones, which stay until
-    /// their session ends. If no member is left, a record makes the group empty.
+    /// Completes the join phase. Dynamic members that have not joined are removed, while static
+    /// members stay until their sessions expire. If no member is left, writes a record for the
+    /// empty group.
     pub(super) fn complete_join(&mut self) {
         self.group.join_deadline = None;
         let missing: Vec<String> = self
@@ -195,7 +199,7 @@ impl<'a> Draft<'a> {
             .map(|member| member.id.clone())
             .collect();
         for member_id in missing {
-            let reason = "it did not join again within its rebalance time-out";
+            let reason = "it did not rejoin within its rebalance timeout";
             self.note_member(CauseKind::RebalanceTimedOut, &member_id, reason);
             self.remove_member(&member_id);
         }
@@ -205,12 +209,14 @@ impl<'a> Draft<'a> {
         } else if self.elect_joined_leader() {
             self.start_generation();
         } else {
-            // Only static members are left and none has joined: they will join, or their sessions will end.
+            // Only static members are left and none has joined. Wait until they join or their
+            // sessions expire.
             self.await_rejoins(self.group.rebalance_timeout_ms().max(NO_MEMBER_JOINED_PAUSE_MS));
         }
     }
 
-    /// Makes sure that the leader has joined, and elects another one if not. Returns false if no member has joined.
+    /// Elects a new leader if the current leader has not joined. Returns false if no member has
+    /// joined.
     fn elect_joined_leader(&mut self) -> bool {
         let has_joined = |member: &Member| member.awaiting_join.is_some();
         let leader = self.group.leader.as_deref().and_then(|leader| self.group.member(leader));
@@ -234,7 +240,8 @@ impl<'a> Draft<'a> {
         self.end_rebalance();
     }
 
-    /// Starts a generation and answers all waiting joins. The leader's response has the metadata of all members.
+    /// Starts a generation and responds to all pending joins. The leader's response includes every
+    /// member's metadata.
     fn start_generation(&mut self) {
         self.group.generation = next_generation(self.group.generation);
         self.group.protocol = self.group.choose_protocol();
@@ -259,7 +266,7 @@ impl<'a> Draft<'a> {
         self.group.set_sync_deadline(at);
     }
 
-    /// Removes a member and refuses its waiting request. A client that is still there joins again.
+    /// Removes a member and fails its pending request. A client that is still alive will rejoin.
     pub(super) fn remove_member(&mut self, member_id: &str) {
         let Some(member) = self.group.remove(member_id) else { return };
         if let Some(waiting) = member.awaiting_join {
@@ -277,7 +284,7 @@ impl<'a> Draft<'a> {
     }
 }
 
-/// Record of a new group without members.
+/// Returns the record for a new, empty group.
 pub(crate) fn new_group_record(group_id: &str, now: Millis) -> Record {
     let value = GroupMetadataValue {
         current_state_timestamp: now,
@@ -288,14 +295,14 @@ pub(crate) fn new_group_record(group_id: &str, now: Millis) -> Record {
     Record::group(group_id, value)
 }
 
-/// Generations start over after the largest one.
+/// Returns the next generation, wrapping to zero on overflow.
 fn next_generation(generation: i32) -> i32 {
     generation.checked_add(1).unwrap_or(0)
 }
 
 impl ClassicGroup {
-    /// Record of the group. Members without a leader stand for a pending rebalance: a downgraded group may have
-    /// partitions without an owner, and must not look stable after a crash.
+    /// Returns the group's record. A record with members but no leader marks a pending rebalance: a
+    /// downgraded group may have unowned partitions and must not appear stable after a crash.
     pub(crate) fn to_record(&self) -> GroupMetadataValue {
         let member = |member: &Member| MemberMetadata {
             member_id: member.id.clone(),
@@ -320,7 +327,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Response to a member that has joined the current generation.
+    /// Builds the response for a member that has joined the current generation.
     pub(super) fn joined(&self, member_id: &str) -> JoinGroupResponse {
         let members =
             if self.is_leader(member_id) { self.members_for_leader() } else { Vec::new() };
@@ -347,12 +354,13 @@ impl ClassicGroup {
     }
 }
 
-/// Answer to a waiting join.
+/// Addresses a response to a pending join.
 pub(crate) fn join_answer(waiting: Waiting, response: JoinGroupResponse) -> Answer<Response> {
     Answer { token: waiting.token, response: join_response(waiting.api_version, response) }
 }
 
-/// "No protocol" is null from version 7 on, and the empty string before.
+/// Adapts the response to the request version. A missing protocol is null from version 7 and an
+/// empty string in earlier versions.
 pub(super) fn join_response(api_version: i16, mut response: JoinGroupResponse) -> Response {
     let name = response.protocol_name.take().filter(|name| !name.is_empty());
     response.protocol_name = if api_version < 7 { name.or(Some(String::new())) } else { name };

@@ -1,4 +1,5 @@
-//! Static members that restart: a member with a known instance id replaces the former one (KIP-345).
+//! Static member restarts (KIP-345). A member that joins with a known instance ID replaces the
+//! previous owner of that ID.
 
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{JoinGroupResponse, SyncGroupResponse};
@@ -12,8 +13,8 @@ use crate::group::CauseKind;
 const FIRST_VERSION_WITH_SKIPPED_ASSIGNMENT: i16 = 9;
 
 impl Draft<'_> {
-    /// Replaces member `old_id` by the joining one. In a stable group this needs no rebalance, unless the members would
-    /// now choose another protocol.
+    /// Replaces member `old_id` with the joining member. A stable group does not rebalance unless
+    /// the members would now select a different protocol.
     pub(super) fn replace_static_member(&mut self, join: &Join, old_id: &str, new_id: String) {
         let former_leader = self.group.leader.clone();
         self.succeed(join, old_id, new_id.clone());
@@ -27,7 +28,8 @@ impl Draft<'_> {
                 self.return_to_generation(join, &new_id, former_leader);
             }
             State::Stable => self.rebalance(),
-            // The leader may know the old member id from its join response, and would assign nothing to the new one.
+            // The leader's join response may have listed the old member ID, in which case the new
+            // member would be assigned nothing.
             State::CompletingRebalance => self.prepare_rebalance(),
             State::PreparingRebalance | State::Empty => self.try_complete_join(),
         }
@@ -55,7 +57,7 @@ impl Draft<'_> {
         self.group.insert(member);
     }
 
-    /// Refuses requests that still wait under the old member id.
+    /// Fails any requests that are still pending under the old member ID.
     fn fence(&mut self, old: &Member) {
         if let Some(waiting) = old.awaiting_join {
             let response = JoinGroupResponse {
@@ -77,7 +79,8 @@ impl Draft<'_> {
         if join.caller.api_version >= FIRST_VERSION_WITH_SKIPPED_ASSIGNMENT {
             response.skip_assignment = self.group.is_leader(new_id);
         } else {
-            // An older client would assign if the response named it as the leader, so it gets the former leader's id.
+            // An older client would compute an assignment if it were named as the leader, so return
+            // the previous leader's ID.
             response.leader = former_leader.unwrap_or_default();
             response.members = Vec::new();
         }

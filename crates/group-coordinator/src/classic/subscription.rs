@@ -1,7 +1,8 @@
-//! Topics that the members of a classic group subscribe to, read from their consumer protocol metadata.
+//! Extracts a classic group's subscribed topics from its members' consumer protocol metadata.
 //!
-//! Only the beginning is read, which all versions share, so that newer clients need no newer coordinator: the version,
-//! then an array of topic names. The bytes come from clients: anything else means "unknown", never an error.
+//! Only the prefix common to all versions is parsed (the version and an array of topic names), so
+//! newer clients do not require a newer coordinator. The bytes come from clients: malformed
+//! metadata makes the subscription unknown and is never an error.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,7 +10,8 @@ use std::sync::Arc;
 use super::ClassicGroup;
 
 impl ClassicGroup {
-    /// Subscribed topics; `None` if the group has another protocol type or the metadata can't be read.
+    /// Returns the subscribed topics, or `None` if the group has a different protocol type or the
+    /// metadata cannot be parsed.
     pub(super) fn read_subscriptions(&self) -> Option<Arc<BTreeSet<String>>> {
         if !self.uses_consumer_protocol() {
             return None;
@@ -22,8 +24,8 @@ impl ClassicGroup {
         Some(Arc::new(topics))
     }
 
-    /// Returns true if members use the offsets of `topic`. If subscriptions are unknown, a consumer group counts as
-    /// using every topic.
+    /// Returns true if members use the offsets of `topic`. A group of consumers with unknown
+    /// subscriptions is assumed to use every topic.
     pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
         match &self.subscribed {
             Some(topics) => topics.contains(topic),
@@ -36,7 +38,7 @@ fn subscribed_topics(metadata: &[u8]) -> Option<Vec<String>> {
     let (_version, rest) = metadata.split_first_chunk::<2>()?;
     let (count, mut rest) = rest.split_first_chunk::<4>()?;
     let count = usize::try_from(i32::from_be_bytes(*count)).ok()?;
-    // Each name has at least two bytes, so a wrong count can't make this allocate.
+    // Each name takes at least two bytes, so a bogus count cannot cause a large allocation.
     let mut topics = Vec::with_capacity(count.min(rest.len() / 2));
     for _ in 0..count {
         let (length, tail) = rest.split_first_chunk::<2>()?;

@@ -1,7 +1,7 @@
-//! SyncGroup, for groups of all types.
+//! Handles SyncGroup for all group types.
 //!
-//! Followers wait for the leader's assignment, which is committed before any member gets it.  v3: static members.  v5:
-//! protocol type and name are mandatory (KIP-559).
+//! Followers wait for the leader's assignment, which is committed before any member receives it.
+//! Version 3 adds static members. Version 5 requires the protocol type and name (KIP-559).
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use crate::coordinator::GroupCoordinator;
 use crate::group::Group;
 use crate::request::{Caller, Response};
 
-/// First version in which a member must name the protocol that it believes the group has.
+/// First version in which a member must specify the protocol that it expects the group to use.
 const FIRST_VERSION_WITH_REQUIRED_PROTOCOL: i16 = 5;
 
 impl GroupCoordinator {
@@ -58,7 +58,7 @@ impl GroupCoordinator {
     }
 }
 
-/// Response to a refused sync.
+/// Rejects a SyncGroup request.
 fn refuse_sync(token: Token, error: ErrorCode) -> Decision<GroupCoordinator> {
     Decision::answer(token, sync_refused(error))
 }
@@ -102,7 +102,8 @@ impl Draft<'_> {
             displaced = member.awaiting_sync.replace(waiting);
         });
         if let Some(displaced) = displaced {
-            // The first request would never be answered. A client that still waits for it joins again.
+            // The superseded request would otherwise never get a response. A client that is still
+            // waiting for it will rejoin.
             self.answer_sync(displaced, sync_refusal(ErrorCode::RebalanceInProgress));
         }
         if self.group.is_leader(&request.member_id) {
@@ -110,7 +111,7 @@ impl Draft<'_> {
         }
     }
 
-    /// Takes over the leader's assignment. Members that it does not name are assigned nothing.
+    /// Installs the leader's assignment. Members that it omits get an empty assignment.
     fn assign(&mut self, request: &SyncGroupRequest) {
         let assignments: BTreeMap<&str, &Bytes> = request
             .assignments

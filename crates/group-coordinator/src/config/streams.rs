@@ -1,8 +1,8 @@
-//! The keys of streams groups.
+//! Broker settings for streams groups.
 
 use ottla_metadata::config::{BrokerValues, list_items};
 
-/// The keys of streams groups (KIP-1071).
+/// Streams group settings (KIP-1071).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StreamsConfig {
     /// `group.streams.session.timeout.ms`
@@ -13,15 +13,16 @@ pub struct StreamsConfig {
     pub max_size: i32,
     /// `group.streams.initial.rebalance.delay.ms`
     pub initial_rebalance_delay_ms: i32,
-    /// `group.streams.assignment.interval.ms`, unless the metadata has it for this broker or for all of them.
+    /// `group.streams.assignment.interval.ms`. A dynamic per-broker or cluster-wide value overrides
+    /// it.
     pub assignment_interval_ms: i32,
     /// `group.streams.num.standby.replicas`
     pub standby_replicas: i32,
     /// `group.streams.rack.aware.assignment.tags`
     pub rack_tags: Vec<String>,
-    /// Kafka's internal key `group.streams.task.offset.interval.ms`.
+    /// Kafka's internal setting `group.streams.task.offset.interval.ms`.
     pub task_offset_interval_ms: i32,
-    /// Kafka's internal key `group.streams.acceptable.recovery.lag`.
+    /// Kafka's internal setting `group.streams.acceptable.recovery.lag`.
     pub acceptable_recovery_lag: i64,
 }
 

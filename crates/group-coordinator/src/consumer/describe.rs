@@ -1,6 +1,6 @@
-//! ConsumerGroupDescribe (KIP-848).
+//! Handles ConsumerGroupDescribe (KIP-848).
 //!
-//! v1: the protocol of each member (KIP-1099).
+//! Version 1 reports which protocol each member uses (KIP-1099).
 
 use ottla_machine::{Decision, Token};
 use ottla_wire::ErrorCode;
@@ -64,7 +64,7 @@ fn not_found(group_id: &str, message: String) -> DescribedGroup {
 }
 
 impl ConsumerGroup {
-    /// Partitions that a member has yet to revoke are still its own.
+    /// Describes a member. Its assignment includes partitions pending revocation.
     fn describe(&self, member: &Member, metadata: &Metadata) -> DescribedMember {
         let owned = member.owned_by_topic();
         let uses_classic = member.uses_classic_protocol();
@@ -85,7 +85,7 @@ impl ConsumerGroup {
     }
 }
 
-/// Partitions with topic names, without those of deleted topics.
+/// Adds topic names to an assignment, omitting deleted topics.
 fn named(partitions: &Assignment, metadata: &Metadata) -> DescribedAssignment {
     let topics = partitions.iter().filter_map(|(topic, partitions)| {
         Some(TopicPartitions {

@@ -1,4 +1,5 @@
-//! Copy of a consumer group for one decision, to which each record is applied at once.
+//! A working copy of a consumer group for one decision. Each record is applied to the copy as soon
+//! as it is written.
 
 use std::sync::Arc;
 
@@ -24,14 +25,14 @@ use crate::request::Response;
 pub(crate) struct Draft<'a> {
     pub(super) config: &'a Config,
     pub(super) metadata: &'a Metadata,
-    /// Time of deadlines.
+    /// Monotonic time, used for deadlines.
     pub(super) now: Millis,
-    /// Wall time, for what is recorded.
+    /// Wall-clock time, used in records.
     pub(super) wall_time: Millis,
     pub(super) group: ConsumerGroup,
     pub(super) records: Vec<Record>,
     pub(super) answers: Vec<Answer<Response>>,
-    /// Causes of a new group epoch, or of one that will follow.
+    /// Causes of a group epoch bump, in this decision or a later one.
     pub(super) causes: Vec<Cause>,
     /// Group epoch before this decision.
     pub(super) epoch_before: i32,
@@ -59,13 +60,14 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Adds a cause by a member.
+    /// Records a rebalance cause attributed to a member.
     pub(super) fn note_member(&mut self, kind: CauseKind, member: &Member, reason: &str) {
         let member = (member.id.as_str(), member.client_id.as_str(), member.client_host.as_str());
         self.causes.push(kind.by(member, reason));
     }
 
-    /// Events for the history. A rebalance lasts from a new group epoch until every member has its target assignment.
+    /// Returns the events for the rebalance history. A rebalance lasts from a group epoch bump
+    /// until every member has reached its target assignment.
     fn take_events(&mut self) -> Vec<Event> {
         let causes = std::mem::take(&mut self.causes);
         let mut events = Vec::new();
@@ -81,9 +83,11 @@ impl<'a> Draft<'a> {
         events
     }
 
-    /// Returns true while a member has not reached its target assignment. A reload forgets it until the next change.
+    /// Returns true while any member has not reached its target assignment. After a reload, returns
+    /// false until the next change.
     pub(super) fn is_rebalancing(&mut self) -> bool {
-        // The state only changes with records, and computing it takes a look at every member.
+        // Computing the state scans every member, so do it only when new records may have changed
+        // it.
         if self.records.len() > self.state_computed_at {
             self.state_computed_at = self.records.len();
             let is_at_rest = matches!(self.group.state(), State::Stable | State::Empty);
@@ -92,7 +96,7 @@ impl<'a> Draft<'a> {
         self.group.soft.is_rebalancing
     }
 
-    /// Decision with the records, the answers and the soft state.
+    /// Converts the draft into a decision with its records, responses and soft state.
     pub(super) fn into_decision(mut self) -> Decision<GroupCoordinator> {
         let rebalance = Touch::rebalance(&self.group.id.clone(), self.take_events());
         let touches = std::iter::once(Touch::consumer(&self.group.id, self.group.soft));
@@ -107,7 +111,7 @@ impl<'a> Draft<'a> {
         self.metadata.settings_of(&self.group.id, &self.config.consumer)
     }
 
-    /// Deadline in `timeout_ms`. A negative time-out has passed already.
+    /// Returns the deadline `timeout_ms` from now. A negative timeout expires immediately.
     pub(super) fn after(&self, timeout_ms: i32) -> Millis {
         self.now.saturating_add(Millis::from(timeout_ms.max(0)))
     }
@@ -202,7 +206,8 @@ impl<'a> Draft<'a> {
         ConsumerGroupRegularExpressionKey { group_id, regular_expression }
     }
 
-    /// Removes a member. The order matters: its partitions must be free before it is gone.
+    /// Removes a member. The record order matters: its partitions must be released before the
+    /// member is deleted.
     pub(super) fn forget_member(&mut self, member_id: &str) {
         self.forget_current(member_id);
         self.forget_target(member_id);
@@ -227,7 +232,7 @@ impl<'a> Draft<'a> {
         self.write(ConsumerRecord::Member(Entry { key, value: None }));
     }
 
-    /// Removes the group with all its records.
+    /// Writes tombstones for all of the group's records.
     pub(super) fn forget_group(&mut self) {
         let members: Vec<String> = self.group.members.keys().cloned().collect();
         for member_id in &members {

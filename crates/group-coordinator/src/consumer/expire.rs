@@ -1,4 +1,4 @@
-//! Deadlines of consumer groups, and the start of their timers.
+//! Starts the timers of consumer groups and handles their timeouts.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use super::state::MemberState;
 use crate::coordinator::GroupCoordinator;
 
 impl GroupCoordinator {
-    /// Handles the deadlines of one group that have passed.
+    /// Handles a group's expired deadlines.
     pub(crate) fn expire_consumer_group(
         &self,
         group: &ConsumerGroup,

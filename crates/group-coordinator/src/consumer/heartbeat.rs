@@ -1,8 +1,10 @@
-//! ConsumerGroupHeartbeat (KIP-848).
+//! Handles ConsumerGroupHeartbeat (KIP-848).
 //!
-//! A member joins with epoch 0, sends the last epoch that it was given, and leaves with -1, or with -2 if it is static
-//! and will return. The response has an assignment if it has changed, or if the request was a full one.  v1: regular
-//! expressions (KIP-1043), and member ids that clients create.
+//! A member joins with epoch 0 and then sends the latest epoch that it has received. It leaves with
+//! -1, or with -2 if it is a static member that will return. The response includes the assignment
+//! if it has changed or if the member sent a full request.
+//!
+//! Version 1 adds regular expressions (KIP-1043) and client-generated member IDs.
 
 use std::sync::Arc;
 
@@ -22,7 +24,7 @@ use crate::coordinator::GroupCoordinator;
 use crate::group::{CauseKind, Group};
 use crate::request::{Caller, Response};
 
-/// First version in which clients create their member ids.
+/// First version in which clients generate their own member IDs.
 const FIRST_VERSION_WITH_OWN_MEMBER_ID: i16 = 1;
 
 impl GroupCoordinator {
@@ -53,7 +55,8 @@ impl GroupCoordinator {
         Ok(draft.into_decision().and_answer(token, response))
     }
 
-    /// Group for a heartbeat. A member that joins creates the group, or upgrades a classic one.
+    /// Returns a draft of the group for a heartbeat. A joining member creates the group or upgrades
+    /// a classic group if necessary.
     fn draft_for_heartbeat(
         &self,
         request: &ConsumerGroupHeartbeatRequest,
@@ -161,7 +164,7 @@ impl Draft<'_> {
         }
         let has_new_assignor = self.assignor() != assignor_before;
         if has_new_assignor && !subscription.bumps_epoch {
-            let reason = "most members prefer another assignor than before";
+            let reason = "most members now prefer a different assignor";
             self.causes.push(CauseKind::AssignorChanged.alone(reason));
         }
         let bumps_epoch = subscription.bumps_epoch || has_new_assignor;
@@ -190,7 +193,8 @@ impl Draft<'_> {
     }
 
     fn interval_ms(&mut self, regular_ms: i32) -> i32 {
-        // Classic members send heartbeats at their own interval, so consumers can't gain time by sending theirs sooner.
+        // Classic members heartbeat at their own interval, so faster heartbeats from the other
+        // members would not shorten the rebalance.
         let hastens = self.group.classic_members == 0 && self.is_rebalancing();
         let rebalancing_for =
             hastens.then(|| self.wall_time.saturating_sub(self.group.target_since));
@@ -209,7 +213,7 @@ impl Draft<'_> {
         Err(Refusal::new(ErrorCode::GroupMaxSizeReached, message))
     }
 
-    /// State of the member before this heartbeat, or of a new one.
+    /// Returns the member's state before this heartbeat, or a new member if it is joining.
     fn find_member(
         &mut self,
         member_id: &str,
@@ -250,7 +254,7 @@ impl Draft<'_> {
     }
 }
 
-/// Takes over the fields that the request has. Others stay.
+/// Copies the fields that are set in the request and leaves the others unchanged.
 fn update(member: &mut Member, caller: &Caller, request: &ConsumerGroupHeartbeatRequest) {
     if let Some(instance_id) = &request.instance_id {
         member.instance_id = Some(instance_id.clone());
@@ -275,7 +279,8 @@ fn update(member: &mut Member, caller: &Caller, request: &ConsumerGroupHeartbeat
     member.classic = None;
 }
 
-/// Checks the member epoch. The previous one is accepted too, if only the response with the new one was lost.
+/// Validates the member epoch. The previous epoch is also accepted if the member merely missed the
+/// response with the new epoch.
 fn check_epoch(member: &Member, request: &ConsumerGroupHeartbeatRequest) -> Result<(), Refusal> {
     let (received, known) = (request.member_epoch, member.epoch);
     let is_lost_answer = received == member.previous_epoch
@@ -315,7 +320,7 @@ fn assignment_of(member: &Member) -> Assignment {
     Assignment { topic_partitions: topics.collect(), ..Assignment::default() }
 }
 
-/// A random member id.
+/// Generates a random member ID.
 pub(super) fn random_member_id(caller: &Caller) -> String {
     Uuid::from_random(caller.random.to_be_bytes()).to_string()
 }

@@ -1,22 +1,23 @@
-//! Heartbeat interval for members of consumer groups and of streams groups.
+//! Computes the heartbeat interval for members of consumer groups and streams groups.
 //!
-//! Members learn of a rebalance from their next heartbeat, and a rebalance takes several: one member revokes
-//! partitions, then another one gets them. Kafka always asks for the same interval. Here the interval is shorter while
-//! a group rebalances, and Kafka's once it is stable.
+//! Members learn about a rebalance from their next heartbeat, and a rebalance takes several
+//! heartbeats: one member revokes partitions before another receives them. Kafka always returns the
+//! configured interval. Ottla shortens the interval during a rebalance and restores it once the
+//! group is stable.
 
 use ottla_machine::Millis;
 
 /// Shortest heartbeat interval during a rebalance.
 const SHORTEST_MS: i64 = 200;
 
-/// Share of each member in the interval: a rebalancing group sends at most a hundred heartbeats a second.
+/// Minimum interval per member, which limits a rebalancing group to 100 heartbeats per second.
 const MEMBER_SHARE_MS: i64 = 10;
 
-/// Heartbeat interval in milliseconds.
+/// Returns the heartbeat interval in milliseconds.
 ///
-/// `regular_ms` is the interval of a stable group, and the longest one. `rebalancing_for` is the age of the target
-/// assignment; `None` in a stable group. Members that wait for a slow one wait half as long again as the rebalance has
-/// taken so far.
+/// `regular_ms` is the interval of a stable group and the upper bound. `rebalancing_for` is the age
+/// of the target assignment, or `None` in a stable group. While waiting for a slow member, the
+/// others back off to half the time that the rebalance has taken so far.
 pub(crate) fn interval_ms(regular_ms: i32, members: usize, rebalancing_for: Option<Millis>) -> i32 {
     let Some(rebalancing_for) = rebalancing_for else { return regular_ms };
     let share = i64::try_from(members).unwrap_or(i64::MAX).saturating_mul(MEMBER_SHARE_MS);

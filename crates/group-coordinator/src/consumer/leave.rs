@@ -1,5 +1,5 @@
-//! Members that leave: for good, for a while, or because a deadline has passed; and static members that restart under
-//! another member id.
+//! Handles members that leave permanently, leave temporarily or time out, and static members that
+//! restart with a new member ID.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -56,7 +56,7 @@ impl GroupCoordinator {
 }
 
 impl<'a> Draft<'a> {
-    /// Static member of an instance id, if `member_id` is the current one.
+    /// Returns the static member that owns an instance ID, checking that its ID is `member_id`.
     pub(super) fn known_static(
         &self,
         member_id: &str,
@@ -76,8 +76,8 @@ impl<'a> Draft<'a> {
         Err(Refusal::new(ErrorCode::FencedInstanceId, message))
     }
 
-    /// Marks a static member as temporarily absent. It keeps its partitions for the next member with its instance id,
-    /// until its session ends.
+    /// Marks a static member as having left temporarily. Until its session expires, its partitions
+    /// are reserved for the next member with the same instance ID.
     fn leave_for_a_while(&mut self, member: &Member) {
         let assigned = member.assigned.iter().map(|(topic, partitions)| {
             (*topic, partitions.keys().map(|partition| (*partition, 0)).collect())
@@ -90,7 +90,7 @@ impl<'a> Draft<'a> {
         });
     }
 
-    /// Replaces a static member by `member_id`, and returns the new member.
+    /// Replaces a static member with `member_id` and returns the new member.
     pub(super) fn replace_static(&mut self, known: &Member, member_id: &str) -> Member {
         let target = self.target_of(&known.id);
         let member =
@@ -102,7 +102,8 @@ impl<'a> Draft<'a> {
         member
     }
 
-    /// Decision that removes members. If only classic members are left the group is downgraded.
+    /// Returns the decision that removes the given members. The group is downgraded if only classic
+    /// members remain.
     pub(super) fn without(mut self, leaving: BTreeSet<String>) -> Decision<GroupCoordinator> {
         if leaving.is_empty() {
             return self.into_decision();
@@ -126,15 +127,15 @@ impl<'a> Draft<'a> {
         let hash = self.metadata.hash_of(&self.group.subscribed_topics());
         self.write_epoch(self.group.epoch.saturating_add(1), hash);
         if self.group.is_empty() {
-            // Nothing is left to assign. Zero for the time, as in a new group: the next member need not wait for the
-            // assignment interval.
+            // Nothing is left to assign. Use timestamp zero, as in a new group, so that the next
+            // member does not wait for the assignment interval.
             self.write_target_epoch(self.group.epoch, 0);
         }
     }
 }
 
 impl ConsumerGroup {
-    /// Members with a passed deadline, each with the cause.
+    /// Returns the members that have timed out, each with the cause.
     pub(super) fn overdue(&self, now: Millis) -> BTreeMap<String, (CauseKind, &'static str)> {
         let due = self.soft.due(now).filter_map(|(member_id, timers)| {
             let has_passed = |at: Option<Millis>| at.is_some_and(|at| at <= now);
@@ -142,19 +143,19 @@ impl ConsumerGroup {
             let has_not_revoked =
                 timers.revocation.is_some_and(|(at, epoch)| at <= now && member.epoch == epoch);
             let cause = if has_passed(timers.session) {
-                (CauseKind::SessionExpired, "no heartbeat within its session time-out")
+                (CauseKind::SessionExpired, "no heartbeat within its session timeout")
             } else if has_not_revoked {
                 (
                     CauseKind::RebalanceTimedOut,
-                    "it did not revoke partitions within its rebalance time-out",
+                    "it did not revoke partitions within its rebalance timeout",
                 )
             } else if has_passed(timers.join) {
                 (
                     CauseKind::RebalanceTimedOut,
-                    "it did not join again within its rebalance time-out",
+                    "it did not rejoin within its rebalance timeout",
                 )
             } else if has_passed(timers.sync) {
-                let reason = "it did not sync within its rebalance time-out";
+                let reason = "it did not sync within its rebalance timeout";
                 (CauseKind::SyncTimedOut, reason)
             } else {
                 return None;

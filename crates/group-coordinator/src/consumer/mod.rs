@@ -1,14 +1,26 @@
-//! Groups of the consumer protocol (KIP-848): the coordinator assigns, and each member reconciles at its own pace.
+//! The consumer group protocol (KIP-848), in which the coordinator computes the assignment and each
+//! member reconciles independently.
 //!
-//! There are three kinds of epochs. A change bumps the group epoch, the target assignment computed for it gets that
-//! epoch, and a member enters it once it has revoked what it must.
+//! Three epochs track a rebalance. A change to the members, their subscriptions or the subscribed
+//! topics bumps the group epoch. The coordinator then computes a target assignment, whose
+//! assignment epoch is that group epoch. Each member's epoch advances to the assignment epoch once
+//! the member has revoked the partitions that are not in its target.
+//!
+//! A partition is assigned to its new owner only after the previous owner has acknowledged the
+//! revocation or has been removed. No partition has two owners, even though the group never
+//! synchronizes as a whole. Each step is committed before the member learns of it, so a new
+//! coordinator resumes the rebalance after a failover.
 //!
 //! # Layout
-//! - `state`: state of a group, and the effect of each record
-//! - `draft`: a group during a decision; `subscribe`, `target_assignment`, `reconcile`: the steps of a decision
-//! - `heartbeat`, `leave`, `expire`: members that join, stay and leave; `heartbeat_interval`: the interval for members
-//! - `mixed`: members of the classic protocol, upgrade and downgrade of groups
-//! - `describe`: ConsumerGroupDescribe; `offset_access`: checks for offsets; `refusal`: errors with messages
+//! - `state`: group state and how records are applied to it
+//! - `draft`: the working copy of a group during a decision
+//! - `subscribe`, `target_assignment`, `reconcile`: the steps of a decision
+//! - `heartbeat`, `leave`, `expire`: group membership
+//! - `heartbeat_interval`: the interval returned to members
+//! - `mixed`: classic members, and group upgrades and downgrades
+//! - `describe`: ConsumerGroupDescribe
+//! - `offset_access`: validation of offset requests
+//! - `refusal`: error codes with messages
 mod describe;
 mod draft;
 mod expire;

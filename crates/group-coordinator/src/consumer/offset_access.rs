@@ -1,4 +1,4 @@
-//! Checks for commits and reads of a consumer group's offsets, and the removal of the group.
+//! Validates offset commits and fetches for a consumer group, and builds the group's tombstones.
 
 use std::sync::Arc;
 
@@ -11,10 +11,10 @@ use super::state::Member;
 use crate::coordinator::GroupCoordinator;
 use crate::record::Record;
 
-/// First version of OffsetCommit for members of the consumer protocol.
+/// First OffsetCommit version that supports the consumer protocol.
 const FIRST_COMMIT_VERSION: i16 = 9;
 
-/// Member that commits offsets, as named by the request.
+/// The member that commits offsets, as identified in the request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Committer<'a> {
     pub(crate) member_id: &'a str,
@@ -22,7 +22,8 @@ pub(crate) struct Committer<'a> {
     pub(crate) epoch: i32,
 }
 
-/// A commit with an older epoch (KIP-1251). It is valid for partitions that the member had in that epoch.
+/// A commit with an older member epoch (KIP-1251). It is valid for partitions that the member has
+/// owned since that epoch.
 #[derive(Clone, Debug)]
 pub(crate) struct OlderEpoch {
     member: Arc<Member>,
@@ -31,7 +32,7 @@ pub(crate) struct OlderEpoch {
 
 impl OlderEpoch {
     /// # Errors
-    /// If the partition is not the member's, or was not in that epoch.
+    /// Fails if the member does not own the partition or received it after the commit's epoch.
     pub(crate) fn check(&self, topic: Option<Uuid>, partition: i32) -> Result<(), ErrorCode> {
         let since = topic.and_then(|topic| self.member.assignment_epoch(topic, partition));
         match since {
@@ -49,9 +50,10 @@ fn stale(member: &Member) -> ErrorCode {
 }
 
 impl ConsumerGroup {
-    /// Checks the member of a commit. For an older epoch it returns the check that each partition needs.
+    /// Validates the committing member. For an older epoch, returns the check to run on each
+    /// partition.
     ///
-    /// `api_version` is the version of OffsetCommit; `None` within a transaction.
+    /// `api_version` is the OffsetCommit version, or `None` for a transactional commit.
     pub(crate) fn validate_commit(
         &self,
         committer: Committer<'_>,
@@ -77,7 +79,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// Checks the member of an OffsetFetch. Requests that name no member are accepted.
+    /// Validates the member in an OffsetFetch request. A request without a member is accepted.
     pub(crate) fn validate_fetch(
         &self,
         member_id: Option<&str>,
@@ -91,7 +93,7 @@ impl ConsumerGroup {
         if member.epoch == epoch { Ok(()) } else { Err(stale(member)) }
     }
 
-    /// Tombstones of the group.
+    /// Returns the tombstones that delete the group.
     pub(crate) fn tombstones(&self, coordinator: &GroupCoordinator, now: Millis) -> Vec<Record> {
         let mut draft = Draft::new(coordinator, now, self.clone());
         draft.forget_group();

@@ -1,8 +1,12 @@
-//! Reconciliation of a member with its target assignment: first it revokes partitions, then it gets those that are
-//! free.
+//! Reconciles a member with its target assignment.
 //!
-//! A member revokes partitions in its present epoch, and enters the epoch of the target assignment only when it has. So
-//! of two members that know of the same partition, one has not been assigned it yet, or has revoked it already.
+//! The member first revokes the partitions that are not in its target. It stays in its current
+//! epoch, in state `Unrevoked`, until it no longer reports owning them. It then advances to the
+//! assignment epoch and receives the target partitions that no other member owns. If some are still
+//! owned, it waits in state `Unreleased` and receives them on later heartbeats.
+//!
+//! A partition pending revocation still belongs to its old owner, so two members never own it at
+//! the same time.
 
 use std::collections::BTreeSet;
 
@@ -18,14 +22,14 @@ pub(super) struct Reconciliation<'a, IsTaken> {
     pub(super) target: &'a Assignment,
     pub(super) subscribed: &'a BTreeSet<Uuid>,
     pub(super) has_subscription_changed: bool,
-    /// Partitions that the member reports as its own, if it does.
+    /// The partitions that the member reports owning, or `None` if the request omits them.
     pub(super) claimed: Option<&'a [TopicPartitions]>,
     /// Returns true if another member owns the partition.
     pub(super) is_taken: IsTaken,
 }
 
 impl<IsTaken: Fn(Uuid, i32) -> bool> Reconciliation<'_, IsTaken> {
-    /// Next state of the member; unchanged if there is nothing to do.
+    /// Returns the member's next state, which is unchanged if there is nothing to do.
     pub(super) fn of(&self, member: &Member) -> Result<Member, Refusal> {
         match member.state {
             MemberState::Stable if member.epoch != self.target_epoch => {
@@ -49,7 +53,8 @@ impl<IsTaken: Fn(Uuid, i32) -> bool> Reconciliation<'_, IsTaken> {
         }
     }
 
-    /// Returns true if the member still has any of these partitions, as far as it reports.
+    /// Returns true if the member reports owning any of these partitions, or did not report its
+    /// partitions.
     fn claims_any_of(&self, owned: &Owned) -> bool {
         let Some(claimed) = self.claimed else { return true };
         claimed.iter().any(|topic| {
@@ -59,7 +64,8 @@ impl<IsTaken: Fn(Uuid, i32) -> bool> Reconciliation<'_, IsTaken> {
         })
     }
 
-    /// Revokes partitions of topics that the member has unsubscribed from, also without a new target assignment.
+    /// Revokes the partitions of topics that the member has unsubscribed from, even without a new
+    /// target assignment.
     fn follow_subscription(&self, member: &Member) -> Member {
         let mut next = member.clone();
         if !self.has_subscription_changed {
@@ -78,7 +84,7 @@ impl<IsTaken: Fn(Uuid, i32) -> bool> Reconciliation<'_, IsTaken> {
         if self.claims_any_of(&next.revoking) {
             next.state = MemberState::Unrevoked;
         } else {
-            // The member has revoked them before it was asked to.
+            // The member revoked the partitions before being asked to.
             next.revoking.clone_from(&member.revoking);
         }
         next

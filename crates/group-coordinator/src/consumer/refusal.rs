@@ -1,4 +1,4 @@
-//! Errors of requests to consumer groups.
+//! Errors returned for consumer group requests.
 
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::ConsumerGroupHeartbeatResponse;

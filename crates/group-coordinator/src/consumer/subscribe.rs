@@ -1,8 +1,9 @@
-//! Subscriptions of members, by topic name and by regular expression.
+//! Member subscriptions, by topic name and by regular expression.
 //!
-//! Regular expressions are matched against the cluster's topics in a decision of their own: soon after a member has
-//! sent a new one, when topics were created, and at regular intervals. All expressions of a group are matched together,
-//! so that they cause one rebalance. They match no topics that the member may not describe.
+//! Regular expressions are resolved against the cluster's topics in a separate decision: shortly
+//! after a member sends a new expression, after topics are created, and periodically. All of a
+//! group's expressions are resolved together, so that they cause a single rebalance. They match
+//! only topics that the member is authorized to describe.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,19 +17,20 @@ use super::state::Member;
 use super::state::{ConsumerGroup, Resolved};
 use crate::group::CauseKind;
 
-/// Shortest time between two matches of a group's expressions.
+/// Minimum interval between two resolutions of a group's regular expressions.
 const RESOLVE_PAUSE_MS: Millis = 10_000;
 
 /// Effect of a heartbeat on the member's subscription.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Subscription {
     pub(super) has_changed: bool,
-    /// Set if the change bumps the group epoch now. A new expression bumps it when it has been matched.
+    /// Whether the change bumps the group epoch immediately. A new regular expression bumps it only
+    /// once resolved.
     pub(super) bumps_epoch: bool,
 }
 
 impl Draft<'_> {
-    /// Records the changed member.
+    /// Writes the member's record if it changed, and reports the effect on its subscription.
     pub(super) fn subscribe(
         &mut self,
         before: &Member,
@@ -48,7 +50,8 @@ impl Draft<'_> {
         Ok(subscription)
     }
 
-    /// Returns true if the member has sent an expression that is new to the group. `group` is the group before.
+    /// Returns true if the member sent a regular expression that is new to the group. `group` is
+    /// the state before this change.
     fn change_regex(
         &mut self,
         group: &ConsumerGroup,
@@ -83,7 +86,7 @@ impl Draft<'_> {
         let last = self.group.resolved.values().next();
         let (resolved_at, version) =
             last.map_or((Millis::MIN, 0), |last| (last.resolved_at, last.version));
-        // The last match may lie in the future when the wall clock was set back.
+        // The last resolution can be in the future if the wall clock was set back.
         let elapsed_ms = self.wall_time.saturating_sub(resolved_at);
         if (0..=RESOLVE_PAUSE_MS).contains(&elapsed_ms) {
             return;
@@ -98,7 +101,7 @@ impl Draft<'_> {
         }
     }
 
-    /// Matches all expressions of the group against the cluster's topics.
+    /// Resolves all of the group's regular expressions against the cluster's topics.
     pub(super) fn resolve(&mut self) {
         self.group.soft.resolve_at = None;
         let regexes: Vec<String> = self.group.regexes.keys().cloned().collect();
@@ -115,7 +118,7 @@ impl Draft<'_> {
         }
         let hash = self.metadata.hash_of(&self.group.subscribed_topics());
         if have_changed || hash != self.group.metadata_hash {
-            let reason = "regular expressions match other topics than before";
+            let reason = "regular expressions now match different topics";
             self.causes.push(CauseKind::TopicsChanged.alone(reason));
             self.write_epoch(self.group.epoch.saturating_add(1), hash);
             self.group.soft.compared = Some((self.metadata.version(), self.group.epoch));
@@ -124,7 +127,8 @@ impl Draft<'_> {
 
     fn matches(&self, regexes: Vec<String>) -> BTreeMap<String, BTreeSet<String>> {
         let match_all = |regex: String| {
-            // Expressions are checked when they arrive; one that a newer version has accepted matches no topic.
+            // Expressions are validated on arrival, so this fails only for an expression accepted
+            // by a newer version. Such an expression matches no topics.
             let Ok(compiled) = compile(&regex) else { return (regex, BTreeSet::new()) };
             let names = self.metadata.topic_names().filter(|name| compiled.is_match(name));
             let visible = names.filter(|name| self.group.soft.visible_topics.has(name));

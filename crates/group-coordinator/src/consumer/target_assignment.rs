@@ -1,4 +1,5 @@
-//! Target assignment: computed after each new group epoch, then reached by each member step by step.
+//! Computes the target assignment after each group epoch bump and moves members toward it
+//! incrementally.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use crate::assignor::{Assignor, GroupSpec, Subscriber};
 use crate::group::CauseKind;
 
 impl Draft<'_> {
-    /// Returns true if topics may have changed since the group last compared them.
+    /// Returns true if topics may have changed since the group last checked them.
     pub(super) fn is_metadata_stale(&self) -> bool {
         let topics_changed = self.metadata.topics_changed();
         self.group
@@ -24,12 +25,12 @@ impl Draft<'_> {
             .is_none_or(|(version, epoch)| version < topics_changed || self.group.epoch < epoch)
     }
 
-    /// Compares the subscribed topics with those of the last group epoch, and bumps the epoch if they differ or if it
-    /// `must`.
+    /// Bumps the group epoch if `must` is set or the subscribed topics have changed since the last
+    /// bump.
     pub(super) fn update_metadata(&mut self, must: bool) {
         let hash = self.metadata.hash_of(&self.group.subscribed_topics());
         if !must && hash != self.group.metadata_hash {
-            let reason = "topics were created, deleted or have more partitions";
+            let reason = "topics were created or deleted, or partitions were added";
             self.causes.push(CauseKind::TopicsChanged.alone(reason));
         }
         if must || hash != self.group.metadata_hash {
@@ -41,8 +42,8 @@ impl Draft<'_> {
         }
     }
 
-    /// Computes a new target assignment if the group has a new epoch, unless the last one is younger than
-    /// `group.consumer.assignment.interval.ms`.
+    /// Computes a new target assignment if the group has a new epoch and
+    /// `group.consumer.assignment.interval.ms` has elapsed since the last assignment.
     pub(super) fn update_target(&mut self) {
         if self.group.target_epoch >= self.group.epoch || !self.may_assign() {
             return;
@@ -60,11 +61,12 @@ impl Draft<'_> {
     fn may_assign(&self) -> bool {
         let interval_ms = Millis::from(self.settings().assignment_interval_ms);
         let since = self.group.target_since;
-        // Zero stands for no assignment. One of the future was recorded before the wall clock was set back.
+        // Zero means there is no assignment. A future timestamp means that the wall clock was set
+        // back.
         since == 0 || !(0..interval_ms).contains(&self.wall_time.saturating_sub(since))
     }
 
-    /// The assignor that most members prefer, or the default.
+    /// Returns the assignor that most members prefer, or the default.
     pub(super) fn assignor(&self) -> Assignor {
         let preferred = self.group.preferred_assignor().and_then(Assignor::of_name);
         let offered =
@@ -74,7 +76,7 @@ impl Draft<'_> {
 
     fn group_spec(&self) -> GroupSpec {
         let mut partitions = BTreeMap::new();
-        // Most members subscribe to the same topics: they share one set.
+        // Most members subscribe to the same topics, so share one set between them.
         let mut sets: BTreeMap<BTreeSet<Uuid>, Arc<BTreeSet<Uuid>>> = BTreeMap::new();
         let mut members = BTreeMap::new();
         for member in self.group.members.values() {
@@ -99,7 +101,7 @@ impl Draft<'_> {
         topics.into_iter().filter_map(|topic| self.metadata.id_of(topic)).collect()
     }
 
-    /// Moves a member towards its target assignment, and returns its new state.
+    /// Moves a member toward its target assignment and returns its new state.
     pub(super) fn reconcile(
         &mut self,
         member_id: &str,
@@ -132,7 +134,8 @@ impl Draft<'_> {
         Ok(Arc::new(next))
     }
 
-    /// A member that must revoke partitions has its rebalance time-out to do so.
+    /// Starts or clears the revocation timer. A member must revoke partitions within its rebalance
+    /// timeout.
     fn time_revocation(&mut self, member: &Member) {
         let deadline = self.after(member.rebalance_timeout_ms);
         let revocation = match member.state {
@@ -142,7 +145,7 @@ impl Draft<'_> {
         self.group.soft.set(&member.id, |timers| timers.revocation = revocation);
     }
 
-    /// Target assignment of a member; empty if it has none.
+    /// Returns a member's target assignment, which is empty if it has none.
     pub(super) fn target_of(&self, member_id: &str) -> Arc<Assignment> {
         self.group.target_of(member_id)
     }

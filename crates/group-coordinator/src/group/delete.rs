@@ -1,4 +1,4 @@
-//! DeleteGroups: removes empty groups with all their offsets.
+//! Handles DeleteGroups, which deletes empty groups and all their offsets.
 
 use std::collections::BTreeSet;
 
@@ -53,8 +53,8 @@ impl GroupCoordinator {
         decision.and_answer(token, Response::DeleteGroups(response))
     }
 
-    /// Tombstones of a group without members and offsets, and of a streams group whose id it has taken: that one would
-    /// come back with members that are long gone.
+    /// Returns the tombstones for a group that has no members or offsets. They also delete any
+    /// streams group that it shadows, which would otherwise reappear with stale members.
     pub(crate) fn group_tombstones(&self, group: &Group, now: Millis) -> Vec<Record> {
         let mut tombstones = match group {
             Group::Classic(group) => vec![Record::group_tombstone(&group.id)],

@@ -1,7 +1,8 @@
-//! ListGroups and DescribeGroups.
+//! Handles ListGroups and DescribeGroups.
 //!
-//! ListGroups v4: filter by state (KIP-518).  v5: group types (KIP-848).
-//! DescribeGroups v6: a group that does not exist is an error (KIP-1043); before, it is a group in state "Dead".
+//! - ListGroups v4 adds a state filter (KIP-518), and v5 adds group types (KIP-848).
+//! - DescribeGroups v6 returns an error for an unknown group (KIP-1043). Earlier versions report
+//!   the state "Dead".
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -22,9 +23,9 @@ const FIRST_VERSION_WITH_NOT_FOUND: i16 = 6;
 /// State of a group that does not exist.
 const DEAD: &str = "Dead";
 
-/// Filter of ListGroups by the names of states and types, in any case. An empty list admits all.
+/// A case-insensitive ListGroups filter on state and type names. An empty list matches all groups.
 ///
-/// The same filter is sent to every shard, so it is built once, however many names a request has.
+/// The filter is built once and shared by all shards, because a request can contain many names.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupFilter {
     states: Arc<HashSet<String>>,
@@ -97,7 +98,7 @@ impl Group {
         let state = self.state();
         let protocol_type = match self {
             Self::Classic(group) => group.protocol_type().unwrap_or_default(),
-            // The other types have protocol types of the same name.
+            // For the other group types, the protocol type equals the group type.
             _ => state.group_type(),
         };
         ListedGroup {

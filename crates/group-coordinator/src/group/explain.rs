@@ -1,4 +1,5 @@
-//! Facts about a group beyond Kafka's protocol, for clients that ask for them.
+//! Reports details about a group that the Kafka protocol does not expose, for clients that request
+//! them.
 
 use ottla_machine::{Decision, Millis, Token};
 use ottla_wire::GroupExplanation;
@@ -9,7 +10,7 @@ use crate::coordinator::GroupCoordinator;
 use crate::offsets::Committed;
 use crate::request::Response;
 
-/// Stands for a missing time and an unknown number.
+/// Sentinel for a missing timestamp or an unknown number.
 const NONE: i64 = -1;
 
 impl GroupCoordinator {
@@ -24,7 +25,7 @@ impl GroupCoordinator {
     }
 
     fn explanation_of(&self, group: &Group, now: Millis) -> GroupExplanation {
-        // Histories are kept in the time of deadlines, so that a step of the wall clock changes no duration.
+        // Histories use monotonic time, so that a wall-clock jump does not affect durations.
         let rebalances =
             self.history_of(group.id()).into_iter().flat_map(|history| history.rebalances());
         let rebalances = rebalances.map(|rebalance| Rebalance {

@@ -1,4 +1,4 @@
-//! Explanations of groups: rebalances, expiry of offsets and consumption rates.
+//! Tests group explanations: rebalances, offset expiration and consumption rates.
 
 use ottla_wire::GroupExplanation;
 use ottla_wire::group_explanation::{ExplainedOffset, Rebalance};
@@ -19,7 +19,7 @@ fn explained(harness: &mut Harness) -> GroupExplanation {
     }
 }
 
-/// Generation, duration, members and causes of each rebalance.
+/// Returns the generation, duration, member count and causes of each rebalance.
 fn rebalances(harness: &mut Harness) -> Vec<(i32, i64, i32, Vec<String>)> {
     let one = |rebalance: Rebalance| {
         let causes = rebalance.causes.into_iter().map(|cause| cause.kind).collect();
@@ -67,7 +67,7 @@ fn classic_rebalances_are_explained_by_their_causes() {
     harness.pass(SESSION_MS * 2);
     let after = &rebalances(&mut harness)[2..];
     assert_eq!(after[0].3, words(&["member-rejoined"]), "{after:?}");
-    // It never synced, and its session has expired: the group is empty.
+    // The member never synced and its session has expired, so the group is empty.
     assert_eq!((&after[1].3, after[1].2), (&words(&["session-expired"]), 0), "{after:?}");
     assert_eq!(harness.runner.machine().work().classic_rebalances, 2);
 }
@@ -98,7 +98,7 @@ fn missing_sync_is_a_cause() {
     let mut harness = Harness::new(Config::default());
     let (member_id, token) = harness.join_new();
     harness.await_answer(token);
-    // It sends heartbeats and never syncs.
+    // The member sends heartbeats but never syncs.
     for _ in 0..20 {
         harness.pass(SESSION_MS / 2);
         let request = HeartbeatRequest {
@@ -150,7 +150,7 @@ fn consumer_rebalances_are_explained_by_their_causes() {
     harness.pass(2_000);
     let epoch = epoch_after(&mut harness, heartbeat("one", epoch, &["a", "b"]));
     assert_eq!(rebalances(&mut harness)[2..], [(epoch, 0, 1, words(&["subscription-changed"]))]);
-    // A heartbeat without changes is no rebalance.
+    // A heartbeat without changes does not cause a rebalance.
     epoch_after(&mut harness, heartbeat("one", epoch, &["a", "b"]));
     assert_eq!(rebalances(&mut harness).len(), 3);
     harness.pass(60_000);
@@ -190,14 +190,14 @@ fn explained_expiry_is_when_the_offset_is_removed() {
     harness.leave(leave(&member_id, ""));
     let expires_at = offset(&mut harness).expires_at_ms;
     assert_eq!(expires_at, harness.now + HOUR_MS, "the group is empty");
-    // Expired offsets are searched for every ten minutes.
+    // The scan for expired offsets runs every ten minutes.
     let until = |at: i64, now: i64| i32::try_from(at - now).expect("an hour");
     let wait = until(expires_at, harness.now) - 1;
     harness.pass(wait);
     assert_eq!(harness.committed().len(), 1);
     harness.pass(600_000);
     assert_eq!(harness.committed(), []);
-    // Commits of old versions bring their own expiry time.
+    // Old OffsetCommit versions specify their own retention time.
     let mut request = commit_request("", -1, "topic", 5);
     request.retention_time_ms = 1_000;
     harness.call(4, Body::OffsetCommit(request));
@@ -212,7 +212,7 @@ fn consumption_rate_is_explained() {
         harness.pass(5_000);
     }
     assert_eq!(offset(&mut harness).rate_millis, 100_000);
-    // The rate follows from the log.
+    // The rate is rebuilt from the log.
     harness.reload();
     assert_eq!(offset(&mut harness).rate_millis, 100_000);
     harness.pass(60_000);

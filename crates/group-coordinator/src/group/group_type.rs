@@ -1,4 +1,4 @@
-//! The types of groups, and their common operations.
+//! The group types and the operations they have in common.
 
 use ottla_machine::{Answer, Millis};
 use ottla_wire::messages::{OffsetCommitRequest, TxnOffsetCommitRequest};
@@ -20,7 +20,7 @@ pub enum State {
 }
 
 impl State {
-    /// Group type, as tools filter by it.
+    /// Returns the group type name that tools filter by.
     #[must_use]
     pub fn group_type(self) -> &'static str {
         match self {
@@ -31,7 +31,7 @@ impl State {
         }
     }
 
-    /// Name in responses.
+    /// Returns the state name used in responses.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -43,7 +43,7 @@ impl State {
     }
 }
 
-/// Time from which an offset counts as unused.
+/// When an offset's retention period starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Expiry {
     SinceEmpty(Millis),
@@ -55,7 +55,7 @@ pub(crate) enum Expiry {
 pub(crate) struct Permit<'a> {
     /// Classic member whose session the commit renews.
     pub(crate) session: Option<&'a classic::Member>,
-    /// Check that each partition needs.
+    /// An additional check to run on each partition.
     pub(crate) older_epoch: Option<OlderEpoch>,
 }
 
@@ -68,7 +68,7 @@ pub(crate) enum OlderEpoch {
 
 impl Permit<'_> {
     /// # Errors
-    /// The error for the whole commit.
+    /// The error applies to the whole commit.
     pub(crate) fn check(
         &self,
         topic: &str,
@@ -93,7 +93,7 @@ pub(crate) enum Group {
 }
 
 impl Group {
-    /// A group that only holds offsets.
+    /// Creates a group that only holds offsets.
     pub(crate) fn simple(id: String, state_since: Option<Millis>) -> Self {
         Self::Classic(ClassicGroup::empty(id, state_since))
     }
@@ -116,7 +116,7 @@ impl Group {
         }
     }
 
-    /// Returns true for the types that consumers join.
+    /// Returns true for classic and consumer groups.
     pub(crate) fn is_for_consumers(&self) -> bool {
         matches!(self, Self::Classic(_) | Self::Consumer(_))
     }
@@ -145,16 +145,16 @@ impl Group {
         match self {
             Self::Classic(group) => group.is_subscribed_to(topic),
             Self::Consumer(group) => group.is_subscribed_to(topic),
-            // It has no committed offsets.
+            // Share groups have no committed offsets.
             Self::Share(_) => false,
             Self::Streams(group) => group.is_subscribed_to(topic),
         }
     }
 
-    /// Checks the member of an OffsetCommit.
+    /// Validates the member in an OffsetCommit request.
     ///
     /// # Errors
-    /// The error for every partition of the commit.
+    /// The error applies to every partition in the commit.
     pub(crate) fn validate_commit(
         &self,
         request: &OffsetCommitRequest,
@@ -182,10 +182,10 @@ impl Group {
         }
     }
 
-    /// Checks the member of a TxnOffsetCommit. Producers of old versions name none.
+    /// Validates the member in a TxnOffsetCommit request. Older producers do not specify a member.
     ///
     /// # Errors
-    /// The error for every partition of the commit.
+    /// The error applies to every partition in the commit.
     pub(crate) fn validate_transactional_commit(
         &self,
         request: &TxnOffsetCommitRequest,
@@ -212,17 +212,17 @@ impl Group {
         }
     }
 
-    /// Checks the member of an OffsetFetch.
+    /// Validates the member in an OffsetFetch request.
     ///
     /// # Errors
-    /// The error for the whole group.
+    /// The error applies to the whole group.
     pub(crate) fn validate_fetch(
         &self,
         member_id: Option<&str>,
         epoch: i32,
     ) -> Result<(), ErrorCode> {
         match self {
-            // A share group has no offsets, which is what any client is told.
+            // A share group has no committed offsets, so any client gets an empty result.
             Self::Classic(_) | Self::Share(_) => Ok(()),
             Self::Consumer(group) => group.validate_fetch(member_id, epoch),
             Self::Streams(group) => group.validate_fetch(member_id, epoch),
@@ -232,8 +232,8 @@ impl Group {
     /// Checks that OffsetDelete is allowed.
     ///
     /// # Errors
-    /// `NON_EMPTY_GROUP` if the group has members whose subscriptions the coordinator can't read; `GROUP_ID_NOT_FOUND`
-    /// if it has no committed offsets by its type.
+    /// Returns `NON_EMPTY_GROUP` if the group has members whose subscriptions the coordinator
+    /// cannot parse, or `GROUP_ID_NOT_FOUND` if its type does not support committed offsets.
     pub(crate) fn validate_offset_delete(&self) -> Result<(), ErrorCode> {
         match self {
             Self::Classic(group) => group.validate_offset_delete(),
@@ -242,8 +242,8 @@ impl Group {
         }
     }
 
-    /// Time from which offsets without a subscribed member are unused; `None` while subscriptions are unknown, and for share
-    /// groups, which have none.
+    /// Returns when the retention period starts for offsets of unsubscribed topics. Returns `None`
+    /// while the subscriptions are unknown, and for share groups, which have no committed offsets.
     pub(crate) fn offset_expiry(&self) -> Option<Expiry> {
         match self {
             Self::Classic(group) => group.offset_expiry(),
@@ -252,7 +252,7 @@ impl Group {
         }
     }
 
-    /// Refuses all waiting joins and syncs.
+    /// Fails all pending JoinGroup and SyncGroup requests.
     pub(crate) fn refuse_all(&self, error: ErrorCode) -> Vec<Answer<Response>> {
         match self {
             Self::Classic(group) => group.refuse_all(error).collect(),

@@ -1,7 +1,8 @@
-//! Latest rebalances of each group: causes, duration and result.
+//! The recent rebalances of each group, with their causes, duration and outcome.
 //!
-//! Soft state beside the groups: a group that changes its protocol keeps its history, and a restarted coordinator
-//! begins with none. The number of rebalances, the causes of each, and the length of clients' texts are bounded.
+//! The history is soft state that is stored separately from the group. It survives a protocol
+//! migration but not a coordinator restart. The number of rebalances, the number of causes per
+//! rebalance and the length of client-supplied strings are all bounded.
 
 use std::collections::VecDeque;
 
@@ -10,33 +11,34 @@ use ottla_wire::group_explanation::{Cause, Rebalance};
 
 use super::Group;
 
-/// Most rebalances that are kept of a group.
+/// Maximum number of rebalances retained per group.
 pub(crate) const REBALANCES_MAX: usize = 10;
 
-/// Most causes that are kept of a rebalance; further ones are counted.
+/// Maximum number of causes retained per rebalance. Further causes are only counted.
 pub(crate) const CAUSES_MAX: usize = 8;
 
-/// Longest text of a client, in characters. Kafka's clients cut their reasons at the same length.
+/// Maximum length of a client-supplied string, in characters. Kafka clients truncate their reasons
+/// to the same length.
 const TEXT_CHARS_MAX: usize = 255;
 
 /// Cause of a rebalance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CauseKind {
     MemberJoined,
-    /// A member joins again because it sees a change, such as new partitions.
+    /// A member rejoined because it detected a change, such as new partitions.
     MemberRejoined,
-    /// A static member has restarted and has another member id.
+    /// A static member restarted with a new member ID.
     MemberReplaced,
     MemberLeft,
     SessionExpired,
-    /// A member did not join again, or did not revoke partitions, within its rebalance time-out.
+    /// A member did not rejoin or revoke partitions within its rebalance timeout.
     RebalanceTimedOut,
-    /// A member did not sync within its rebalance time-out.
+    /// A member did not sync within its rebalance timeout.
     SyncTimedOut,
     SubscriptionChanged,
-    /// Most members prefer another server-side assignor than before.
+    /// Most members now prefer a different server-side assignor.
     AssignorChanged,
-    /// Subscribed topics were created or deleted, or have more partitions.
+    /// Subscribed topics were created or deleted, or partitions were added.
     TopicsChanged,
     /// The group has more members than `group.max.size`.
     GroupTooLarge,
@@ -47,7 +49,7 @@ pub(crate) enum CauseKind {
 }
 
 impl CauseKind {
-    /// Name in the explanation that tools show.
+    /// Returns the name that tools display.
     fn name(self) -> &'static str {
         match self {
             Self::MemberJoined => "member-joined",
@@ -66,12 +68,12 @@ impl CauseKind {
         }
     }
 
-    /// Cause without a member.
+    /// Creates a cause that is not attributed to a member.
     pub(crate) fn alone(self, reason: &str) -> Cause {
         self.by(("", "", ""), reason)
     }
 
-    /// Cause by a member, given by member id, client id and host.
+    /// Creates a cause attributed to the member with this member ID, client ID and host.
     pub(crate) fn by(
         self,
         (member_id, client_id, host): (&str, &str, &str),
@@ -91,7 +93,7 @@ fn cut(text: &str) -> String {
     text.chars().take(TEXT_CHARS_MAX).collect()
 }
 
-/// Event of a rebalance.
+/// A rebalance event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Event {
     /// A cause of the current rebalance, or of the next one.
@@ -107,25 +109,25 @@ pub(crate) enum Event {
     },
 }
 
-/// Numbers of events since a coordinator was loaded.
+/// Event counts since a coordinator was loaded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct GroupCounters {
     pub offset_commits: u64,
     pub offset_expirations: u64,
     /// Offsets deleted by OffsetDelete.
     pub offset_deletions: u64,
-    /// Rebalances of classic groups that led to a generation with members.
+    /// Classic group rebalances that produced a non-empty generation.
     pub classic_rebalances: u64,
-    /// New epochs of groups of the consumer protocol.
+    /// Consumer group epoch bumps.
     pub consumer_rebalances: u64,
-    /// New epochs of share groups.
+    /// Share group epoch bumps.
     pub share_rebalances: u64,
-    /// New epochs of streams groups.
+    /// Streams group epoch bumps.
     pub streams_rebalances: u64,
 }
 
 impl GroupCounters {
-    /// Adds the numbers of another coordinator, or further events.
+    /// Adds the counts in `other`.
     pub fn add(&mut self, other: Self) {
         self.offset_commits += other.offset_commits;
         self.offset_expirations += other.offset_expirations;
@@ -136,7 +138,7 @@ impl GroupCounters {
         self.streams_rebalances += other.streams_rebalances;
     }
 
-    /// Rebalances of a group that these events complete or begin.
+    /// Counts the rebalances that these events start or, for a classic group, complete.
     pub(crate) fn for_rebalance(group: Option<&Group>, events: &[Event]) -> Self {
         let count = |is_wanted: fn(&Event) -> bool| {
             events.iter().filter(|event| is_wanted(event)).count() as u64
@@ -151,11 +153,11 @@ impl GroupCounters {
     }
 }
 
-/// Latest rebalances of a group.
+/// A group's recent rebalances.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct History {
     rebalances: VecDeque<Rebalance>,
-    /// Causes of a rebalance that has not begun.
+    /// Causes of a rebalance that has not started yet.
     early: Vec<Cause>,
 }
 
@@ -223,7 +225,8 @@ mod tests {
         Event::Began { at, causes: vec![cause; causes] }
     }
 
-    /// Began, took, generation, superseded and number of causes of each rebalance.
+    /// Returns the start time, duration, generation, superseded flag and cause counts of each
+    /// rebalance.
     fn summary(history: &History) -> Vec<(i64, i64, i32, bool, i32, usize)> {
         let summary = |one: &Rebalance| {
             let Rebalance { began_at_ms, took_ms, generation, is_superseded, cause_count, .. } =

@@ -1,4 +1,4 @@
-//! Ids that groups of several types want, with the records that Kafka's brokers write.
+//! Tests group ID conflicts between group types, using the records that Kafka brokers write.
 
 use ottla_wire::ErrorCode;
 use ottla_wire::codec::{Message, encode_numbered};
@@ -81,7 +81,7 @@ fn streams_member() -> [Record; 4] {
     ]
 }
 
-/// A coordinator that takes the partition over from one that serves all types.
+/// Creates a coordinator that takes over the partition from a broker that supports all group types.
 fn taken_over(records: impl IntoIterator<Item = Record>) -> Harness {
     let mut harness = Harness::new(Config::default());
     harness.set_topics(&[("__consumer_offsets", 1), ("topic", 1)]);
@@ -89,7 +89,7 @@ fn taken_over(records: impl IntoIterator<Item = Record>) -> Harness {
     harness
 }
 
-/// Type, protocol type and state in ListGroups.
+/// Returns the type, protocol type and state reported by ListGroups.
 fn listed(harness: &mut Harness) -> Vec<(String, String, String)> {
     let request = ListGroupsRequest { types_filter: vec![], ..Default::default() };
     let Response::ListGroups(response) = harness.call(5, Body::ListGroups(request.into())) else {
@@ -168,7 +168,8 @@ fn no_consumer_takes_over_the_id_of_a_share_or_streams_group() {
         assert_eq!((&**listed_type, &**protocol_type), (group_type, group_type));
         assert_eq!(harness.log.len(), written, "no record is written for {group_type}");
         if group_type == "streams" {
-            // Its members have sessions here, and none of them sends a heartbeat.
+            // The group's members get sessions on this coordinator, but none of them sends a
+            // heartbeat.
             assert_ne!(delete_group(&mut harness), ErrorCode::None);
             continue;
         }
@@ -177,16 +178,16 @@ fn no_consumer_takes_over_the_id_of_a_share_or_streams_group() {
     }
 }
 
-/// Time after which no member of a streams group has a session.
+/// Time after which all sessions in a streams group have expired.
 const STREAMS_SESSION_MS: i32 = 45_000;
 
-/// Streams groups without members, each with the time after which it has none.
+/// Returns inactive streams groups, each with the time that it takes to become empty.
 fn ended_streams_groups() -> [(Vec<Record>, i32); 2] {
     let with_member = streams_member().into_iter().chain([streams_group(3)]);
     [(vec![streams_group(1)], 0), (with_member.collect(), STREAMS_SESSION_MS)]
 }
 
-/// Keys of streams groups whose last record has a value.
+/// Counts the streams group keys whose latest record is not a tombstone.
 fn streams_keys_left(harness: &Harness) -> usize {
     let mut left = std::collections::BTreeSet::new();
     for record in &harness.log {
@@ -334,7 +335,7 @@ fn state_of_a_streams_group_is_that_of_its_records() {
     }
 }
 
-/// The state in which an earlier version has left ids that it did not know to be taken.
+/// An earlier version could leave this state, because it did not know that the group ID was in use.
 #[test]
 fn consumer_group_beside_a_share_group_keeps_working() {
     let (mut consumers, members) = Harness::stable(1);
@@ -349,7 +350,7 @@ fn consumer_group_beside_a_share_group_keeps_working() {
     assert_eq!(listed(&mut harness)[0].0, "share");
 }
 
-/// The same for a streams group: its members are gone, and must not come back.
+/// A shadowed streams group's members are gone and must not reappear.
 #[test]
 fn streams_group_behind_a_consumer_group_goes_with_it() {
     let (mut consumers, _) = Harness::stable(1);

@@ -1,4 +1,4 @@
-//! Cluster metadata of a coordinator: topics, and the configuration of groups.
+//! The coordinator's view of the cluster metadata: topics and group configuration.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use twox_hash::xxhash3_64::Hasher;
 
 use crate::config::{Config, ConsumerConfig};
 
-/// First byte of a topic's hash input. Another value would stand for another hash format.
+/// The first byte of a topic's hash input, which identifies the hash format.
 const HASH_MAGIC: u8 = 0;
 
 /// Cluster metadata, with the versions in which topics last changed.
@@ -22,7 +22,7 @@ pub struct Metadata {
     topics_changed: i64,
 }
 
-/// Configuration in force for one group.
+/// The effective configuration of one group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct GroupSettings {
     pub(crate) session_timeout_ms: i32,
@@ -31,14 +31,14 @@ pub(crate) struct GroupSettings {
 }
 
 impl Metadata {
-    /// Metadata of a new coordinator.
+    /// Creates the metadata for a new coordinator.
     #[must_use]
     pub fn new(image: Arc<MetadataImage>) -> Self {
         let version = image.provenance.offset;
         Self { image, topics_created: version, topics_changed: version }
     }
 
-    /// Metadata after a change.
+    /// Returns the metadata for a newer image.
     #[must_use]
     pub fn next(&self, image: Arc<MetadataImage>, topics: TopicChanges) -> Self {
         let version = image.provenance.offset;
@@ -79,18 +79,18 @@ impl Metadata {
         i32::try_from(count).unwrap_or(i32::MAX)
     }
 
-    /// Partitions of a topic; `None` if there is no such topic.
+    /// Returns a topic's partition count, or `None` if the topic does not exist.
     pub(crate) fn partition_count_of(&self, topic: &str) -> Option<i32> {
         self.id_of(topic).map(|topic| self.partition_count(topic))
     }
 
-    /// Value that a group has for a key of its own.
+    /// Returns a group's override for a setting.
     pub(crate) fn group_value(&self, group_id: &str, key: &str) -> Option<&str> {
         let resource = ConfigResource { kind: ResourceType::Group, name: group_id.to_owned() };
         self.image.configs.get(&resource)?.get(key).map(String::as_str)
     }
 
-    /// Dynamic value of a broker, or `default`.
+    /// Returns the dynamic value of a broker setting, or `default`.
     pub(crate) fn broker_number(&self, broker_id: i32, key: &str, default: i32) -> i32 {
         let resources = [ConfigResource::broker(broker_id), ConfigResource::all_brokers()];
         let mut values =
@@ -98,7 +98,8 @@ impl Metadata {
         values.next().and_then(|value| value.trim().parse().ok()).unwrap_or(default)
     }
 
-    /// Configuration of a consumer group: its own values, or those for all groups.
+    /// Returns a consumer group's effective configuration: its overrides, falling back to the
+    /// broker defaults.
     pub(crate) fn settings_of(&self, group_id: &str, config: &ConsumerConfig) -> GroupSettings {
         let defaults = GroupSettings {
             session_timeout_ms: config.session_timeout_ms,
@@ -108,7 +109,7 @@ impl Metadata {
         self.settings("consumer", group_id, config.broker_id, defaults)
     }
 
-    /// As [`Metadata::settings_of`], for a share group.
+    /// Like [`Metadata::settings_of`], but for a share group.
     pub(crate) fn share_settings_of(&self, group_id: &str, config: &Config) -> GroupSettings {
         let share = &config.share;
         let defaults = GroupSettings {
@@ -119,7 +120,8 @@ impl Metadata {
         self.settings("share", group_id, config.consumer.broker_id, defaults)
     }
 
-    /// Values of a group's own, of this broker or of all brokers, or else the defaults.
+    /// Resolves settings in order of precedence: group override, per-broker value, cluster-wide
+    /// value, then `defaults`.
     fn settings(
         &self,
         protocol: &str,
@@ -131,7 +133,7 @@ impl Metadata {
             let value = self.group_value(group_id, &format!("{protocol}.{key}"));
             value.and_then(|value| value.trim().parse().ok()).unwrap_or(default)
         };
-        // The only one of these keys that brokers may change while they run.
+        // This is the only one of these broker settings that is dynamic.
         let key = format!("group.{protocol}.assignment.interval.ms");
         let assignment_interval_ms =
             self.broker_number(broker_id, &key, defaults.assignment_interval_ms);
@@ -142,9 +144,11 @@ impl Metadata {
         }
     }
 
-    /// Hash of the given topics as far as they exist; zero for none (KIP-1101).
+    /// Hashes the given topics, skipping any that do not exist (KIP-1101). Returns zero if none
+    /// exist.
     pub(crate) fn hash_of(&self, topics: &BTreeSet<&str>) -> i64 {
-        // Kafka sorts names as Java compares strings, by UTF-16 units; the names of topics are ASCII.
+        // Kafka sorts names by UTF-16 code unit, as Java does. Topic names are ASCII, so the order
+        // is the same here.
         let hashes = topics.iter().filter_map(|topic| self.hash_of_topic(topic));
         let bytes: Vec<u8> = hashes.flat_map(u64::to_le_bytes).collect();
         if bytes.is_empty() { 0 } else { Hasher::oneshot(&bytes).cast_signed() }
@@ -153,7 +157,7 @@ impl Metadata {
     fn hash_of_topic(&self, name: &str) -> Option<u64> {
         let topic = self.image.topics.by_name(name)?;
         let mut bytes = vec![HASH_MAGIC];
-        // Each half is a long in Java, and its lowest byte comes first.
+        // Each half is a Java long, hashed in little-endian order.
         for half in topic.id.as_bytes().chunks_exact(8) {
             bytes.extend(half.iter().rev());
         }
@@ -175,10 +179,10 @@ impl Metadata {
     }
 }
 
-/// Change of topics between two images.
+/// How topics changed between two images.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TopicChanges {
-    /// Nothing.
+    /// No topics changed.
     None,
     /// Topics were changed or deleted.
     Known,
@@ -190,7 +194,7 @@ fn units(text: &str) -> i32 {
     i32::try_from(text.encode_utf16().count()).unwrap_or(i32::MAX)
 }
 
-/// Writes a text as hash4j does: its UTF-16 units, then their number.
+/// Writes a string as hash4j does: its UTF-16 code units, followed by their count.
 fn write_text(bytes: &mut Vec<u8>, text: &str) {
     bytes.extend(text.encode_utf16().flat_map(u16::to_le_bytes));
     bytes.extend(units(text).to_le_bytes());

@@ -1,11 +1,12 @@
-//! Groups of any type.
+//! Code shared by all group types.
 //!
 //! # Layout
-//! - `group_type`: the types, and their common operations
-//! - `metadata`: cluster metadata of a coordinator
+//! - `group_type`: the group types and their common operations
+//! - `metadata`: the coordinator's view of the cluster metadata
 //! - `describe`, `delete`: ListGroups, DescribeGroups and DeleteGroups
-//! - `history`, `explain`: latest rebalances, and other facts beyond Kafka's protocol
-//! - `validation`: checks that need no coordinator
+//! - `history`, `explain`: recent rebalances and other details that the Kafka protocol does not
+//!   expose
+//! - `validation`: request checks that do not need a coordinator
 mod delete;
 mod describe;
 mod explain;

@@ -1,4 +1,4 @@
-//! Cluster metadata of groups.
+//! Tests the cluster metadata that groups use.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Checks that need no coordinator: a broker makes them before it looks for one.
+//! Stateless request validation, which the broker runs before it looks up the coordinator.
 
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{HeartbeatResponse, OffsetDeleteResponse};
@@ -11,7 +11,7 @@ use crate::share;
 use crate::streams;
 
 impl Request {
-    /// Response to an invalid request that every coordinator would refuse.
+    /// Returns an error response if the request is invalid regardless of the group's state.
     #[must_use]
     pub fn refusal(&self, config: &Config) -> Option<Response> {
         let Self { caller, body } = self;

@@ -1,9 +1,13 @@
-//! OffsetCommit.
+//! Handles OffsetCommit.
 //!
-//! v2-4: retention time of the commit.  v6: leader epochs.  v7: static members.  v9: GROUP_ID_NOT_FOUND for a missing
-//! group, which is ILLEGAL_GENERATION before.  v10: topic ids.
+//! - v2 to v4 carry a retention time.
+//! - v6 adds leader epochs.
+//! - v7 adds static members.
+//! - v9 returns `GROUP_ID_NOT_FOUND` instead of `ILLEGAL_GENERATION` for an unknown group.
+//! - v10 uses topic IDs.
 //!
-//! A consumer that assigns its partitions itself commits with generation -1, and its group need not exist.
+//! A consumer with manually assigned partitions commits with generation -1, and its group does not
+//! have to exist.
 
 use ottla_machine::{Decision, Millis, Token};
 use ottla_wire::ErrorCode;
@@ -53,7 +57,7 @@ impl GroupCoordinator {
         decision.and_answer(token, answer(topics))
     }
 
-    /// Records of a permitted commit, and the response for each partition.
+    /// Returns the records and per-partition responses for a validated commit.
     pub(super) fn commit(
         &self,
         group_id: &str,
@@ -103,8 +107,8 @@ impl GroupCoordinator {
         }
     }
 
-    /// Checks all partitions: a single one that may not be committed refuses the whole request. Those with too much
-    /// metadata are refused alone.
+    /// Validates all partitions. One partition that the member may not commit fails the whole
+    /// request. Partitions with oversized metadata are skipped here and rejected individually.
     pub(super) fn check_partitions(
         &self,
         permit: &Permit<'_>,
@@ -122,7 +126,8 @@ impl GroupCoordinator {
         Ok(())
     }
 
-    /// Soft state that a commit changes: a new simple group, or the session of the member.
+    /// Returns the soft state change for a commit, which creates a simple group or renews the
+    /// member's session.
     fn touch_of(&self, permit: &Permit<'_>, group_id: &str, now: Millis) -> Option<Touch> {
         match (self.group(group_id), permit.session) {
             (None, _) => Some(Touch::put_group(Group::simple(group_id.to_owned(), None))),
@@ -131,14 +136,14 @@ impl GroupCoordinator {
         }
     }
 
-    /// Kafka's limit counts Java characters, which are UTF-16 units.
+    /// Checks the metadata size limit, which Kafka measures in Java characters (UTF-16 code units).
     fn is_too_large(&self, metadata: &str) -> bool {
         let units_max = usize::try_from(self.config().offset_metadata_max_bytes).unwrap_or(0);
         metadata.len() > units_max && metadata.encode_utf16().count() > units_max
     }
 }
 
-/// Wall time of a commit, and its own expiry time; -1 for none.
+/// The wall-clock time of a commit and its explicit expiration time (-1 if it has none).
 #[derive(Clone, Copy)]
 pub(super) struct Times {
     pub(super) committed_at: Millis,
@@ -149,7 +154,7 @@ fn answer(topics: Vec<OffsetCommitResponseTopic>) -> Response {
     Response::OffsetCommit(OffsetCommitResponse { topics, ..OffsetCommitResponse::default() })
 }
 
-/// Response with the same error for each partition.
+/// Builds a response with the same error for every partition.
 pub(super) fn refused(
     topics: Vec<OffsetCommitRequestTopic>,
     error: ErrorCode,

@@ -1,4 +1,4 @@
-//! Committed offsets of all groups. Hard state: only records change it.
+//! The committed offsets of all groups. This is hard state, so only records change it.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -21,14 +21,14 @@ pub(crate) struct Committed {
     pub(crate) committed_at: Millis,
     /// Zero if the client committed by topic name.
     pub(crate) topic_id: Uuid,
-    /// Offset of the record. Of two commits the later one in the log counts.
+    /// The log offset of the commit record. The commit that is later in the log wins.
     pub(crate) record_offset: Offset,
     metadata: Option<Box<CommitMetadata>>,
     /// Earlier commits, for the consumption rate.
     samples: Option<Box<Samples>>,
 }
 
-/// Rare fields, kept apart since there may be a million offsets.
+/// Rarely used fields, boxed to save memory because there may be a million offsets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct CommitMetadata {
     metadata: String,
@@ -55,12 +55,13 @@ impl Committed {
         self.metadata.as_ref().map_or("", |metadata| &metadata.metadata)
     }
 
-    /// Expiry time of the commit itself, which only versions 2 to 4 have. Others expire by `offsets.retention.minutes`.
+    /// Returns the explicit expiration time, which only OffsetCommit v2 to v4 can set. Other
+    /// commits expire after `offsets.retention.minutes`.
     pub(crate) fn expires_at(&self) -> Option<Millis> {
         self.metadata.as_ref()?.expires_at
     }
 
-    /// Consumption rate over the last minute, in thousandths of a record a second.
+    /// Returns the consumption rate over the last minute, in thousandths of a record per second.
     pub(crate) fn rate_millis(&self, now: Millis) -> i64 {
         let last = (self.committed_at, self.offset);
         self.samples.as_ref().map_or(0, |samples| samples.rate_millis(last, now))
@@ -71,7 +72,7 @@ impl Committed {
         Self { samples: None, ..self }
     }
 
-    /// Replaces `previous`, and keeps a sample of it for the rate.
+    /// Carries over the rate samples from `previous`, the commit that this commit replaces.
     fn follow(&mut self, previous: &mut Self) {
         let before = previous.samples.take();
         let (from, to) =
@@ -91,7 +92,7 @@ pub(crate) struct Offsets {
 }
 
 impl Offsets {
-    /// Applies offsets of one group and topic, in the order of the log.
+    /// Applies offsets for one group and topic, in log order.
     pub(crate) fn insert_all(
         &mut self,
         group_id: &str,
@@ -101,7 +102,7 @@ impl Offsets {
         let partitions = value_of(value_of(&mut self.by_group, group_id), topic);
         commits.sort_by_key(|(partition, _)| *partition);
         if partitions.is_empty() && commits.is_sorted_by(|(one, _), (next, _)| one < next) {
-            // A map that is built at once has no unused capacity.
+            // A bulk-built map has no unused capacity.
             *partitions = commits.into_iter().collect();
             return;
         }
@@ -116,7 +117,7 @@ impl Offsets {
         }
     }
 
-    /// Applies an offset of an open transaction.
+    /// Adds a pending offset from an open transaction.
     pub(crate) fn insert_pending(
         &mut self,
         producer_id: i64,
@@ -126,7 +127,8 @@ impl Offsets {
         self.pending.insert(producer_id, key, offset);
     }
 
-    /// Ends a transaction: its offsets become committed unless newer ones were written meanwhile, or are dropped.
+    /// Ends a transaction. On commit, its offsets take effect unless newer offsets have been
+    /// written since. On abort, they are discarded.
     pub(crate) fn end_transaction(&mut self, producer_id: i64, is_commit: bool) {
         for (place, pending) in self.pending.end(producer_id) {
             let (group_id, topic, partition) = &place;
@@ -139,7 +141,7 @@ impl Offsets {
         }
     }
 
-    /// Offsets of open transactions.
+    /// Returns the pending offsets of open transactions.
     pub(crate) fn pending(&self) -> &PendingOffsets {
         &self.pending
     }
@@ -149,7 +151,7 @@ impl Offsets {
         self.by_group.contains_key(group_id) || self.pending.of_group(group_id).next().is_some()
     }
 
-    /// Committed offsets of a group, by topic and partition.
+    /// Returns a group's committed offsets by topic and partition.
     pub(crate) fn of_group(&self, group_id: &str) -> Option<&ByTopic> {
         self.by_group.get(group_id)
     }
@@ -158,7 +160,7 @@ impl Offsets {
         self.by_group.get(group_id)?.get(topic)?.get(&partition)
     }
 
-    /// Offsets of all groups.
+    /// Iterates over the offsets of all groups.
     pub(crate) fn iter(&self) -> impl Iterator<Item = CommittedOffset<'_>> {
         self.by_group.iter().flat_map(|(group_id, topics)| {
             topics.iter().flat_map(move |(topic, partitions)| {
@@ -173,7 +175,7 @@ impl Offsets {
         })
     }
 
-    /// Tombstones for all offsets of a group.
+    /// Returns tombstones for all of a group's offsets.
     pub(crate) fn tombstones_of(&self, group_id: &str) -> impl Iterator<Item = Record> {
         let committed = self.of_group(group_id).into_iter().flatten();
         let committed = committed.flat_map(move |(topic, partitions)| {
@@ -204,7 +206,8 @@ impl Offsets {
     }
 }
 
-/// Value of a name. The name is only copied if it is new.
+/// Returns the value for `name`, inserting a default if necessary. The name is copied only on
+/// insertion.
 fn value_of<'a, V: Default>(map: &'a mut BTreeMap<String, V>, name: &str) -> &'a mut V {
     if !map.contains_key(name) {
         map.insert(name.to_owned(), V::default());

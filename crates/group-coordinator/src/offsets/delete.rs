@@ -1,4 +1,4 @@
-//! OffsetDelete (KIP-496), and the offsets of deleted topics.
+//! Handles OffsetDelete (KIP-496) and cleans up the offsets of deleted topics.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use crate::group::{Group, GroupCounters};
 use crate::record::Record;
 use crate::request::{DeletedTopic, Response};
 
-/// Topic of groups and their offsets.
+/// The internal topic that stores groups and their offsets.
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 impl GroupCoordinator {
@@ -72,8 +72,9 @@ impl GroupCoordinator {
             .map(|index| Record::offset_tombstone(group_id, &topic.name, index))
     }
 
-    /// Deletes the offsets of deleted topics, but not those of a later topic with the same name. Offsets of open
-    /// transactions are deleted too, whether or not the transactions commit.
+    /// Deletes the offsets of deleted topics, but keeps the offsets of a recreated topic with the
+    /// same name. Pending transactional offsets are also deleted, whether or not their transactions
+    /// later commit.
     pub(crate) fn forget_topics(
         &self,
         token: Token,
@@ -90,9 +91,9 @@ impl GroupCoordinator {
         decision.and_answer(token, Response::TopicsDeleted)
     }
 
-    /// Deletes offsets of topics that no longer exist or were created again.
+    /// Deletes the offsets of topics that no longer exist or have been recreated.
     pub(crate) fn forget_missing_topics(&self, token: Token, now: Millis) -> Decision<Self> {
-        // Metadata without the coordinator's own topic has not arrived yet.
+        // If even the offsets topic is missing, the metadata has not been loaded yet.
         if self.metadata().id_of(OFFSETS_TOPIC).is_none() {
             return Decision::nothing().and_answer(token, Response::TopicsDeleted);
         }

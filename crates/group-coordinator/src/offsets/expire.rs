@@ -1,8 +1,8 @@
-//! Expiry of offsets after `offsets.retention.minutes`, and of groups that are left without members and offsets
-//! (KIP-211).
+//! Expires offsets after `offsets.retention.minutes`, and deletes groups that have no members or
+//! offsets left (KIP-211).
 //!
-//! The time counts from when the group became empty. For topics that a stable consumer group does not subscribe to, and
-//! for simple consumers, it counts from the last commit.
+//! The retention period starts when the group becomes empty. For simple consumers, and for topics
+//! that a stable consumer group does not subscribe to, it starts at the last commit.
 
 use ottla_machine::{Decision, Millis};
 
@@ -11,7 +11,8 @@ use crate::coordinator::{GroupCoordinator, Touch};
 use crate::group::{Expiry, Group, GroupCounters};
 use crate::record::Record;
 
-/// Most records of one decision, since they are appended as one batch. The rest is due again at once.
+/// Maximum number of records per decision, because they are appended as one batch. Any remaining
+/// work is rescheduled immediately.
 const TOMBSTONES_MAX: usize = 1_000;
 
 impl GroupCoordinator {
@@ -21,7 +22,8 @@ impl GroupCoordinator {
         let mut work = GroupCounters::default();
         let may_expire = |group: &&Group| match group {
             Group::Classic(_) | Group::Consumer(_) | Group::Streams(_) => true,
-            // A share group stays until it is deleted, since it has state in other places too.
+            // A share group also has state in the share coordinators, so it must be deleted
+            // explicitly.
             Group::Share(_) => false,
         };
         for group in self.groups().filter(may_expire) {
@@ -43,7 +45,7 @@ impl GroupCoordinator {
         decision
     }
 
-    /// Adds the tombstones of expired offsets. Returns true if the group has no offsets left after them.
+    /// Adds tombstones for expired offsets. Returns true if that leaves the group with no offsets.
     fn expire_offsets_of(
         &self,
         group: &Group,
@@ -74,7 +76,7 @@ impl GroupCoordinator {
         has_finished
     }
 
-    /// Wall time at which an unused offset expires.
+    /// Returns the wall-clock time at which an unused offset expires.
     pub(crate) fn expires_at(&self, committed: &Committed, expiry: Expiry) -> Millis {
         let unused_since = match expiry {
             Expiry::SinceEmpty(at) => at,

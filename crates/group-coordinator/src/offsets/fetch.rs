@@ -1,9 +1,14 @@
-//! OffsetFetch.
+//! Handles OffsetFetch.
 //!
-//! v1-7: one group.  v2: null topics mean all topics.  v7: `require_stable`.  v8: several groups (KIP-709).  v9: member
-//! id and epoch.  v10: topic ids; the broker resolves them before and after.
+//! - v1 to v7 fetch offsets for one group.
+//! - v2 treats a null topic list as all topics.
+//! - v7 adds `require_stable`.
+//! - v8 supports multiple groups (KIP-709).
+//! - v9 adds the member ID and epoch.
+//! - v10 uses topic IDs, which the broker translates in both the request and the response.
 //!
-//! A partition without a committed offset has -1. A group that does not exist has no committed offsets.
+//! A partition without a committed offset returns -1. An unknown group is treated as having no
+//! committed offsets.
 
 use ottla_machine::{Decision, Token};
 use ottla_wire::messages::offset_fetch_request::{
@@ -64,7 +69,7 @@ impl GroupCoordinator {
     }
 }
 
-/// Request of the versions with one group, in the format of the later ones.
+/// Converts a single-group request to the format of v8 and later.
 fn one_group(request: OffsetFetchRequest) -> OffsetFetchRequestGroup {
     let topics = request.topics.map(|topics| {
         topics
@@ -124,8 +129,8 @@ impl Offsets {
         }
     }
 
-    /// KIP-447: with `require_stable`, offsets that an open transaction may change are answered with
-    /// UNSTABLE_OFFSET_COMMIT, and the client retries.
+    /// Replaces offsets that an open transaction may change with `UNSTABLE_OFFSET_COMMIT`, so that
+    /// a client that set `require_stable` retries (KIP-447).
     fn hide_unstable(&self, group_id: &str, topics: &mut [OffsetFetchResponseTopics]) {
         for topic in topics {
             for partition in &mut topic.partitions {
@@ -180,7 +185,7 @@ impl Offsets {
     }
 }
 
-/// A topic that was deleted and created again has another id, and its old offsets are void.
+/// Returns false if the topic was recreated with a new ID, which invalidates its old offsets.
 fn is_same_topic(committed: Uuid, wanted: Uuid) -> bool {
     committed == Uuid::ZERO || wanted == Uuid::ZERO || committed == wanted
 }

@@ -1,12 +1,12 @@
-//! Committed offsets of groups.
+//! Manages the committed offsets of groups.
 //!
 //! # Layout
-//! - `committed`: the state, which only records change
+//! - `committed`: the offsets, which only records change
 //! - `rate`: consumption rates
-//! - `pending`: offsets of open transactions
+//! - `pending`: offsets in open transactions
 //! - `commit`, `transactional`: OffsetCommit and TxnOffsetCommit
 //! - `fetch`, `delete`: OffsetFetch and OffsetDelete
-//! - `expire`: expiry of unused offsets
+//! - `expire`: expiration of unused offsets
 mod commit;
 mod committed;
 mod delete;

@@ -1,7 +1,7 @@
-//! Offsets that were committed in open transactions.
+//! Pending offsets, which were committed in transactions that are still open.
 //!
-//! They take effect with the commit marker of their producer. Until then clients that ask for stable offsets get
-//! UNSTABLE_OFFSET_COMMIT (KIP-447).
+//! They take effect when the producer's commit marker is applied. Until then, clients that request
+//! stable offsets get `UNSTABLE_OFFSET_COMMIT` (KIP-447).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use ottla_wire::messages::OffsetCommitKey;
 
 use super::Committed;
 
-/// A partition as a group consumes it: group, topic and index.
+/// A group ID, topic name and partition index.
 type GroupPartition = (String, String, i32);
 
 /// Pending offsets by producer.
@@ -60,10 +60,10 @@ impl PendingOffsets {
             && self.producers.contains_key(&(group_id.to_owned(), topic.to_owned(), partition))
     }
 
-    /// Partitions of a group whose pending offsets all belong to deleted topics.
+    /// Returns the group's partitions whose pending offsets all belong to deleted topics.
     ///
-    /// A tombstone drops the pending offsets of all transactions, so a single offset of a later topic with the same
-    /// name protects the partition.
+    /// A tombstone drops the pending offsets of every transaction, so a partition is skipped if
+    /// even one of its offsets belongs to a recreated topic with the same name.
     pub(crate) fn gone(
         &self,
         group_id: &str,
@@ -78,7 +78,7 @@ impl PendingOffsets {
         })
     }
 
-    /// Partitions of a group with pending offsets.
+    /// Returns the group's partitions that have pending offsets.
     pub(crate) fn of_group(&self, group_id: &str) -> impl Iterator<Item = (&str, i32)> {
         let first = (group_id.to_owned(), String::new(), i32::MIN);
         let partitions = self.producers.range(first..).map(|(partition, _)| partition);

@@ -1,18 +1,20 @@
-//! Consumption rates of committed offsets. Hard state: they follow from the records, which have the time of each
-//! commit.
+//! Consumption rates, derived from committed offsets. They are hard state because each commit
+//! record includes its timestamp.
 
 use ottla_machine::Millis;
 
 /// Longest period that a rate covers.
 const WINDOW_MS: Millis = 60_000;
 
-/// Time after a commit in which the next one is not overdue: clients commit every five seconds.
+/// How long after a commit the next commit becomes overdue. Clients normally commit every five
+/// seconds.
 const GRACE_MS: Millis = 10_000;
 
 /// Time and offset of a commit.
 type Sample = (Millis, i64);
 
-/// Two earlier commits: one to measure from, and one that replaces it later.
+/// Two earlier commits: the baseline for the rate, and the commit that will become the next
+/// baseline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Samples {
     older: Sample,
@@ -20,7 +22,8 @@ pub(super) struct Samples {
 }
 
 impl Samples {
-    /// Samples after a commit. `None` after an offset was reset or not committed for long: the rate begins anew.
+    /// Updates the samples after a commit. Returns `None`, which restarts the measurement, after an
+    /// offset reset or a long gap between commits.
     pub(super) fn after(
         before: Option<Box<Self>>,
         previous: Sample,
@@ -41,7 +44,8 @@ impl Samples {
         Some(samples)
     }
 
-    /// Consumption rate up to `last`, the latest commit, in thousandths of a record a second.
+    /// Returns the consumption rate up to the latest commit, `last`, in thousandths of a record per
+    /// second.
     pub(super) fn rate_millis(&self, last: Sample, now: Millis) -> i64 {
         if now.saturating_sub(last.0) > WINDOW_MS {
             return 0;
@@ -57,7 +61,7 @@ impl Samples {
 mod tests {
     use super::*;
 
-    /// Rate after each commit, in records a second, at that moment.
+    /// Returns the rate immediately after each commit, in records per second.
     fn rates(commits: &[Sample]) -> Vec<i64> {
         let mut samples: Option<Box<Samples>> = None;
         let rate = |pair: &[Sample]| {
@@ -71,7 +75,8 @@ mod tests {
     fn rate_covers_the_last_minute() {
         let steady: Vec<Sample> = (0..30).map(|step| (step * 5_000, step * 500)).collect();
         assert_eq!(rates(&steady), [100; 29]);
-        // Half a minute after the rate has doubled twice the old one counts for half, and then not at all.
+        // Half a minute after the rate quadruples, the old rate has half the weight. Later it has
+        // none.
         let faster = (1..=13).map(|step| (145_000 + step * 5_000, 14_500 + step * 2_000));
         let all: Vec<Sample> = steady.into_iter().chain(faster).collect();
         assert_eq!(rates(&all).last(), Some(&400));

@@ -294,7 +294,7 @@ fn offsets_of_missing_topics_are_deleted_after_loading() {
     assert_eq!(harness.log_bytes().len(), records + 2, "two tombstones");
 }
 
-/// Their tombstones take a moment, and longer while too few replicas are in sync.
+/// The old offsets' tombstones take time to write, especially while too few replicas are in sync.
 #[test]
 fn offsets_of_a_former_topic_are_not_fetched_by_its_name() {
     let mut harness = Harness::new(Config::default());
@@ -338,7 +338,8 @@ fn offsets_of_deleted_topics_are_deleted() {
     assert_eq!(harness.committed(), [("recreated".to_owned(), 0, 5)]);
 }
 
-/// Consecutive offsets of one group and topic are applied together, to the same effect as one by one.
+/// Batching consecutive offsets of one group and topic has the same effect as applying them
+/// individually.
 #[test]
 fn offsets_applied_together_equal_those_applied_one_by_one() {
     let offset = |group_id, topic, partition, offset| {
@@ -367,7 +368,7 @@ fn offsets_applied_together_equal_those_applied_one_by_one() {
     assert_eq!(together.offsets(), one_by_one.offsets());
 }
 
-/// Commit times are recorded, so they are wall time, and offsets expire by it. Sessions must not.
+/// Commit timestamps are persisted, so offsets expire by wall-clock time. Sessions must not.
 #[test]
 fn offsets_follow_the_wall_clock_and_sessions_do_not() {
     let (mut harness, members) = Harness::stable(1);

@@ -1,10 +1,12 @@
-//! TxnOffsetCommit, and the transaction markers that commit or drop its offsets.
+//! Handles TxnOffsetCommit and the transaction markers that commit or abort its offsets.
 //!
-//! v3: member and generation.  v4, v5: KIP-890.  v6: topic ids, which the broker resolves, and two more error codes
-//! (KIP-1319).
+//! - v3 adds the member ID and generation.
+//! - v4 and v5 implement KIP-890.
+//! - v6 uses topic IDs, which the broker resolves, and adds two error codes (KIP-1319).
 //!
-//! The producer is checked before: by the transaction coordinator and by the log. The records are those of
-//! OffsetCommit, in a transactional batch.
+//! This module validates only the group member. The transaction coordinator and the log validate
+//! the producer. The records are the same as for OffsetCommit, but are written in a transactional
+//! batch and remain pending until the marker arrives.
 
 use ottla_machine::{Decision, Millis, Token};
 use ottla_wire::ErrorCode;
@@ -25,8 +27,8 @@ use crate::group::{Group, GroupCounters};
 use crate::record::Record;
 use crate::request::{Caller, Response};
 
-/// From this version producers understand GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH (KIP-1319). Older ones get
-/// ILLEGAL_GENERATION for both.
+/// First version in which producers understand `GROUP_ID_NOT_FOUND` and `STALE_MEMBER_EPOCH`
+/// (KIP-1319). Older producers get `ILLEGAL_GENERATION` for both.
 const FIRST_VERSION_WITH_GROUP_ERRORS: i16 = 6;
 
 impl GroupCoordinator {
@@ -88,7 +90,7 @@ impl GroupCoordinator {
     }
 }
 
-/// Partitions of a topic in the format of OffsetCommit.
+/// Converts a topic's partitions to the OffsetCommit format.
 fn plain(topic: TxnOffsetCommitRequestTopic) -> OffsetCommitRequestTopic {
     let partitions = topic.partitions.into_iter().map(|partition| OffsetCommitRequestPartition {
         partition_index: partition.partition_index,

@@ -1,4 +1,4 @@
-//! Records of consumer groups (KIP-848), by the type of their key.
+//! Consumer group records (KIP-848), identified by key type.
 
 use bytes::Bytes;
 use ottla_wire::codec::EncodeError;
@@ -27,11 +27,11 @@ const REGULAR_EXPRESSION: i16 = 16;
 pub enum ConsumerRecord {
     /// Group epoch, and the hash of the subscribed topics.
     Group(Entry<ConsumerGroupMetadataKey, ConsumerGroupMetadataValue>),
-    /// Replaced by the hash; groups of Kafka before 4.1 have it.
+    /// Written by Kafka before 4.1 and since replaced by the metadata hash.
     PartitionMetadata(
         Entry<ConsumerGroupPartitionMetadataKey, ConsumerGroupPartitionMetadataValue>,
     ),
-    /// Member with its subscription.
+    /// A member and its subscription.
     Member(Entry<ConsumerGroupMemberMetadataKey, ConsumerGroupMemberMetadataValue>),
     /// Epoch of the target assignment.
     TargetMetadata(
@@ -52,7 +52,8 @@ pub enum ConsumerRecord {
 }
 
 impl ConsumerRecord {
-    /// Reads a key after its type, and the value; `None` for keys of other group types.
+    /// Decodes the key, without its type prefix, and the value. Returns `None` for keys of other
+    /// group types.
     pub(super) fn decode(
         key_type: i16,
         key: &Bytes,
@@ -82,7 +83,7 @@ impl ConsumerRecord {
         }
     }
 
-    /// Group that the record belongs to.
+    /// Returns the ID of the record's group.
     #[must_use]
     pub fn group_id(&self) -> &str {
         match self {

@@ -1,4 +1,4 @@
-//! A key with its value, in the format that all records of the newer group types share.
+//! The key-value format shared by consumer, share and streams group records.
 
 use bytes::Bytes;
 use ottla_wire::codec::{EncodeError, Message, encode_numbered};

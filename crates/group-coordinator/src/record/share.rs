@@ -1,4 +1,4 @@
-//! Records of share groups (KIP-932), by the type of their key.
+//! Share group records (KIP-932), identified by key type.
 
 use bytes::Bytes;
 use ottla_wire::codec::EncodeError;
@@ -23,7 +23,7 @@ const STATE_PARTITIONS: i16 = 15;
 /// A record of a share group.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ShareRecord {
-    /// Member with its subscription.
+    /// A member and its subscription.
     Member(Entry<ShareGroupMemberMetadataKey, ShareGroupMemberMetadataValue>),
     /// Group epoch, and the hash of the subscribed topics.
     Group(Entry<ShareGroupMetadataKey, ShareGroupMetadataValue>),
@@ -37,14 +37,15 @@ pub enum ShareRecord {
     CurrentMember(
         Entry<ShareGroupCurrentMemberAssignmentKey, ShareGroupCurrentMemberAssignmentValue>,
     ),
-    /// Partitions whose state is initialized, initializing, or deleting.
+    /// Partitions whose share state is initialized, being initialized or being deleted.
     StatePartitions(
         Entry<ShareGroupStatePartitionMetadataKey, ShareGroupStatePartitionMetadataValue>,
     ),
 }
 
 impl ShareRecord {
-    /// Reads a key after its type, and the value; `None` for keys of other group types.
+    /// Decodes the key, without its type prefix, and the value. Returns `None` for keys of other
+    /// group types.
     pub(super) fn decode(
         key_type: i16,
         key: &Bytes,
@@ -72,7 +73,7 @@ impl ShareRecord {
         }
     }
 
-    /// Group that the record belongs to.
+    /// Returns the ID of the record's group.
     #[must_use]
     pub fn group_id(&self) -> &str {
         match self {

@@ -1,4 +1,4 @@
-//! Records of streams groups (KIP-1071), by the type of their key.
+//! Streams group records (KIP-1071), identified by key type.
 
 use bytes::Bytes;
 use ottla_wire::codec::EncodeError;
@@ -24,7 +24,7 @@ const TOPOLOGY: i16 = 23;
 pub enum StreamsRecord {
     /// Group epoch, and the epoch of the topology that was validated.
     Group(Entry<StreamsGroupMetadataKey, StreamsGroupMetadataValue>),
-    /// Member with its process and its tags.
+    /// A member, with its process ID and client tags.
     Member(Entry<StreamsGroupMemberMetadataKey, StreamsGroupMemberMetadataValue>),
     /// Epoch of the target assignment.
     TargetMetadata(
@@ -38,12 +38,13 @@ pub enum StreamsRecord {
     CurrentMember(
         Entry<StreamsGroupCurrentMemberAssignmentKey, StreamsGroupCurrentMemberAssignmentValue>,
     ),
-    /// Topology, which all members run.
+    /// The topology that all members run.
     Topology(Entry<StreamsGroupTopologyKey, StreamsGroupTopologyValue>),
 }
 
 impl StreamsRecord {
-    /// Reads a key after its type, and the value; `None` for keys of other group types.
+    /// Decodes the key, without its type prefix, and the value. Returns `None` for keys of other
+    /// group types.
     pub(super) fn decode(
         key_type: i16,
         key: &Bytes,
@@ -71,7 +72,7 @@ impl StreamsRecord {
         }
     }
 
-    /// Group that the record belongs to.
+    /// Returns the ID of the record's group.
     #[must_use]
     pub fn group_id(&self) -> &str {
         match self {

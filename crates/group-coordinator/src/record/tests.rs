@@ -5,7 +5,7 @@ use ottla_wire::messages::{GroupMetadataValue, OffsetCommitValue};
 
 use super::{Record, RecordError};
 
-/// Captured from Apache Kafka 4.3.1 by the program in the same folder.
+/// Captured from Apache Kafka 4.3.1 by the program in the same directory.
 const GOLDEN: &str = include_str!("../../../../tests/golden/consumer_offsets/records.txt");
 
 pub(crate) fn hex(text: &str) -> Bytes {

@@ -1,4 +1,4 @@
-//! ShareGroupDescribe (KIP-932).
+//! Handles ShareGroupDescribe (KIP-932).
 
 use ottla_machine::{Decision, Token};
 use ottla_wire::messages::share_group_describe_response::{
@@ -48,7 +48,7 @@ impl GroupCoordinator {
     }
 }
 
-/// A member, without partitions of deleted topics.
+/// Describes a member, omitting partitions of deleted topics.
 fn describe(member: &Member, metadata: &Metadata) -> DescribedMember {
     let topics = member.assigned.iter().filter_map(|(topic, partitions)| {
         Some(TopicPartitions {

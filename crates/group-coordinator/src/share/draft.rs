@@ -1,4 +1,5 @@
-//! Copy of a share group for one decision, to which each record is applied at once.
+//! A working copy of a share group for one decision. Each record is applied to the copy as soon as
+//! it is written.
 
 use std::sync::Arc;
 
@@ -21,9 +22,9 @@ use crate::record::{Entry, Record, ShareRecord};
 pub(super) struct Draft<'a> {
     pub(super) config: &'a Config,
     pub(super) metadata: &'a Metadata,
-    /// Time of deadlines.
+    /// Monotonic time, used for deadlines.
     pub(super) now: Millis,
-    /// Wall time, for what is recorded.
+    /// Wall-clock time, used in records.
     pub(super) wall_time: Millis,
     pub(super) group: ShareGroup,
     pub(super) records: Vec<Record>,
@@ -43,7 +44,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Decision with the records and the soft state.
+    /// Converts the draft into a decision with its records and soft state.
     pub(super) fn into_decision(self) -> Decision<GroupCoordinator> {
         let soft = Touch::share(&self.group.id, self.group.soft);
         Decision {
@@ -57,7 +58,7 @@ impl<'a> Draft<'a> {
         self.metadata.share_settings_of(&self.group.id, self.config)
     }
 
-    /// End of a session that begins now.
+    /// Returns the deadline of a session that starts now.
     pub(super) fn session_end(&self) -> Millis {
         self.now.saturating_add(Millis::from(self.settings().session_timeout_ms))
     }
@@ -126,7 +127,7 @@ impl<'a> Draft<'a> {
         self.write(ShareRecord::StatePartitions(Entry { key, value }));
     }
 
-    /// Removes a member. Kafka can't load the records in another order.
+    /// Removes a member. Kafka can load these tombstones only in this order.
     pub(super) fn forget_member(&mut self, member_id: &str) {
         self.forget_current(member_id);
         self.forget_target(member_id);
@@ -151,9 +152,9 @@ impl<'a> Draft<'a> {
         self.write(ShareRecord::Member(Entry { key, value: None }));
     }
 
-    /// Removes an empty group with all its records.
+    /// Writes tombstones for all records of an empty group.
     pub(super) fn forget_group(&mut self) {
-        // A log of a broker that has crashed may have targets of members that are gone.
+        // After a broker crash, the log may still hold target assignments for removed members.
         for member_id in self.group.target.keys().cloned().collect::<Vec<_>>() {
             self.forget_target(&member_id);
         }

@@ -1,7 +1,8 @@
-//! ShareGroupHeartbeat (KIP-932).
+//! Handles ShareGroupHeartbeat (KIP-932).
 //!
-//! A member joins with epoch 0, sends the last epoch that it was given, and leaves with -1. The response has an
-//! assignment if it has changed, or if the request names topics.
+//! A member joins with epoch 0, then sends the latest epoch that it has received, and leaves with
+//! -1. The response includes the assignment if it has changed or if the request lists subscribed
+//! topics.
 
 use std::sync::Arc;
 
@@ -55,7 +56,7 @@ impl GroupCoordinator {
         Ok(draft.into_decision().and_answer(token, response))
     }
 
-    /// The share group of a request that does not create it.
+    /// Looks up a share group that must already exist.
     pub(super) fn share_group(&self, group_id: &str) -> Result<&ShareGroup, Refusal> {
         match self.group(group_id) {
             Some(Group::Share(group)) => Ok(group),
@@ -82,7 +83,8 @@ fn refused(refusal: Refusal) -> Response {
     Response::ShareGroupHeartbeat(response, None)
 }
 
-/// Response to a ShareGroupHeartbeat request that every coordinator would refuse.
+/// Returns an error response if a ShareGroupHeartbeat request is invalid regardless of the group's
+/// state.
 pub(crate) fn validate_heartbeat(request: &ShareGroupHeartbeatRequest) -> Option<Response> {
     let is_blank = |text: &str| text.trim().is_empty();
     let has_topics = request.subscribed_topic_names.as_ref().is_some_and(|names| !names.is_empty());
@@ -124,7 +126,7 @@ impl Draft<'_> {
         if known.is_none() || updated != before {
             self.write_member(&updated);
         }
-        // While an assignment is delayed the epoch has risen for it already.
+        // If an assignment is being delayed, the epoch has already been bumped for it.
         let must = updated.topics != before.topics
             || self.group.target_epoch >= self.group.epoch && self.is_assignment_pending();
         let epoch = self.group.epoch;
@@ -183,7 +185,7 @@ impl Draft<'_> {
     }
 }
 
-/// Takes over the fields that the request has. Others stay.
+/// Copies the fields that are set in the request and leaves the others unchanged.
 fn update(member: &mut Member, caller: &Caller, request: &ShareGroupHeartbeatRequest) {
     if let Some(rack_id) = &request.rack_id {
         member.rack_id = Some(rack_id.clone());
@@ -195,7 +197,8 @@ fn update(member: &mut Member, caller: &Caller, request: &ShareGroupHeartbeatReq
     member.client_host.clone_from(&caller.client_host);
 }
 
-/// Checks the member epoch. The previous one is accepted too: the response with the new one may have been lost.
+/// Validates the member epoch. The previous epoch is also accepted, because the response with the
+/// new epoch may have been lost.
 fn check_epoch(member: &Member, received: i32) -> Result<(), Refusal> {
     let (known, previous) = (member.epoch, member.previous_epoch);
     if received == 0 || received == known || received < known && received == previous {

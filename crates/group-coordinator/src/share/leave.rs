@@ -1,4 +1,4 @@
-//! Members that leave, and members whose session has ended.
+//! Removes share group members that leave or whose sessions expire.
 
 use ottla_machine::{Decision, Millis, Token};
 use ottla_wire::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
@@ -31,7 +31,7 @@ impl GroupCoordinator {
         Ok(draft.into_decision().and_answer(token, response))
     }
 
-    /// Removes members whose session has ended.
+    /// Removes members whose sessions have expired.
     pub(crate) fn expire_share_group(&self, group: &ShareGroup, now: Millis) -> Decision<Self> {
         let mut draft = Draft::new(self, now, group.clone());
         let expired: Vec<String> = group.soft.expired(now).cloned().collect();
@@ -42,8 +42,8 @@ impl GroupCoordinator {
         draft.into_decision()
     }
 
-    /// Starts the timers of a loaded group: a fresh session for every member, and time for attempts to initialize
-    /// partitions, which another broker may have begun.
+    /// Starts the timers of a loaded group. Every member gets a fresh session, and any partition
+    /// initialization that the previous coordinator may have started gets time to finish.
     pub(crate) fn start_share_group(&self, group: &ShareGroup, now: Millis) -> Decision<Self> {
         let mut draft = Draft::new(self, now, group.clone());
         let end = draft.session_end();
@@ -64,8 +64,8 @@ impl Draft<'_> {
         let hash = self.metadata.hash_of(&self.group.subscribed_topics());
         self.write_epoch(self.group.epoch.saturating_add(1), hash);
         if self.group.is_empty() {
-            // Nothing is left to assign. Zero for the time, as in a new group: the next member need not wait for the
-            // assignment interval.
+            // Nothing is left to assign. Use timestamp zero, as in a new group, so that the next
+            // member does not wait for the assignment interval.
             self.write_target_epoch(self.group.epoch, 0);
         }
     }

@@ -1,14 +1,17 @@
-//! Share groups (KIP-932): members share the records of a partition, not only the partitions of a topic.
+//! Share groups (KIP-932), in which several members can consume from the same partition.
 //!
-//! A member always has its target assignment: nothing is revoked. Only partitions whose state is initialized are
-//! assigned. The state itself lies with the share coordinators; a decision returns the request to them, and the broker
-//! reports the result.
+//! Partitions are not owned exclusively, so there is no revocation step and a member moves directly
+//! to its target assignment. A partition is assigned only after its share state is initialized. The
+//! share coordinators store that state: a decision returns the request to send to them, and the
+//! broker reports the result back.
 //!
 //! # Layout
-//! - `state`: state of a group, and the effect of each record
-//! - `draft`: a group during a decision; `target_assignment`: the assignment for a new epoch
-//! - `heartbeat`, `leave`: members that join, stay and leave
-//! - `partitions`: partitions whose state is initialized or deleted; `offsets`: offsets set or deleted by an operator
+//! - `state`: group state and how records are applied to it
+//! - `draft`: the working copy of a group during a decision
+//! - `target_assignment`: the assignment for a new epoch
+//! - `heartbeat`, `leave`: group membership
+//! - `partitions`: initialization and deletion of share partition state
+//! - `offsets`: offsets altered or deleted by an operator
 //! - `describe`: ShareGroupDescribe
 mod describe;
 mod draft;

@@ -1,7 +1,7 @@
-//! AlterShareGroupOffsets, DeleteShareGroupOffsets, and the deletion of share groups.
+//! Handles AlterShareGroupOffsets, DeleteShareGroupOffsets and the deletion of share groups.
 //!
-//! The offsets lie with the share coordinators. A topic is marked as deleting before its state is deleted, so that an
-//! interrupted deletion can be repeated.
+//! The share coordinators store the offsets. A topic is marked as `deleting` before its state is
+//! deleted, so that an interrupted deletion can be retried.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,11 +28,11 @@ use crate::group::Group;
 use crate::record::Record;
 use crate::request::Response;
 
-/// Partitions by topic whose state is to be deleted.
+/// The partitions whose state is to be deleted, by topic.
 type Partitions = BTreeMap<Uuid, BTreeSet<i32>>;
 
 impl GroupCoordinator {
-    /// Sets start offsets. A group that does not exist is created.
+    /// Sets start offsets, creating the group if it does not exist.
     pub(crate) fn alter_share_offsets(
         &self,
         token: Token,
@@ -68,7 +68,7 @@ impl GroupCoordinator {
         draft.into_decision().and_answer(token, response)
     }
 
-    /// Begins to delete the offsets of whole topics.
+    /// Starts deleting all offsets of the requested topics.
     pub(crate) fn delete_share_offsets(
         &self,
         token: Token,
@@ -107,7 +107,8 @@ impl GroupCoordinator {
         draft.into_decision().and_answer(token, response)
     }
 
-    /// Begins to delete the state of an empty group. `None` if it has none left, so that the group can be removed.
+    /// Starts deleting an empty group's share state. Returns `None` if no state is left, in which
+    /// case the group can be deleted.
     pub(crate) fn delete_share_state(
         &self,
         token: Token,
@@ -124,7 +125,7 @@ impl GroupCoordinator {
         Some(draft.into_decision().and_answer(token, Response::DeleteShareGroupState(delete)))
     }
 
-    /// Tombstones of an empty share group.
+    /// Returns the tombstones that delete an empty share group.
     pub(crate) fn share_group_tombstones(&self, group: &ShareGroup, now: Millis) -> Vec<Record> {
         let mut draft = Draft::new(self, now, group.clone());
         draft.forget_group();
@@ -140,7 +141,8 @@ fn require_empty(group: &ShareGroup) -> Result<&ShareGroup, Refusal> {
 }
 
 impl Draft<'_> {
-    /// Adds the offsets of partitions that exist, and answers for all.
+    /// Adds the start offsets of existing partitions to `offsets`, and returns a result for every
+    /// requested partition.
     fn accept(
         &self,
         topic: &AlterShareGroupOffsetsRequestTopic,
@@ -173,10 +175,10 @@ impl Draft<'_> {
         }
     }
 
-    /// Partitions of a topic whose state can be deleted.
+    /// Returns the topic's partitions whose state can be deleted.
     ///
     /// # Errors
-    /// The message for a topic without any.
+    /// Returns the error message if the topic is unknown or has no state.
     fn deletable(&self, name: &str) -> Result<(Uuid, BTreeSet<i32>), &'static str> {
         let topic = self.metadata.id_of(name).ok_or(UNKNOWN_TOPIC)?;
         let state = self.state_partitions();
@@ -186,7 +188,8 @@ impl Draft<'_> {
         Ok((topic, self.partitions_with_state(topic)))
     }
 
-    /// Partitions of a topic that may have state: all of them if a former deletion was interrupted.
+    /// Returns the topic's partitions that may have state. After an interrupted deletion, that is
+    /// all of them.
     fn partitions_with_state(&self, topic: Uuid) -> BTreeSet<i32> {
         let state = self.state_partitions();
         if state.deleting.contains_key(&topic) {
@@ -196,7 +199,7 @@ impl Draft<'_> {
         known.into_iter().flatten().flat_map(|state| state.partitions.iter().copied()).collect()
     }
 
-    /// Marks topics as deleting, and returns the request to the share coordinators.
+    /// Marks topics as `deleting` and returns the request to send to the share coordinators.
     fn delete(&mut self, partitions: &Partitions) -> Option<DeleteShareGroupStateRequest> {
         if partitions.is_empty() {
             return None;
@@ -226,5 +229,5 @@ impl Draft<'_> {
     }
 }
 
-/// Kafka's message of `UNKNOWN_TOPIC_OR_PARTITION`.
+/// Kafka's message for `UNKNOWN_TOPIC_OR_PARTITION`.
 const UNKNOWN_TOPIC: &str = "This server does not host this topic-partition.";

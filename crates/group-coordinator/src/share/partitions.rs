@@ -1,5 +1,15 @@
-//! The state of share partitions, which the share coordinators keep: what must be initialized or deleted there, and the
-//! results that the broker reports.
+//! Tracks the initialization and deletion of share partition state, which the share coordinators
+//! store.
+//!
+//! Initialization spans two logs, so it takes two steps. The group coordinator first records the
+//! partitions as initializing and returns an InitializeShareGroupState request for the broker to
+//! send. When the broker reports success, a second record marks them as initialized, and only then
+//! can they be assigned.
+//!
+//! Because the intent is committed before the request is sent, a failover cannot lose track of an
+//! initialization in progress. If no result arrives within
+//! `group.share.initialize.retry.interval.ms`, the next heartbeat repeats the request. If the
+//! broker reports a failure, the next heartbeat retries immediately.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,15 +26,15 @@ use crate::coordinator::GroupCoordinator;
 use crate::group::Group;
 use crate::request::{Response, SharePartitions};
 
-/// Start offset that the leader of the partition replaces by `share.auto.offset.reset`.
+/// A placeholder start offset, which the partition leader resolves using `share.auto.offset.reset`.
 const UNSET: i64 = -1;
 
 /// Start offsets by topic and partition.
 pub(super) type Offsets = BTreeMap<Uuid, BTreeMap<i32, i64>>;
 
 impl GroupCoordinator {
-    /// Takes in the result of an initialization. Partitions are initialized together or not at all, so that a repeated
-    /// attempt finds the topic as new as the first one did.
+    /// Handles the result of an initialization. Either all partitions are marked as initialized or
+    /// none are, so that a retry still treats the topic as new to the group.
     pub(crate) fn share_state_initialized(
         &self,
         token: Token,
@@ -52,7 +62,7 @@ impl GroupCoordinator {
         draft.into_decision().and_answer(token, Response::ShareStateReported)
     }
 
-    /// Takes in that the share coordinators have deleted the state of topics.
+    /// Records that the share coordinators have deleted the state of these topics.
     pub(crate) fn share_state_deleted(
         &self,
         token: Token,
@@ -64,7 +74,7 @@ impl GroupCoordinator {
         let Some(Group::Share(group)) = self.group(group_id) else { return answer };
         let mut draft = Draft::new(self, now, group.clone());
         let mut state = draft.state_partitions();
-        // A topic that is initializing again is no longer among them.
+        // A topic that is being reinitialized has already been removed from this map.
         state.deleting.retain(|topic, _| !topics.contains(topic));
         if draft.group.state_partitions.as_deref() != Some(&state) {
             draft.write_state_partitions(&state);
@@ -72,7 +82,7 @@ impl GroupCoordinator {
         draft.into_decision().and_answer(token, Response::ShareStateReported)
     }
 
-    /// Initialized partitions of a group, for the description of its offsets.
+    /// Returns a group's initialized partitions, for DescribeShareGroupOffsets.
     pub(crate) fn share_partitions(&self, token: Token, group_id: &str) -> Decision<Self> {
         let group = match self.group(group_id) {
             Some(Group::Share(group)) => Some(group),
@@ -85,7 +95,8 @@ impl GroupCoordinator {
         Decision::answer(token, Response::SharePartitions(partitions))
     }
 
-    /// Forgets deleted topics. Their state is deleted by the share coordinators, which see the same metadata.
+    /// Removes deleted topics from share groups. The share coordinators see the same metadata and
+    /// delete the state themselves.
     pub(crate) fn forget_share_topics(
         &self,
         is_gone: impl Fn(Uuid) -> bool,
@@ -113,7 +124,8 @@ impl GroupCoordinator {
 }
 
 impl Draft<'_> {
-    /// Begins to initialize the partitions of subscribed topics that have no state yet. Returns the request for it.
+    /// Starts initializing the subscribed partitions that have no state yet, and returns the
+    /// request to send.
     pub(super) fn initialize_subscribed(&mut self) -> Option<InitializeShareGroupStateRequest> {
         let topics = self.group.subscribed_topics();
         let ids = topics.into_iter().filter_map(|name| self.metadata.id_of(name));
@@ -124,7 +136,7 @@ impl Draft<'_> {
         (!offsets.is_empty()).then(|| self.initialize(&offsets))
     }
 
-    /// Partitions of a topic that are to be initialized now, with their start offsets.
+    /// Returns the topic's partitions that need initializing now, with their start offsets.
     fn uninitialized(&self, topic: Uuid) -> BTreeMap<i32, i64> {
         let state = self.group.state_partitions.as_deref();
         let initialized = state.and_then(|state| state.initialized.get(&topic));
@@ -138,15 +150,15 @@ impl Draft<'_> {
         let missing = (0..self.metadata.partition_count(topic)).filter(|partition| {
             !(has(initialized, *partition) || is_on_its_way && has(initializing, *partition))
         });
-        // Partitions that are added to a topic of the group are read from their beginning: records may have been
-        // written to them before the group learned of them.
+        // Partitions added to a topic that the group already consumes start at offset 0, because
+        // records may have been written before the group discovered them.
         let is_added = |partition| {
             initialized.is_some() || initializing.is_some() && !has(initializing, partition)
         };
         missing.map(|partition| (partition, if is_added(partition) { 0 } else { UNSET })).collect()
     }
 
-    /// Marks partitions as initializing, and returns the request to the share coordinators.
+    /// Marks partitions as initializing and returns the request to send to the share coordinators.
     pub(super) fn initialize(&mut self, offsets: &Offsets) -> InitializeShareGroupStateRequest {
         let mut state = self.state_partitions();
         for (topic, partitions) in offsets {

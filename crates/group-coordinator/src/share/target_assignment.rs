@@ -1,4 +1,4 @@
-//! Target assignment: computed after each new group epoch, over the partitions whose state is initialized.
+//! Computes the target assignment of the initialized partitions after each group epoch bump.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,15 +10,15 @@ use crate::assignor::simple;
 use crate::consumer::Assignment;
 
 impl Draft<'_> {
-    /// Returns true if topics may have changed since the group last compared them.
+    /// Returns true if topics may have changed since the group last checked them.
     pub(super) fn is_metadata_stale(&self) -> bool {
         let topics_changed = self.metadata.topics_changed();
         let compared = self.group.soft.compared;
         compared.is_none_or(|(version, epoch)| version < topics_changed || self.group.epoch < epoch)
     }
 
-    /// Compares the subscribed topics with those of the last group epoch, and bumps the epoch if they differ or if it
-    /// `must`.
+    /// Bumps the group epoch if `must` is set or the subscribed topics have changed since the last
+    /// bump.
     pub(super) fn update_metadata(&mut self, must: bool) {
         let hash = self.metadata.hash_of(&self.group.subscribed_topics());
         if must || hash != self.group.metadata_hash {
@@ -28,7 +28,8 @@ impl Draft<'_> {
         self.group.soft.compared = Some((self.metadata.version(), self.group.epoch));
     }
 
-    /// Returns true if the partitions that members have are not those that can be assigned.
+    /// Returns true if the partitions in the target assignment differ from the assignable
+    /// partitions.
     pub(super) fn is_assignment_pending(&self) -> bool {
         self.assignable().into_iter().any(|(topic, partitions)| {
             let targets = self.group.target.values().filter_map(|target| target.get(&topic));
@@ -37,7 +38,7 @@ impl Draft<'_> {
         })
     }
 
-    /// Initialized partitions of subscribed topics, without those that no longer exist.
+    /// Returns the initialized partitions of subscribed topics, omitting any that no longer exist.
     fn assignable(&self) -> Assignment {
         let mut assignable = Assignment::new();
         let initialized = self.group.state_partitions.iter().flat_map(|state| &state.initialized);
@@ -51,8 +52,8 @@ impl Draft<'_> {
         assignable
     }
 
-    /// Computes a new target assignment if the group has a new epoch, unless the last one is younger than
-    /// `group.share.assignment.interval.ms`.
+    /// Computes a new target assignment if the group has a new epoch and
+    /// `group.share.assignment.interval.ms` has elapsed since the last assignment.
     pub(super) fn update_target(&mut self) {
         if self.group.target_epoch >= self.group.epoch || !self.may_assign() {
             return;
@@ -69,11 +70,13 @@ impl Draft<'_> {
     fn may_assign(&self) -> bool {
         let interval_ms = Millis::from(self.settings().assignment_interval_ms);
         let since = self.group.target_since;
-        // Zero stands for no assignment. One of the future was recorded before the wall clock was set back.
+        // Zero means there is no assignment. A future timestamp means that the wall clock was set
+        // back.
         since == 0 || !(0..interval_ms).contains(&self.wall_time.saturating_sub(since))
     }
 
-    /// Members with the same subscription share all partitions evenly; others share each topic by itself.
+    /// Balances all partitions together if every member has the same subscription, and each topic
+    /// separately otherwise.
     fn assign(&self) -> BTreeMap<String, Assignment> {
         let mut targets: BTreeMap<String, Assignment> =
             self.group.members.keys().map(|id| (id.clone(), Assignment::new())).collect();

@@ -1,4 +1,4 @@
-//! Share groups, with share coordinators that tests answer for.
+//! Tests share groups. The tests play the role of the share coordinators.
 
 use std::collections::BTreeMap;
 
@@ -23,12 +23,12 @@ use crate::harness::{GROUP, Harness, code, topic_id};
 use crate::record::tests::hex;
 use crate::{Body, Config, Record, Response, ShareConfig};
 
-/// Log of a share group of Apache Kafka 4.4.0, captured by the program in the same folder.
+/// A share group log from Apache Kafka 4.4.0, captured by the program in the same directory.
 const KAFKA_LOG: &str = include_str!("../../../../tests/golden/consumer_offsets/share_group.txt");
 
-/// Session time-out of members.
+/// The members' session timeout.
 const SESSION_MS: i32 = 45_000;
-/// Time after which another assignment is computed.
+/// Minimum interval between assignments.
 const INTERVAL_MS: i32 = 1_000;
 
 fn harness() -> Harness {
@@ -57,7 +57,7 @@ fn send(harness: &mut Harness, request: ShareGroupHeartbeatRequest) -> Answered 
     }
 }
 
-/// Partitions of a request with their start offsets, by the names of topics.
+/// Returns the topic name, partition and start offset of each entry in a request.
 fn offsets(request: Option<&InitializeShareGroupStateRequest>) -> Vec<(&'static str, i32, i64)> {
     let topics = request.into_iter().flat_map(|request| &request.topics);
     let name = |id| ["a", "b"].into_iter().find(|name| topic_id(name) == id).expect("known");
@@ -71,7 +71,7 @@ fn offsets(request: Option<&InitializeShareGroupStateRequest>) -> Vec<(&'static 
     offsets
 }
 
-/// Reports that the share coordinators have answered with this code for every partition.
+/// Reports that the share coordinators returned this error code for every partition.
 fn report(harness: &mut Harness, request: &InitializeShareGroupStateRequest, error: ErrorCode) {
     let topics = request.topics.iter().map(|topic| InitializeStateResult {
         topic_id: topic.topic_id,
@@ -112,7 +112,7 @@ fn describe(harness: &mut Harness) -> DescribedGroup {
     }
 }
 
-/// Partitions of each member.
+/// Returns each member's partitions.
 fn assigned(harness: &mut Harness) -> BTreeMap<String, Vec<(String, i32)>> {
     let members = describe(harness).members.into_iter();
     let members = members.map(|member| {
@@ -132,7 +132,7 @@ fn partition(topic: &str, index: i32) -> (String, i32) {
     (topic.to_owned(), index)
 }
 
-/// Types of the records' keys.
+/// Returns each record's key type and whether it has a value.
 fn key_types(records: &[Record]) -> Vec<(i16, bool)> {
     let key_type = |record: &Record| {
         let (key, value) = record.encode().expect("a record");
@@ -151,7 +151,7 @@ fn partitions_are_assigned_once_their_state_is_initialized() {
     // The order in which Kafka writes and reads them.
     let written = [(10, true), (11, true), (13, true), (12, true), (14, true), (15, true)];
     assert_eq!(key_types(&harness.log), written);
-    // While the result is awaited nothing is asked for again.
+    // The request is not repeated while its result is pending.
     assert_eq!(send(&mut harness, heartbeat("m", 2, &[])).1, None);
     report(&mut harness, &initialize.expect("a request"), ErrorCode::None);
     harness.pass(INTERVAL_MS);
@@ -175,7 +175,7 @@ fn failed_initialization_is_repeated_as_for_a_new_topic() {
     report(&mut harness, &initialize.expect("a request"), ErrorCode::CoordinatorNotAvailable);
     let (_, initialize) = send(&mut harness, heartbeat("m", 2, &[]));
     assert_eq!(offsets(initialize.as_ref()), [("a", 0, -1), ("a", 1, -1)]);
-    // The coordinator crashes before the result, and the next one gives it some time.
+    // The coordinator crashes before the result arrives. The new coordinator waits before retrying.
     harness.reload();
     assert_eq!(send(&mut harness, heartbeat("m", 2, &[])).1, None);
     harness.pass(30_000);
@@ -213,7 +213,7 @@ fn members_share_partitions_evenly() {
     let shares = assigned(&mut harness);
     let counts: Vec<usize> = shares.values().map(Vec::len).collect();
     assert_eq!(counts, [2, 1, 1], "two members share each partition: {shares:?}");
-    // Another topic is shared by its subscribers alone.
+    // A second topic is assigned only to its subscribers.
     let last = join(&mut harness, "m-4", &["b"]);
     send(&mut harness, heartbeat("m-4", last, &[]));
     assert_eq!(assigned(&mut harness)["m-4"], [partition("b", 0)]);
@@ -246,7 +246,7 @@ fn heartbeats_are_refused_as_kafka_refuses_them() {
         "{message}"
     );
     assert_eq!(refusal(heartbeat("m", 1, &[])).0, ErrorCode::FencedMemberEpoch);
-    // It may have lost the answer to its join, and it may join again.
+    // The member may have missed its join response, so it can join again.
     assert_eq!(refusal(heartbeat("m", 0, &["a"])).0, ErrorCode::None);
     let expected = refused(ErrorCode::UnknownMemberId, "Member n is not a member of group group.");
     assert_eq!(refusal(heartbeat("n", -1, &[])), expected);
@@ -264,7 +264,7 @@ fn members_leave_and_expire_in_the_order_that_kafka_replays() {
     assert_eq!(key_types(&harness.log[written..]), gone);
     let written = harness.log.len();
     harness.pass(SESSION_MS);
-    // The assignment follows the group's epoch, though nobody is left to compute one for.
+    // The assignment epoch follows the group epoch even though no members are left.
     assert_eq!(key_types(&harness.log[written..]), [&gone[..], &[(12, true)]].concat());
     let group = describe(&mut harness);
     assert_eq!((&*group.group_state, group.members.len()), ("Empty", 0));
@@ -355,7 +355,7 @@ fn offsets_are_set_and_deleted_while_the_group_is_empty() {
         topics[0].partitions.iter().map(|each| each.partition).collect::<Vec<_>>()
     };
     assert_eq!(partitions(delete), [1]);
-    // The result never came: the deletion is repeated, for every partition that may have state.
+    // The result never arrived, so the deletion is retried for every partition that may have state.
     harness.reload();
     assert_eq!(partitions(delete_offsets(&mut harness, "a").1), [0, 1]);
     deleted(&mut harness, &["a"]);
@@ -437,13 +437,13 @@ fn log_of_kafka_is_read() {
     initialized.sort_unstable();
     assert_eq!(initialized, [("bills", 1), ("orders", 2)]);
     assert_eq!((state.initializing.len(), state.deleting.len()), (0, 0));
-    // At its end the group is deleted.
+    // The rest of the log deletes the group.
     harness.rewrite(|mine| mine.extend(log[17..].iter().cloned()));
     assert_eq!(harness.machine().groups().count(), 0);
 }
 
-/// Log of this coordinator that Apache Kafka 4.4.0 has loaded. A change of it must be loaded again, by the program in the
-/// same folder.
+/// A log written by this coordinator that Apache Kafka 4.4.0 has loaded successfully. If it
+/// changes, verify it again with the program in the same directory.
 const LOADED_BY_KAFKA: &str =
     include_str!("../../../../tests/golden/consumer_offsets/share_group_of_ottla.txt");
 

@@ -1,4 +1,4 @@
-//! A client of the classic protocol.
+//! A simulated client that uses the classic protocol.
 
 use std::collections::BTreeMap;
 
@@ -21,12 +21,12 @@ pub(super) enum Phase {
 
 #[derive(Debug)]
 pub(super) struct ClassicClient {
-    /// Group instance id of a static member. Two clients with the same one fence each other.
+    /// The group instance ID of a static member. Two clients with the same ID fence each other.
     pub(super) instance: Option<String>,
     pub(super) member_id: String,
     pub(super) phase: Phase,
     pub(super) asleep_until: Millis,
-    /// Set once the client was fenced: its application has stopped.
+    /// Set once the client has been fenced and its application has stopped.
     pub(super) is_dead: bool,
     pub(super) join_version: i16,
     /// Producer of the next transaction.
@@ -55,7 +55,8 @@ impl ClassicClient {
         request
     }
 
-    /// Owner of the client's assignment: a static member keeps it under a new member id.
+    /// Returns the identity that owns the assignment. A static member keeps it when its member ID
+    /// changes.
     pub(super) fn owner(&self) -> String {
         self.instance.clone().unwrap_or_else(|| self.member_id.clone())
     }

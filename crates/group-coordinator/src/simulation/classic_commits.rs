@@ -1,4 +1,4 @@
-//! Commits of members of the classic protocol: plain and transactional, in time and too late.
+//! Simulates offset commits by classic members, including transactional and delayed commits.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,9 +11,9 @@ use crate::{Body, Response};
 
 const TOPIC: &str = "topic";
 
-/// A commit that is delayed.
+/// A delayed commit.
 pub(super) struct Late {
-    /// Life of the group, and its generation, when this was sent.
+    /// The group's incarnation and generation when the commit was sent.
     since: (usize, i32),
     version: i16,
     body: Body,
@@ -82,12 +82,12 @@ impl ClassicGroupRun {
         is_acknowledged
     }
 
-    /// Delivers the marker of a client's transaction, whatever the client's state is by then.
+    /// Delivers the marker for a client's transaction, regardless of the client's current state.
     pub(super) fn end_transaction(&mut self, index: usize) {
         let client = &self.clients[index];
         let Some(transaction) = client.transaction.clone() else { return };
         let ended = transaction.ended(client.producer);
-        // The writer of markers retries until the marker is committed.
+        // The marker writer retries until the marker is committed.
         let Some(Response::TransactionEnded) = self.call(0, Body::EndTransaction(ended)) else {
             return;
         };
@@ -100,7 +100,8 @@ impl ClassicGroupRun {
         }
     }
 
-    /// Delivers a commit of an old generation. It must be refused, or it would overwrite newer offsets.
+    /// Delivers a commit from an old generation. It must be rejected, or it would overwrite newer
+    /// offsets.
     pub(super) fn deliver_late(&mut self) {
         let newest =
             self.owners.keys().next_back().map(|(life, generation, _)| (*life, *generation));
@@ -114,7 +115,8 @@ impl ClassicGroupRun {
         );
     }
 
-    /// Number of groups of this name so far: an empty one without offsets is removed, and another one begins anew.
+    /// Returns the group's incarnation number. An empty group with no offsets is deleted and can
+    /// then be recreated.
     pub(super) fn life(&mut self) -> usize {
         self.account.read_on(&self.harness.log, self.harness.crashes);
         self.account.lives

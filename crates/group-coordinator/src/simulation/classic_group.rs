@@ -1,4 +1,4 @@
-//! Simulation of one group with members of the classic protocol.
+//! Simulates one classic group.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +21,8 @@ use crate::harness::{GROUP, Harness, code, commit_request, heartbeat_request, sy
 use crate::{Body, Config, Response};
 
 pub(super) const PARTITIONS: i32 = 8;
-/// Rounds without a change after which the group counts as stable. They last longer than a session.
+/// Number of unchanged rounds after which the group is considered stable. Together they exceed the
+/// session timeout.
 const STABLE_ROUNDS: usize = 6;
 const HEARTBEAT_MS: i32 = 2_500;
 
@@ -31,14 +32,14 @@ pub(super) struct ClassicGroupRun {
     pub(super) clients: Vec<ClassicClient>,
     /// Requests without a response, including those whose sender has given up.
     open: BTreeSet<Token>,
-    /// Owner of each partition, by life of the group, generation and partition.
+    /// Partition owners, keyed by group incarnation, generation and partition.
     pub(super) owners: BTreeMap<(usize, i32, i32), String>,
     pub(super) acknowledged: Acknowledged,
-    /// Commits that are delayed.
+    /// Delayed commits.
     pub(super) late: Vec<Late>,
     pub(super) account: Account,
     generations: BTreeSet<i32>,
-    /// Commits during the faults, and transactions that have committed offsets.
+    /// Numbers of commits made during fault injection and of transactions that committed offsets.
     pub(super) commits: usize,
     pub(super) transactions: usize,
 }
@@ -76,7 +77,7 @@ impl ClassicGroupRun {
         self.harness.crashes
     }
 
-    /// Log as keys and values.
+    /// Returns the log as encoded keys and values.
     pub(super) fn log(&self) -> Vec<(Bytes, Option<Bytes>)> {
         self.harness.log_bytes()
     }
@@ -118,7 +119,8 @@ impl ClassicGroupRun {
             return;
         }
         if self.dice.one_in(60) {
-            // The connection is lost: its requests may still be answered, and no client gets the responses.
+            // The connection drops. Its requests may still complete, but the client never receives
+            // the responses.
             if matches!(client.phase, Phase::Joining(_) | Phase::Syncing { .. }) {
                 client.phase = Phase::Out;
             }
@@ -131,7 +133,7 @@ impl ClassicGroupRun {
         }
     }
 
-    /// Ends all faults, and runs until the group is stable.
+    /// Stops injecting faults and runs until the group is stable.
     pub(super) fn heal(&mut self) {
         super::end_faults(&mut self.harness);
         let (mut rest, mut stable_rounds) = (None, 0);
@@ -160,7 +162,7 @@ impl ClassicGroupRun {
                 Phase::Working { positions, .. } if !positions.is_empty());
             assert!(has_committed || !has_work, "a settled member can commit");
         }
-        // Abandoned requests are answered too, at the latest when sessions and rebalances have timed out.
+        // Abandoned requests also get a response, no later than the session and rebalance timeouts.
         self.pass(600_000);
         self.collect_abandoned();
         assert!(self.open.is_empty(), "never answered: {:?}", self.open);
@@ -197,7 +199,7 @@ impl ClassicGroupRun {
         !has_ghosts && !is_busy && (owned.len() == PARTITIONS as usize || generation.is_none())
     }
 
-    /// Ends waiting requests after a crash. The clients look for the new coordinator and ask again.
+    /// Abandons pending requests after a crash. The clients find the new coordinator and retry.
     fn notice_crash(&mut self, crashes_before: usize) -> bool {
         if self.harness.crashes == crashes_before {
             return false;
@@ -217,7 +219,7 @@ impl ClassicGroupRun {
         self.notice_crash(crashes);
     }
 
-    /// Sends a request; `None` if the coordinator crashed over it.
+    /// Sends a request. Returns `None` if the coordinator crashed while handling it.
     fn ask(&mut self, version: i16, body: Body) -> Option<Token> {
         let crashes = self.harness.crashes;
         let token = self.harness.ask(version, body);
@@ -233,7 +235,7 @@ impl ClassicGroupRun {
         self.take(token)
     }
 
-    /// Sends a request that may wait, now and then twice.
+    /// Sends a request that may complete later, occasionally duplicating it.
     fn ask_maybe_twice(&mut self, version: i16, body: Body, faults: bool) -> Option<Token> {
         if faults && self.dice.one_in(10) {
             self.ask(version, body.clone())?;
@@ -259,7 +261,7 @@ impl ClassicGroupRun {
             }
             Phase::Joining(token) => match self.take(token) {
                 Some(Response::JoinGroup(response)) => self.joined(index, response),
-                Some(other) => panic!("not a join answer: {other:?}"),
+                Some(other) => panic!("expected a JoinGroup response: {other:?}"),
                 None => {}
             },
             Phase::Joined { generation, members } => {
@@ -272,7 +274,7 @@ impl ClassicGroupRun {
             }
             Phase::Syncing { token, generation } => match self.take(token) {
                 Some(Response::SyncGroup(response)) => self.synced(index, generation, &response),
-                Some(other) => panic!("not a sync answer: {other:?}"),
+                Some(other) => panic!("expected a SyncGroup response: {other:?}"),
                 None => {}
             },
             Phase::Working { .. } => match self.dice.below(4) {
@@ -312,13 +314,14 @@ impl ClassicGroupRun {
                 client.is_dead = true;
                 client.phase = Phase::Out;
             }
-            // The group was removed, or the client is between two generations: it joins again.
+            // The group was deleted or the client is between generations, so it rejoins.
             ErrorCode::GroupIdNotFound => client.forget_membership(),
             other => panic!("unexpected error {other:?}"),
         }
     }
 
-    /// Assigns the partitions as the leader. Each is one byte of an assignment.
+    /// Builds a SyncGroup request with the leader's assignment, which encodes each partition as one
+    /// byte.
     fn sync_request(&self, index: usize, generation: i32, members: &[String]) -> SyncGroupRequest {
         let client = &self.clients[index];
         let mut request = sync_request(&client.member_id, generation, &[]);
@@ -392,7 +395,8 @@ impl ClassicGroupRun {
         self.call(5, Body::LeaveGroup(request));
     }
 
-    /// Sends a request of an unknown member or generation, which must be refused and change nothing.
+    /// Sends a request with an unknown member or generation, which must be rejected and have no
+    /// effect.
     fn send_forged_request(&mut self, index: usize) {
         let client = &self.clients[index];
         let is_unknown = client.member_id.is_empty() || self.dice.one_in(2);
@@ -437,7 +441,7 @@ impl ClassicGroupRun {
             Some(Response::LeaveGroup(response)) => {
                 response.error_code | response.members[0].error_code
             }
-            Some(other) => panic!("a forged request is answered {other:?}"),
+            Some(other) => panic!("unexpected response to a forged request: {other:?}"),
         };
         assert_ne!(code(result), ErrorCode::None, "{member_id} of {generation} is accepted");
         assert_eq!(
@@ -459,7 +463,7 @@ impl ClassicGroupRun {
         if let Some(Group::Classic(group)) = machine.group(GROUP) {
             let instances = group.members().filter_map(|member| member.instance_id.as_ref());
             let mut seen = BTreeSet::new();
-            instances.for_each(|id| assert!(seen.insert(id), "{id} is two members"));
+            instances.for_each(|id| assert!(seen.insert(id), "two members have instance ID {id}"));
         }
     }
 }

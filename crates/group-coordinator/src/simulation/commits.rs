@@ -1,7 +1,8 @@
-//! Offset commits of the simulated consumers, and the offsets that the log must hold.
+//! Offset commits by simulated consumers, and a model of the offsets that the log must hold.
 //!
-//! Transactions follow KIP-447: the member commits the offsets, and the next owner of a partition reads them only after
-//! the transaction has ended. Their producers are checked in the simulation of transactions.
+//! Transactions follow KIP-447: the member commits the offsets, and the partition's next owner
+//! reads them only after the transaction has ended. Producer validation is covered by the
+//! transaction simulation.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +36,8 @@ pub(super) struct Commit {
 }
 
 impl Commit {
-    /// Request and version of a plain commit, or of one in the transaction of this producer.
+    /// Returns the API version and request for a plain commit, or for a transactional commit if
+    /// `producer` is set.
     pub(super) fn request(&self, producer: Option<ProducerEpoch>) -> (i16, Body) {
         match producer {
             None => (COMMIT_VERSION, Body::OffsetCommit(self.plain())),
@@ -89,7 +91,8 @@ impl Commit {
     }
 }
 
-/// OffsetFetch with `require_stable`, which consumers send before they begin (KIP-447).
+/// Builds the OffsetFetch request with `require_stable` that a consumer sends before it starts
+/// consuming (KIP-447).
 pub(super) fn fetch(topic: &str, partitions: impl IntoIterator<Item = i32>) -> (i16, Body) {
     let topic = OffsetFetchRequestTopic {
         name: topic.to_owned(),
@@ -105,7 +108,8 @@ pub(super) fn fetch(topic: &str, partitions: impl IntoIterator<Item = i32>) -> (
     (FETCH_VERSION, Body::OffsetFetch(request))
 }
 
-/// Fetched offsets by partition; `None` where an open transaction may change the offset.
+/// Returns the fetched offsets by partition, with `None` where an open transaction may change the
+/// offset.
 pub(super) fn fetched(response: &Response) -> BTreeMap<i32, Option<i64>> {
     let Response::OffsetFetch(response) = response else { panic!("{response:?}") };
     let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
@@ -117,12 +121,12 @@ pub(super) fn fetched(response: &Response) -> BTreeMap<i32, Option<i64>> {
     partitions.map(|partition| (partition.partition_index, offset(partition))).collect()
 }
 
-/// Error of the first partition, which all partitions share.
+/// Returns the first partition's error code, which is the same for all partitions.
 pub(super) fn error_of(response: &Response) -> ErrorCode {
     match response {
         Response::OffsetCommit(response) => code(response.topics[0].partitions[0].error_code),
         Response::TxnOffsetCommit(response) => code(response.topics[0].partitions[0].error_code),
-        other => panic!("not an answer to a commit: {other:?}"),
+        other => panic!("expected a commit response: {other:?}"),
     }
 }
 
@@ -135,12 +139,12 @@ pub(super) struct Transaction {
 }
 
 impl Transaction {
-    /// Decision of the application: most transactions are committed.
+    /// Returns true if the application decides to commit, as it does for most transactions.
     pub(super) fn is_commit(&self) -> bool {
         self.is_acknowledged && self.positions.values().sum::<i64>() % 4 != 0
     }
 
-    /// Marker of the transaction.
+    /// Returns the transaction's marker.
     pub(super) fn ended(&self, producer: ProducerEpoch) -> EndedTransaction {
         EndedTransaction {
             producer,
@@ -164,7 +168,7 @@ impl Acknowledged {
         }
     }
 
-    /// Checks and adds offsets that a client has read: they may not be lost either.
+    /// Checks and adds offsets that a client has fetched, which must not be lost either.
     pub(super) fn read(&mut self, fetched: &BTreeMap<i32, Option<i64>>) {
         for (partition, offset) in fetched {
             let Some(offset) = offset else { continue };
@@ -175,21 +179,21 @@ impl Acknowledged {
     }
 }
 
-/// Offsets in the log, read once. After a crash the log is read again from its beginning.
+/// The offsets in the log, read incrementally. After a crash, the log is reread from the start.
 #[derive(Debug, Default)]
 pub(super) struct Account {
     crashes: usize,
     read: usize,
-    /// Number of removed groups.
+    /// Number of times that the group has been deleted.
     pub(super) lives: usize,
-    /// Position of the record in the log, and its offset, by partition.
+    /// The commit record's log position and the committed offset, by partition.
     committed: BTreeMap<i32, (usize, i64)>,
-    /// The same for open transactions, by producer.
+    /// Like `committed`, but for each producer's open transaction.
     pending: BTreeMap<i64, BTreeMap<i32, (usize, i64)>>,
 }
 
 impl Account {
-    /// Reads new records. `crashes` tells whether the log was truncated.
+    /// Reads new records. A change in `crashes` means that the log may have been truncated.
     pub(super) fn read_on(&mut self, log: &[Record], crashes: usize) {
         if self.crashes != crashes {
             *self = Self { crashes, ..Self::default() };
@@ -197,7 +201,7 @@ impl Account {
         log[self.read..].iter().for_each(|record| self.take_in(record));
     }
 
-    /// Checks that no offset is lost, and that the coordinator has the offsets of the log.
+    /// Checks that no offset was lost and that the coordinator's offsets match the log.
     pub(super) fn check(&self, acknowledged: &Acknowledged, coordinator: &GroupCoordinator) {
         for (partition, acknowledged) in &acknowledged.0 {
             let kept = self.committed.get(partition).map_or(0, |(_, offset)| *offset);
@@ -206,7 +210,7 @@ impl Account {
         let known = coordinator.committed_offsets();
         let known: Vec<(i32, i64)> = known.map(|each| (each.partition, each.offset)).collect();
         let said = self.committed.iter().map(|(partition, (_, offset))| (*partition, *offset));
-        assert_eq!(known, said.collect::<Vec<_>>(), "the coordinator has what the log says");
+        assert_eq!(known, said.collect::<Vec<_>>(), "the coordinator's offsets match the log");
     }
 
     fn take_in(&mut self, record: &Record) {
@@ -231,7 +235,8 @@ impl Account {
         }
     }
 
-    /// Applies a commit. Of two the later one in the log counts, and committed offsets only grow.
+    /// Applies a commit. The commit that is later in the log wins, and committed offsets must never
+    /// decrease.
     fn commit(&mut self, partition: i32, written: (usize, i64)) {
         let before = self.committed.get(&partition).copied();
         if before.is_none_or(|before| before.0 < written.0) {

@@ -1,10 +1,10 @@
-//! Conditions without which Apache Kafka 4.4 does not load a partition with share groups.
+//! Checks the conditions that Apache Kafka 4.4 enforces when it loads share group records.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::record::{Entry, Record, ShareRecord};
 
-/// Epoch of a member after the tombstone of its assignment, and of a target assignment after its own.
+/// The member epoch or assignment epoch after the corresponding assignment has been deleted.
 const NONE: i32 = -1;
 
 #[derive(Default)]
@@ -15,7 +15,7 @@ struct Group {
     target_epoch: i32,
 }
 
-/// Checks that Kafka loads the records.
+/// Checks that Kafka would load the records.
 pub(super) fn check_kafka_loads(log: &[Record]) {
     let mut groups: BTreeMap<String, Group> = BTreeMap::new();
     for (offset, record) in log.iter().enumerate() {

@@ -1,4 +1,5 @@
-//! A client that may use either protocol, with the partitions that it considers its own.
+//! A simulated client that can use either protocol and tracks the partitions that it believes it
+//! owns.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,8 +33,8 @@ pub(super) enum Classic {
 #[derive(Clone, Debug)]
 pub(super) enum Protocol {
     Classic(Classic),
-    /// `target` is the assignment of the last response, until the client takes it over. `needs_full_heartbeat` asks for
-    /// a full heartbeat next.
+    /// `target` holds the assignment from the last response until the client applies it.
+    /// `needs_full_heartbeat` makes the next heartbeat a full request.
     Consumer {
         target: Option<BTreeSet<i32>>,
         needs_full_heartbeat: bool,
@@ -51,13 +52,13 @@ pub(super) struct MixedClient {
     pub(super) owned: BTreeSet<i32>,
     /// Epoch in which each partition was assigned.
     pub(super) since: BTreeMap<i32, i32>,
-    /// Consumed positions of the assigned partitions. They begin with the committed offset.
+    /// The position in each assigned partition, starting from the committed offset.
     pub(super) positions: BTreeMap<i32, i64>,
     pub(super) asleep_until: Millis,
     pub(super) lives: usize,
     /// Number of times that the client has lost its membership.
     pub(super) memberships_lost: usize,
-    /// Number of changes of the assignment.
+    /// Number of assignment changes.
     pub(super) changes: usize,
     /// Producer of the next transaction.
     pub(super) producer: ProducerEpoch,
@@ -109,7 +110,7 @@ impl MixedClient {
         }
     }
 
-    /// Takes over an assignment.
+    /// Applies an assignment.
     pub(super) fn own(&mut self, owned: BTreeSet<i32>) {
         self.positions.retain(|partition, _| owned.contains(partition));
         self.since.retain(|partition, _| owned.contains(partition));

@@ -1,4 +1,4 @@
-//! Commits of members of both protocols: plain and transactional, in time and too late.
+//! Simulates offset commits in a mixed-protocol group, including transactional and delayed commits.
 
 use ottla_wire::ErrorCode;
 
@@ -9,9 +9,9 @@ use crate::group::Group;
 use crate::harness::GROUP;
 use crate::{Body, Response};
 
-/// A commit that is delayed.
+/// A delayed commit.
 pub(super) struct Late {
-    /// The sender, and how often it had lost its membership when it sent this.
+    /// The sender, and how many times it had lost its membership when it sent the commit.
     index: usize,
     memberships_lost: usize,
     commit: Commit,
@@ -19,7 +19,7 @@ pub(super) struct Late {
 }
 
 impl MixedGroup {
-    /// Advances all positions and commits them, as far as the member knows that it may.
+    /// Advances and commits the positions of the partitions that the member believes it owns.
     pub(super) fn commit(&mut self, index: usize, faults: bool) {
         let step = 1 + self.dice.below(3) as i64;
         let (version, body) = fetch(TOPIC, 0..PARTITIONS_MAX);
@@ -31,7 +31,7 @@ impl MixedGroup {
             return;
         }
         for partition in client.owned.clone() {
-            // A member does not begin with a partition before it knows the stable offset (KIP-447).
+            // A member does not consume a partition until it knows the stable offset (KIP-447).
             let begun = client.positions.get(&partition).copied();
             let Some(before) = begun.or(committed[&partition]) else { return };
             client.positions.insert(partition, before + step);
@@ -58,7 +58,7 @@ impl MixedGroup {
                     self.clients[index].transaction =
                         Some(Transaction { positions, is_acknowledged });
                 }
-                // The next heartbeat brings the reason.
+                // The member learns the reason from its next heartbeat.
                 Some(
                     ErrorCode::IllegalGeneration
                     | ErrorCode::UnknownMemberId
@@ -75,7 +75,7 @@ impl MixedGroup {
                 self.commits += 1;
                 self.acknowledged.add(&commit.positions);
             }
-            // The next heartbeat brings the reason.
+            // The member learns the reason from its next heartbeat.
             Some(ErrorCode::StaleMemberEpoch | ErrorCode::RebalanceInProgress) => {}
             Some(
                 ErrorCode::UnknownMemberId
@@ -93,12 +93,12 @@ impl MixedGroup {
         }
     }
 
-    /// Delivers the marker of a client's transaction, whatever the client's state is by then.
+    /// Delivers the marker for a client's transaction, regardless of the client's current state.
     pub(super) fn end_transaction(&mut self, index: usize) {
         let client = &self.clients[index];
         let Some(transaction) = client.transaction.clone() else { return };
         let ended = transaction.ended(client.producer);
-        // The writer of markers retries until the marker is committed.
+        // The marker writer retries until the marker is committed.
         let Some(Response::TransactionEnded) = self.call(0, Body::EndTransaction(ended)) else {
             return;
         };
@@ -111,8 +111,8 @@ impl MixedGroup {
         }
     }
 
-    /// Delivers a commit whose sender is no longer a member, or has lost a partition since. It must be refused, or it
-    /// would overwrite the offsets of the new owner.
+    /// Delivers a commit whose sender has since left the group or lost a partition. It must be
+    /// rejected, or it would overwrite the new owner's offsets.
     pub(super) fn deliver_late(&mut self) {
         let Some(Group::Consumer(group)) = self.harness.runner.machine().group(GROUP) else {
             return;
@@ -121,7 +121,8 @@ impl MixedGroup {
         let is_over = |late: &Late| {
             let member_id = late.commit.member_id.as_str();
             let Some(owned) = owners.get(member_id) else { return true };
-            // A member that revokes partitions keeps its epoch, and may commit them in it.
+            // A member that is revoking partitions keeps its epoch and can still commit offsets for
+            // them.
             let epoch = late.commit.generation;
             if group.member_epoch(member_id) == Some(epoch) {
                 return false;

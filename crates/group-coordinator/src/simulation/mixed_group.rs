@@ -1,7 +1,7 @@
-//! Simulation of one group with members of both protocols.
+//! Simulates one group whose members use both protocols.
 //!
-//! No partition may ever have two owners. A partition that was assigned to a member must be the member's for the
-//! coordinator until the member has confirmed that it revoked it.
+//! A partition must never have two owners. Once a partition is assigned, the coordinator must treat
+//! the member as its owner until the member acknowledges the revocation.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,9 +25,10 @@ use crate::harness::{GROUP, Harness, code, sync_request, topic_id};
 use crate::{Body, Config, Record, Response};
 
 const PARTITIONS: i32 = 8;
-/// The topic gets more partitions.
+/// The topic's final partition count after partitions have been added.
 pub(super) const PARTITIONS_MAX: i32 = PARTITIONS + 3;
-/// Rounds without a change after which the group counts as stable. They last longer than a session.
+/// Number of unchanged rounds after which the group is considered stable. Together they exceed the
+/// session timeout.
 const STABLE_ROUNDS: usize = 20;
 const HEARTBEAT_MS: i32 = 2_500;
 
@@ -43,9 +44,9 @@ pub(super) struct MixedGroup {
     pub(super) refused: usize,
     /// Transactions that have committed offsets.
     pub(super) transactions: usize,
-    /// Numbers of crashes, records and changed assignments at the last check of owners.
+    /// The crash, record and assignment change counts at the last ownership check.
     checked: (usize, usize, usize),
-    /// Latest generation of the group as a classic one.
+    /// The group's latest classic generation.
     generation: i32,
 }
 
@@ -81,7 +82,7 @@ impl MixedGroup {
         self.commits
     }
 
-    /// Number of commits that came too late and were refused.
+    /// Returns the number of late commits that were rejected.
     pub(super) fn refused(&self) -> usize {
         self.refused
     }
@@ -90,7 +91,7 @@ impl MixedGroup {
         self.harness.crashes
     }
 
-    /// Log as keys and values.
+    /// Returns the log as encoded keys and values.
     pub(super) fn log(&self) -> Vec<(Bytes, Option<Bytes>)> {
         self.harness.log_bytes()
     }
@@ -103,7 +104,7 @@ impl MixedGroup {
         self.harness.log.iter().filter(is_epoch).count()
     }
 
-    /// Number of upgrades, downgrades and removals of the group in the log.
+    /// Counts the group's upgrades, downgrades and deletions in the log.
     pub(super) fn migrations(&self) -> usize {
         let is_end = |record: &&Record| match record {
             Record::GroupMetadata { value, .. } => value.is_none(),
@@ -151,7 +152,7 @@ impl MixedGroup {
         self.check();
     }
 
-    /// Ends all faults, and runs until the group is stable.
+    /// Stops injecting faults and runs until the group is stable.
     pub(super) fn heal(&mut self) {
         super::end_faults(&mut self.harness);
         self.harness.set_topics(&[(TOPIC, PARTITIONS_MAX)]);
@@ -226,7 +227,7 @@ impl MixedGroup {
         self.notice_crash(crashes);
     }
 
-    /// Ends waiting requests after a crash, since they will not be answered.
+    /// Abandons pending requests after a crash, because they will never get a response.
     fn notice_crash(&mut self, crashes_before: usize) -> bool {
         if self.harness.crashes == crashes_before {
             return false;
@@ -278,8 +279,8 @@ impl MixedGroup {
             return;
         }
         if needs_full_heartbeat {
-            // The member reports what it owned before the last response. An assignment that it has not taken over may
-            // have been revoked with a response that was lost.
+            // The member reports what it owned before the last response. It drops any assignment
+            // that it has not applied, because a lost response may have revoked it.
             self.clients[index].protocol =
                 Protocol::Consumer { target: None, needs_full_heartbeat };
         }
@@ -301,7 +302,7 @@ impl MixedGroup {
         }
         match self.call(1, Body::ConsumerGroupHeartbeat(request)) {
             Some(Response::ConsumerGroupHeartbeat(response)) => self.heard(index, &response),
-            Some(other) => panic!("not a heartbeat answer: {other:?}"),
+            Some(other) => panic!("expected a heartbeat response: {other:?}"),
             // The coordinator may have changed the assignment: the member sends a full heartbeat next.
             None => {
                 if let Protocol::Consumer { needs_full_heartbeat, .. } =
@@ -318,7 +319,8 @@ impl MixedGroup {
         match code(response.error_code) {
             ErrorCode::None => {}
             ErrorCode::FencedMemberEpoch | ErrorCode::UnknownMemberId => return client.abandon(),
-            // The group was downgraded, or another member has the instance id: the member joins again.
+            // The group was downgraded or another member owns the instance ID, so the member
+            // rejoins.
             ErrorCode::GroupIdNotFound
             | ErrorCode::UnreleasedInstanceId
             | ErrorCode::FencedInstanceId => return client.abandon(),
@@ -349,7 +351,7 @@ impl MixedGroup {
             }
             Classic::Joining(token) => match self.harness.answer(token) {
                 Some(Response::JoinGroup(response)) => self.joined(index, response),
-                Some(other) => panic!("not a join answer: {other:?}"),
+                Some(other) => panic!("expected a JoinGroup response: {other:?}"),
                 None => {}
             },
             Classic::Syncing(token) => match self.harness.answer(token) {
@@ -361,7 +363,7 @@ impl MixedGroup {
                     }
                     error => self.failed(index, error),
                 },
-                Some(other) => panic!("not a sync answer: {other:?}"),
+                Some(other) => panic!("expected a SyncGroup response: {other:?}"),
                 None => {}
             },
             Classic::Working if faults && self.dice.one_in(20) => {
@@ -432,8 +434,8 @@ impl MixedGroup {
         }
     }
 
-    /// Sends a heartbeat with a wrong epoch or member id, which must be refused and change nothing. A heartbeat that
-    /// claims all partitions is answered with the member's own.
+    /// Sends a heartbeat with a wrong epoch or member ID, which must be rejected and have no
+    /// effect. A heartbeat that claims every partition gets back only the member's real assignment.
     fn send_forged_request(&mut self, index: usize) {
         let client = &self.clients[index];
         let mut request = client.heartbeat(true);
@@ -512,7 +514,7 @@ impl MixedGroup {
         if let Some(Group::Classic(group)) = group {
             self.generation = group.generation();
         }
-        // Owners change with records, and with the assignments that clients have taken over.
+        // Ownership changes only when records are written or clients apply assignments.
         let changes = self.clients.iter().map(|client| client.changes).sum();
         let news = (self.harness.crashes, self.harness.log.len(), changes);
         if std::mem::replace(&mut self.checked, news) == news {
@@ -536,7 +538,7 @@ impl MixedGroup {
         for client in self.clients.iter().filter(|client| !sleeps(client)) {
             if let Some(owned) = owners.get(client.id.as_str()) {
                 let foreign: Vec<&i32> = client.owned.difference(owned).collect();
-                assert!(foreign.is_empty(), "{} believes to own {foreign:?}", client.id);
+                assert!(foreign.is_empty(), "{} wrongly believes that it owns {foreign:?}", client.id);
             }
         }
     }

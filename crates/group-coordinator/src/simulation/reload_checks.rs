@@ -1,8 +1,8 @@
-//! Checks that neither a reload nor the log cleaner changes the state of a coordinator.
+//! Checks that neither a reload nor log compaction changes a coordinator's state.
 //!
-//! The cleaner keeps the last record of each key and drops aborted transactions. Later it also drops tombstones, and
-//! markers without remaining records. It stops before the first open transaction, and keeps the rest of the log as it
-//! is.
+//! The log cleaner keeps the latest record for each key and drops aborted transactions. Later it
+//! also drops tombstones and markers whose records are gone. It stops at the first open transaction
+//! and leaves the rest of the log untouched.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,8 @@ use crate::harness::{Hard, Harness, hard_state};
 use crate::offsets::Committed;
 use crate::{GroupCoordinator, Record};
 
-/// Checks that a coordinator loaded from the log has the state of the running one, apart from waiting requests.
+/// Checks that a coordinator loaded from the log has the same state as the running coordinator,
+/// apart from pending requests.
 pub(super) fn check_reload(harness: &mut Harness) {
     let (living, loaded) = harness.beside_loaded();
     let is_on_its_way = |group: &Group| {
@@ -27,8 +28,8 @@ pub(super) fn check_reload(harness: &mut Harness) {
     assert_eq!(loaded.offsets(), living.offsets(), "a reload changes no offset");
 }
 
-/// Loads a log that was cleaned up to a random offset. The offset depends on the length of the log and not on the
-/// seed's choices, so that these are the same without this check.
+/// Loads a log that was compacted up to a random offset. The offset is seeded from the log length,
+/// so this check does not affect the simulation's random sequence.
 pub(super) fn check_cleaned(harness: &mut Harness) {
     let dice = Dice::new(harness.log.len() as u64);
     let end = dice.below(harness.committed_end() as u64 + 1) as usize;
@@ -42,7 +43,7 @@ pub(super) fn check_cleaned(harness: &mut Harness) {
     assert_eq!(pending, whole.offsets().pending(), "cleaned up to {end}");
 }
 
-/// Offsets of the records that are left when everything before `end` is cleaned.
+/// Returns the offsets of the records that survive compaction up to `end`.
 fn clean(log: &[Record], end: usize, is_late: bool) -> Vec<usize> {
     // Records of open transactions, by producer.
     let mut open: BTreeMap<i64, Vec<usize>> = BTreeMap::new();
@@ -83,7 +84,8 @@ fn clean(log: &[Record], end: usize, is_late: bool) -> Vec<usize> {
     (0..end).filter(is_left).chain(end..log.len()).collect()
 }
 
-/// All groups with more state than their name. A name alone may come from an offset that was cleaned.
+/// Returns the groups that have any state besides their ID. A group with only an ID may have been
+/// created by an offset that compaction removed.
 fn groups(coordinator: &GroupCoordinator) -> Vec<Hard<'_>> {
     let mut groups = hard_state(coordinator);
     groups.retain(|hard| match hard {
@@ -94,7 +96,8 @@ fn groups(coordinator: &GroupCoordinator) -> Vec<Hard<'_>> {
     groups
 }
 
-/// Committed offsets without their rates, which depend on cleaned records.
+/// Returns the committed offsets without their rates, which depend on records that compaction
+/// removes.
 fn offsets(coordinator: &GroupCoordinator) -> Vec<(&str, &str, i32, Committed)> {
     let offsets = coordinator.committed_offsets();
     let result = offsets.map(|each| {

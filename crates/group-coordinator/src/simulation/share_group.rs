@@ -1,7 +1,8 @@
-//! Simulation of a share group: heartbeats that are lost, late or repeated, and share coordinators that fail.
+//! Simulates a share group with lost, delayed and duplicated heartbeats and failing share
+//! coordinators.
 //!
-//! No member may have a partition whose state is not initialized. What Kafka's brokers refuse to load must never be in
-//! the log.
+//! A member must never be assigned an uninitialized partition, and the log must always be loadable
+//! by a Kafka broker.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,23 +25,23 @@ use crate::{Body, Config, Record, Response, ShareRecord};
 
 const TOPICS: [&str; 2] = ["a", "b"];
 const PARTITIONS: i32 = 3;
-/// Rounds of a second after which the group has recovered. They last longer than a session.
+/// Number of one-second rounds allowed for recovery. Together they exceed the session timeout.
 const ROUNDS: usize = 80;
 
 pub(super) struct ShareGroupRun {
     dice: Dice,
     pub(super) harness: Harness,
     clients: Vec<Client>,
-    /// Number of clients so far, for the ids of new ones.
+    /// Number of clients started so far, used to generate member IDs.
     started: usize,
     partitions: [i32; 2],
-    /// Requests to the share coordinators that are on their way.
+    /// In-flight requests to the share coordinators.
     requests: Vec<InitializeShareGroupStateRequest>,
-    /// Partitions of which the share coordinators have state.
+    /// Partitions for which the share coordinators have state.
     states: BTreeSet<(Uuid, i32)>,
-    /// Heartbeats that will arrive once more.
+    /// Heartbeats that will be delivered a second time.
     late: Vec<ShareGroupHeartbeatRequest>,
-    /// Number of heartbeats that had to join again.
+    /// Number of heartbeats that forced a member to rejoin.
     pub(super) fenced: usize,
 }
 
@@ -66,7 +67,7 @@ impl Client {
         }
     }
 
-    /// Takes in a response. Returns false if the client must join again.
+    /// Applies a response. Returns false if the client must rejoin.
     fn take(&mut self, response: ShareGroupHeartbeatResponse) -> bool {
         match code(response.error_code) {
             ErrorCode::None => {
@@ -183,7 +184,7 @@ impl ShareGroupRun {
             let until = self.harness.now + self.dice.below(60_000) as Millis;
             self.clients[index].asleep_until = until;
         } else if self.dice.one_in(30) {
-            // It leaves, or dies without a word.
+            // The client either leaves the group or crashes.
             if self.dice.one_in(2) {
                 let request = self.clients[index].request();
                 self.send(ShareGroupHeartbeatRequest { member_epoch: -1, ..request });
@@ -215,7 +216,8 @@ impl ShareGroupRun {
         assert!(assigned.is_subset(&self.states), "{assigned:?} of {:?}", self.states);
     }
 
-    /// Sends a heartbeat. The broker carries out what follows from it, whether or not the client gets the answer.
+    /// Sends a heartbeat. The broker sends any follow-up request whether or not the client receives
+    /// the response.
     fn send(&mut self, request: ShareGroupHeartbeatRequest) -> Option<ShareGroupHeartbeatResponse> {
         let token = self.harness.ask(1, Body::ShareGroupHeartbeat(request));
         match self.harness.answer(token)? {
@@ -223,11 +225,12 @@ impl ShareGroupRun {
                 self.requests.extend(initialize);
                 Some(response)
             }
-            other => panic!("not a heartbeat answer: {other:?}"),
+            other => panic!("expected a heartbeat response: {other:?}"),
         }
     }
 
-    /// Has the share coordinators answer a request. The broker may die before it reports that.
+    /// Simulates the share coordinators' response to a request. The broker may crash before
+    /// reporting it.
     fn answer_state_request(&mut self, fails: bool, is_lost: bool) {
         if self.requests.is_empty() {
             return;
@@ -261,7 +264,8 @@ impl ShareGroupRun {
         }
     }
 
-    /// Ends the faults. All members subscribe to all topics then, and the group must become stable.
+    /// Stops injecting faults, subscribes all members to all topics, and checks that the group
+    /// stabilizes.
     pub(super) fn heal(&mut self) {
         super::end_faults(&mut self.harness);
         check_kafka_loads(&self.harness.log);
@@ -276,7 +280,7 @@ impl ShareGroupRun {
         for _ in 0..5 {
             self.round();
         }
-        assert_eq!(self.harness.log.len(), written, "the group is at rest");
+        assert_eq!(self.harness.log.len(), written, "the group is stable");
         check_kafka_loads(&self.harness.log);
         self.check_shares();
     }

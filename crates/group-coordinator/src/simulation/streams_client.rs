@@ -1,4 +1,4 @@
-//! A thread of an application, with the tasks that it considers its own.
+//! A simulated stream thread that tracks the tasks that it believes it owns.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +21,7 @@ pub(super) const TASKS: usize = 2 * PARTITIONS as usize;
 /// A task: subtopology and partition.
 pub(super) type Task = (String, i32);
 
-/// Tasks by their roles.
+/// Tasks by role.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct ThreadTasks {
     pub(super) active: BTreeSet<Task>,
@@ -35,7 +35,7 @@ pub(super) struct StreamsClient {
     pub(super) process: String,
     pub(super) epoch: i32,
     pub(super) owned: ThreadTasks,
-    /// Tasks of the last response, until the thread takes them over.
+    /// The tasks from the last response, until the thread applies them.
     pub(super) target: Option<ThreadTasks>,
     /// Set if the next heartbeat has to list the tasks.
     pub(super) must_report: bool,
@@ -58,7 +58,7 @@ impl StreamsClient {
         }
     }
 
-    /// Restarts the thread under another member id.
+    /// Restarts the thread with a new member ID.
     pub(super) fn restart(&mut self, name: usize) {
         self.lives += 1;
         self.id = format!("thread-{name}-{}", self.lives);

@@ -1,7 +1,8 @@
-//! Simulation of one streams group.
+//! Simulates one streams group.
 //!
-//! No active task may ever have two owners, and no process may have a task twice. A task that a thread runs must be its own for
-//! the coordinator until the thread has reported that it gave it up. After the faults every task has one owner.
+//! An active task must never have two owners, and a process must never hold two copies of a task.
+//! The coordinator must treat a thread as the owner of a task until the thread reports that it has
+//! revoked it. After fault injection stops, every task must have one owner.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +20,8 @@ use crate::{Body, Config, Record, Response, StreamsConfig, StreamsRecord};
 
 /// Processes that threads are spread over.
 const PROCESSES: u64 = 3;
-/// Rounds without a change after which the group counts as stable. They last longer than a session.
+/// Number of unchanged rounds after which the group is considered stable. Together they exceed the
+/// session timeout.
 const STABLE_ROUNDS: usize = 20;
 const HEARTBEAT_MS: i32 = 2_500;
 
@@ -55,7 +57,7 @@ impl StreamsGroupRun {
         self.harness.crashes
     }
 
-    /// Log as keys and values.
+    /// Returns the log as encoded keys and values.
     pub(super) fn log(&self) -> Vec<(Bytes, Option<Bytes>)> {
         self.harness.log_bytes()
     }
@@ -71,7 +73,7 @@ impl StreamsGroupRun {
         self.harness.pass(pause);
         super::disturb(&mut self.harness, &self.dice);
         if self.dice.one_in(60) {
-            // Internal topics are deleted, or there again.
+            // Delete or recreate the internal topics.
             let count = self.dice.pick(&[1, 2, TOPICS.len(), TOPICS.len()]);
             self.harness.set_topics(&TOPICS[..count]);
         }
@@ -96,7 +98,7 @@ impl StreamsGroupRun {
         self.check();
     }
 
-    /// Ends all faults, and runs until the group is stable.
+    /// Stops injecting faults and runs until the group is stable.
     pub(super) fn heal(&mut self) {
         super::end_faults(&mut self.harness);
         self.harness.set_topics(&TOPICS);
@@ -121,7 +123,7 @@ impl StreamsGroupRun {
         let request = commit_request(&owner.id, owner.epoch, "in", 1);
         let Some(Response::OffsetCommit(response)) = self.call(9, Body::OffsetCommit(request))
         else {
-            panic!("a commit is answered")
+            panic!("expected an OffsetCommit response")
         };
         assert_eq!(code(response.topics[0].partitions[0].error_code), ErrorCode::None);
     }
@@ -157,7 +159,7 @@ impl StreamsGroupRun {
     ) -> Option<StreamsGroupHeartbeatResponse> {
         match self.call(1, Body::StreamsGroupHeartbeat(request))? {
             Response::StreamsGroupHeartbeat(heartbeat) => Some(heartbeat.response),
-            other => panic!("not a heartbeat answer: {other:?}"),
+            other => panic!("expected a heartbeat response: {other:?}"),
         }
     }
 
@@ -171,13 +173,14 @@ impl StreamsGroupRun {
             return;
         }
         if client.must_report {
-            // The thread lists what it had before the last response. Tasks that it has not taken over may be revoked then, with
-            // a response that is lost.
+            // The thread reports what it owned before the last response. It drops tasks that it has
+            // not applied, because a lost response may revoke them.
             client.target = None;
         }
         let request = client.heartbeat();
         if faults && self.dice.one_in(10) {
-            // What lists no tasks may come late. What does is sent twice at most, as the connection keeps the order.
+            // A heartbeat without tasks may be delayed. A heartbeat with tasks can only be
+            // duplicated, because the connection preserves ordering.
             match request.active_tasks {
                 None => self.late.push(request.clone()),
                 Some(_) => drop(self.send(request.clone())),
@@ -186,7 +189,7 @@ impl StreamsGroupRun {
         let is_lost = faults && self.dice.one_in(10);
         match self.send(request) {
             Some(response) if !is_lost => self.heard(index, &response),
-            // The thread does not know what has changed, and reports what it has.
+            // The thread does not know what changed, so it reports its tasks next time.
             _ => self.clients[index].must_report = true,
         }
     }
@@ -248,7 +251,7 @@ impl StreamsGroupRun {
         for client in &self.clients {
             if let Some(holding) = holdings.get(client.id.as_str()) {
                 let foreign: Vec<_> = client.owned.active.difference(&holding.active).collect();
-                assert!(foreign.is_empty(), "{} believes to own {foreign:?}", client.id);
+                assert!(foreign.is_empty(), "{} wrongly believes that it owns {foreign:?}", client.id);
             }
         }
     }

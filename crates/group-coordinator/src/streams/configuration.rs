@@ -1,4 +1,5 @@
-//! Steps of a heartbeat between the member and its tasks: the topology, its topics, and what they do to the group epoch.
+//! The heartbeat steps between updating the member and assigning its tasks: validating the topology
+//! and its topics, and bumping the group epoch if necessary.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,12 +15,12 @@ use super::topology::{Configured, Topology, configure, recorded};
 use crate::consumer::Refusal;
 use crate::group::CauseKind;
 
-/// Epoch of a topology whose topics are not in order.
+/// The validated topology epoch while topics are missing or incorrectly partitioned.
 const NOT_VALIDATED: i32 = -1;
 
 impl Draft<'_> {
-    /// Takes over the topology and the offsets of the request, looks at the cluster's topics, and bumps the group epoch if one
-    /// of them calls for a new assignment, or if it `must`.
+    /// Applies the request's topology and task offsets and checks the cluster's topics. Bumps the
+    /// group epoch if `must` is set or a change requires a new assignment.
     pub(super) fn configure(
         &mut self,
         request: &StreamsGroupHeartbeatRequest,
@@ -50,7 +51,8 @@ impl Draft<'_> {
         Ok(())
     }
 
-    /// Topology of the group. The first member brings it, and others must have the same one or an older one.
+    /// Returns the group's topology, which the first member supplies. Later members must send the
+    /// same topology or an older epoch.
     fn take_topology(&mut self, sent: Option<&Sent>) -> Result<Arc<Topology>, Refusal> {
         let known = self.group.topology.clone();
         match (known, sent.map(recorded)) {
@@ -69,7 +71,7 @@ impl Draft<'_> {
         }
     }
 
-    /// Configures the topology anew if topics may have changed. Returns their hash.
+    /// Reconfigures the topology if topics may have changed, and returns the topics' hash.
     fn compare_topics(&mut self, topology: &Topology) -> Result<i64, Refusal> {
         let version = self.metadata.topics_changed();
         let is_current = self.group.soft.compared.is_some_and(|compared| compared >= version);
@@ -110,7 +112,7 @@ fn without_topology() -> Refusal {
     Refusal::new(ErrorCode::UnknownServerError, message)
 }
 
-/// Refuses tasks that the topology does not have.
+/// Rejects tasks that are not in the topology.
 fn check_tasks(configured: &Configured, reported: &Tasks) -> Result<(), Refusal> {
     for task in reported.active.iter().chain(&reported.standby).chain(&reported.warmup) {
         let TaskId { subtopology, partition } = task;

@@ -1,6 +1,7 @@
-//! StreamsGroupDescribe (KIP-1071).
+//! Handles StreamsGroupDescribe (KIP-1071).
 //!
-//! v1: the assignor, and descriptions of topologies, which only brokers with a plugin have.
+//! Version 1 adds the assignor name and topology descriptions, which only brokers with a plugin can
+//! store.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +27,7 @@ use crate::request::Response;
 
 /// The only assignor.
 const ASSIGNOR: &str = "sticky";
-/// Status of a description that was asked for and that the broker does not have.
+/// The status returned when a requested topology description is not stored.
 const NOT_STORED: i8 = 1;
 
 impl GroupCoordinator {
@@ -79,7 +80,8 @@ impl StreamsGroup {
         }
     }
 
-    /// The topology with the partitions of its internal topics, or as its first member has sent it if they are unknown.
+    /// Describes the topology with the partition counts of its internal topics, or as the first
+    /// member sent it if the counts are unknown.
     fn described_topology(&self) -> Option<DescribedTopology> {
         let topology = self.topology.as_deref()?;
         let configured = self.soft.configured.as_ref().filter(|configured| configured.is_ready());

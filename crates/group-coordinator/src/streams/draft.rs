@@ -1,4 +1,5 @@
-//! Copy of a streams group for one decision, to which each record is applied at once.
+//! A working copy of a streams group for one decision. Each record is applied to the copy as soon
+//! as it is written.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,9 +26,9 @@ use crate::record::{Entry, Record, StreamsRecord};
 pub(crate) struct Draft<'a> {
     pub(super) config: &'a Config,
     pub(super) metadata: &'a Metadata,
-    /// Time of deadlines.
+    /// Monotonic time, used for deadlines.
     pub(super) now: Millis,
-    /// Wall time, for what is recorded.
+    /// Wall-clock time, used in records.
     pub(super) wall_time: Millis,
     pub(super) settings: StreamsSettings,
     pub(super) group: StreamsGroup,
@@ -54,18 +55,19 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Adds a cause by a member.
+    /// Records a rebalance cause attributed to a member.
     pub(super) fn note_member(&mut self, kind: CauseKind, member: &Member, reason: &str) {
         let member = (member.id.as_str(), member.client_id.as_str(), member.client_host.as_str());
         self.causes.push(kind.by(member, reason));
     }
 
-    /// Adds a cause without a member.
+    /// Records a rebalance cause that is not attributed to a member.
     pub(super) fn note(&mut self, kind: CauseKind, reason: &str) {
         self.causes.push(kind.alone(reason));
     }
 
-    /// Events for the history. A rebalance lasts from a new group epoch until every member has its target assignment.
+    /// Returns the events for the rebalance history. A rebalance lasts from a group epoch bump
+    /// until every member has reached its target assignment.
     fn take_events(&mut self) -> Vec<Event> {
         let causes = std::mem::take(&mut self.causes);
         let mut events = Vec::new();
@@ -80,7 +82,7 @@ impl<'a> Draft<'a> {
         events
     }
 
-    /// Decision with the records and the soft state.
+    /// Converts the draft into a decision with its records and soft state.
     pub(super) fn into_decision(mut self) -> Decision<GroupCoordinator> {
         let rebalance = Touch::rebalance(&self.group.id.clone(), self.take_events());
         let touches = std::iter::once(Touch::streams(&self.group.id, self.group.soft));
@@ -91,7 +93,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Deadline in `timeout_ms`. A negative time-out has passed already.
+    /// Returns the deadline `timeout_ms` from now. A negative timeout expires immediately.
     pub(super) fn after(&self, timeout_ms: i32) -> Millis {
         self.now.saturating_add(Millis::from(timeout_ms.max(0)))
     }
@@ -162,7 +164,7 @@ impl<'a> Draft<'a> {
         self.write(StreamsRecord::TargetMember(Entry { key, value: Some(value) }));
     }
 
-    /// Records that the target assignment is the one for the present group epoch.
+    /// Sets the assignment epoch to the current group epoch.
     pub(super) fn write_target_epoch(&mut self, assignment_timestamp: Millis) {
         let value = StreamsGroupTargetAssignmentMetadataValue {
             assignment_epoch: self.group.epoch,
@@ -173,7 +175,8 @@ impl<'a> Draft<'a> {
         self.write(StreamsRecord::TargetMetadata(Entry { key, value: Some(value) }));
     }
 
-    /// Removes a member. The order matters: its tasks must be free before it is gone.
+    /// Removes a member. The record order matters: its tasks must be released before the member is
+    /// deleted.
     pub(super) fn forget_member(&mut self, member_id: &str) {
         self.forget_current(member_id);
         self.forget_target(member_id);
@@ -198,8 +201,9 @@ impl<'a> Draft<'a> {
         self.write(StreamsRecord::Member(Entry { key, value: None }));
     }
 
-    /// Removes the group with all its records. The topology goes before the group's epoch: Apache Kafka, whose order is the
-    /// other one, would keep the topics of the removed group in mind.
+    /// Writes tombstones for all of the group's records. The topology is deleted before the group
+    /// metadata. Apache Kafka writes them in the opposite order, which leaves it tracking the
+    /// deleted group's topics.
     fn forget_group(&mut self) {
         let members: Vec<String> = self.group.members.keys().cloned().collect();
         members.iter().for_each(|member_id| self.forget_current(member_id));
@@ -219,7 +223,7 @@ impl<'a> Draft<'a> {
 }
 
 impl StreamsGroup {
-    /// Tombstones of the group.
+    /// Returns the tombstones that delete the group.
     pub(crate) fn tombstones(&self, coordinator: &GroupCoordinator, now: Millis) -> Vec<Record> {
         let mut draft = Draft::new(coordinator, now, self.clone());
         draft.forget_group();

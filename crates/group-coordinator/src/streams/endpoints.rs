@@ -1,6 +1,7 @@
-//! Partitions whose state each instance of the application serves to queries, by its endpoint.
+//! Maps each application instance's endpoint to the partitions that it serves for interactive
+//! queries.
 //!
-//! Members are told when their epoch of this information is not the group's.
+//! A member receives the mapping when its endpoint information epoch differs from the group's.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +14,8 @@ use super::state::Member;
 use super::tasks::{TaskId, by_subtopology};
 
 impl Draft<'_> {
-    /// Takes note of a member's changes. Returns the endpoints of all members if this one does not know them.
+    /// Bumps the endpoint epoch if the member's endpoint or tasks changed. Returns all members'
+    /// endpoints if this member's copy is out of date.
     pub(super) fn endpoints(
         &mut self,
         before: &Member,
@@ -48,7 +50,8 @@ impl Draft<'_> {
         })
     }
 
-    /// Partitions that tasks read. Topics with fewer partitions than others have none for the last tasks.
+    /// Returns the partitions that the tasks read. A topic with fewer partitions than there are
+    /// tasks is not read by the highest-numbered tasks.
     fn partitions_of(&self, tasks: BTreeSet<&TaskId>) -> Vec<TopicPartition> {
         let mut partitions = Vec::new();
         let Some(configured) = self.group.soft.configured.as_deref() else { return partitions };

@@ -1,4 +1,4 @@
-//! Deadlines of streams groups, and the start of their timers.
+//! Starts the timers of streams groups and handles their timeouts.
 
 use ottla_machine::{Decision, Millis};
 
@@ -8,7 +8,7 @@ use crate::coordinator::GroupCoordinator;
 use crate::group::CauseKind;
 
 impl GroupCoordinator {
-    /// Handles the deadlines of one group that have passed.
+    /// Handles a group's expired deadlines.
     pub(crate) fn expire_streams_group(&self, group: &StreamsGroup, now: Millis) -> Decision<Self> {
         let mut draft = Draft::new(self, now, group.clone());
         let due: Vec<String> = group.soft.due(now).map(|(id, _)| id.clone()).collect();
@@ -42,7 +42,7 @@ impl GroupCoordinator {
 }
 
 impl Draft<'_> {
-    /// Removes a member with a passed deadline, or drops the deadline if it no longer applies.
+    /// Removes a member that has timed out, or clears its deadline if it no longer applies.
     fn expire_member(&mut self, member_id: &str) {
         let Some(member) = self.member(member_id) else {
             self.group.soft.forget(member_id);
@@ -50,9 +50,9 @@ impl Draft<'_> {
         };
         let timers = self.group.soft.timers(member_id);
         let (kind, reason) = if timers.session.is_some_and(|at| at <= self.now) {
-            (CauseKind::SessionExpired, "no heartbeat within its session time-out")
+            (CauseKind::SessionExpired, "no heartbeat within its session timeout")
         } else if timers.revocation.is_some_and(|(_, epoch)| epoch == member.epoch) {
-            let reason = "it did not give tasks up within its rebalance time-out";
+            let reason = "it did not revoke tasks within its rebalance timeout";
             (CauseKind::RebalanceTimedOut, reason)
         } else {
             self.group.soft.set(member_id, |timers| timers.revocation = None);

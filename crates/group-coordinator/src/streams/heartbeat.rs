@@ -1,10 +1,13 @@
-//! StreamsGroupHeartbeat (KIP-1071).
+//! Handles StreamsGroupHeartbeat (KIP-1071).
 //!
-//! A member joins with epoch 0 and its topology, sends the last epoch that it was given, and leaves with -1, or with -2 if it is
-//! static and will return.  v1: client tags that are missing.
+//! A member joins with epoch 0 and its topology, and then sends the latest epoch that it has
+//! received. It leaves with -1, or with -2 if it is a static member that will return. Version 1
+//! reports missing client tags.
 //!
-//! The response has tasks if they have changed, or if the member joins. Kafka's coordinator leaves it there; here it has them too if
-//! the member reports others: a response that was lost would otherwise cost the member its tasks, or the group theirs.
+//! As in Kafka, the response includes the assigned tasks if they have changed or the member is
+//! joining. Unlike in Kafka, it also includes them if the member reports different tasks. After a
+//! lost response, the member would otherwise never start its new tasks or never release its old
+//! tasks to the group.
 
 use ottla_machine::{Decision, Millis, Token};
 use ottla_wire::ErrorCode;
@@ -22,14 +25,14 @@ use crate::coordinator::GroupCoordinator;
 use crate::group::Group;
 use crate::request::{Caller, Response};
 
-/// First version in which members learn of client tags that they lack.
+/// First version that reports missing client tags.
 const FIRST_VERSION_WITH_TAGS: i16 = 1;
 
-/// Answer to a StreamsGroupHeartbeat.
+/// The result of a StreamsGroupHeartbeat request.
 #[derive(Clone, Debug, PartialEq)]
 pub struct StreamsHeartbeat {
     pub response: StreamsGroupHeartbeatResponse,
-    /// Internal topics of the topology that are to be created.
+    /// The topology's internal topics that must be created.
     pub missing_topics: Vec<CreatableTopic>,
 }
 
@@ -61,7 +64,8 @@ impl GroupCoordinator {
         Ok(draft.into_decision().and_answer(token, response))
     }
 
-    /// Group for a heartbeat. A member that joins creates the group, and replaces a classic one without members.
+    /// Returns a draft of the group for a heartbeat. A joining member creates the group or replaces
+    /// an empty classic group if necessary.
     fn draft_for_streams_heartbeat(
         &self,
         request: &StreamsGroupHeartbeatRequest,
@@ -120,7 +124,7 @@ impl Draft<'_> {
         let needs_tasks = joins || is_behind || member.assigned != reconciled.assigned;
         let partitions = self.endpoints(&member, &reconciled, request.endpoint_information_epoch);
         if is_new {
-            // Kafka forgets the first change, too.
+            // Kafka does not count the first change either.
             self.group.soft.endpoint_epoch = 0;
         }
         let (problem, missing_topics) = self.topic_problem();
@@ -148,7 +152,8 @@ impl Draft<'_> {
         Ok(StreamsHeartbeat { response, missing_topics })
     }
 
-    /// Members of a group that waits for its topics, assigns or reconciles learn of it sooner than Kafka tells them to ask.
+    /// Returns the heartbeat interval, which is shorter than Kafka's while the group is waiting for
+    /// topics, assigning or reconciling.
     fn heartbeat_interval_ms(&self) -> i32 {
         let is_rebalancing = matches!(self.group.state(), State::Assigning | State::Reconciling);
         let rebalancing_for = is_rebalancing.then(|| match self.group.target_since {
@@ -203,7 +208,8 @@ impl Draft<'_> {
     }
 }
 
-/// Tasks that the member reports as its own; `None` if it does not. The lists come all three or none.
+/// Returns the tasks that the member reports owning, or `None` if the request omits them. A request
+/// has either all three lists or none.
 fn reported_tasks(request: &StreamsGroupHeartbeatRequest) -> Option<Tasks> {
     use ottla_wire::messages::streams_group_heartbeat_request::TaskIds as Reported;
     let read = |tasks: &Option<Vec<Reported>>| {
@@ -217,7 +223,8 @@ fn reported_tasks(request: &StreamsGroupHeartbeatRequest) -> Option<Tasks> {
     })
 }
 
-/// The member with the fields that the request has. Others stay, but a member that joins without an endpoint has none.
+/// Returns the member updated with the fields that are set in the request. Other fields are
+/// unchanged, except that joining without an endpoint clears the endpoint.
 fn update(member: &Member, caller: &Caller, request: &StreamsGroupHeartbeatRequest) -> Member {
     use ottla_wire::messages::streams_group_member_metadata_value::Endpoint;
     let mut updated = member.clone();

@@ -1,4 +1,4 @@
-//! Members that leave: for good, for a while, or because a deadline has passed.
+//! Handles members that leave permanently, leave temporarily or time out.
 
 use ottla_machine::{Decision, Millis, Token};
 use ottla_wire::ErrorCode;
@@ -55,8 +55,8 @@ impl GroupCoordinator {
 }
 
 impl Draft<'_> {
-    /// Marks a static member as temporarily absent. It keeps its tasks for the next member with its instance id, until its
-    /// session ends.
+    /// Marks a static member as having left temporarily. Until its session expires, its tasks are
+    /// reserved for the next member with the same instance ID.
     fn leave_for_a_while(&mut self, member: &Member) {
         let active = member.assigned.active.keys().map(|task| (task.clone(), 0)).collect();
         self.write_current(&Member {
@@ -67,14 +67,14 @@ impl Draft<'_> {
         });
     }
 
-    /// Removes a member. Its tasks are assigned with the next heartbeat of another one.
+    /// Removes a member. Its tasks are reassigned on the next heartbeat from another member.
     pub(super) fn fence(&mut self, member_id: &str) {
         self.forget_member(member_id);
         let configs = self.group.assignment_configs.clone();
         self.write_epoch(self.group.metadata_hash, self.group.validated_topology, &configs);
         if self.group.is_empty() {
-            // Nothing is left to assign. Zero for the time, as in a new group: the next member need not wait for the
-            // assignment interval.
+            // Nothing is left to assign. Use timestamp zero, as in a new group, so that the next
+            // member does not wait for the assignment interval.
             self.write_target_epoch(0);
         }
     }

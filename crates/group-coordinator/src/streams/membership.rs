@@ -1,4 +1,5 @@
-//! The member that sends a heartbeat: one of the group, a new one, or a static one that has restarted.
+//! Identifies the sender of a heartbeat as an existing member, a new member or a restarted static
+//! member.
 
 use std::sync::Arc;
 
@@ -12,7 +13,7 @@ use crate::consumer::Refusal;
 use crate::group::CauseKind;
 
 impl Draft<'_> {
-    /// State of the member before this heartbeat, or of a new one.
+    /// Returns the member's state before this heartbeat, or a new member if it is joining.
     pub(super) fn find_member(
         &mut self,
         request: &StreamsGroupHeartbeatRequest,
@@ -51,7 +52,7 @@ impl Draft<'_> {
         })
     }
 
-    /// Static member of an instance id, if `member_id` is the current one.
+    /// Returns the static member that owns an instance ID, checking that its ID is `member_id`.
     pub(super) fn known_static(
         &self,
         member_id: &str,
@@ -97,7 +98,7 @@ impl Draft<'_> {
             );
             return Err(Refusal::new(ErrorCode::UnreleasedInstanceId, message));
         }
-        // The new member takes everything over, so that no other one has to do anything.
+        // The new member inherits all of the old member's state, so no rebalance is needed.
         let target = self.group.target_of(&known.id);
         let member =
             Member { id: member_id.to_owned(), epoch: 0, previous_epoch: 0, ..(*known).clone() };
@@ -108,7 +109,8 @@ impl Draft<'_> {
         Ok(member)
     }
 
-    /// Records a member that has changed. Returns true if the change calls for a new assignment.
+    /// Writes the member's record if it changed. Returns true if the change requires a new
+    /// assignment.
     pub(super) fn change_member(
         &mut self,
         before: &Member,
@@ -133,7 +135,8 @@ impl Draft<'_> {
     }
 }
 
-/// Checks the member epoch. The previous one is accepted too, if only the response with the new one was lost.
+/// Validates the member epoch. The previous epoch is also accepted if the member merely missed the
+/// response with the new epoch.
 fn check_epoch(member: &Member, received: i32, reported: Option<&Tasks>) -> Result<(), Refusal> {
     let known = member.epoch;
     let is_lost_answer = received == member.previous_epoch

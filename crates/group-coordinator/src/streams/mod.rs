@@ -1,17 +1,23 @@
-//! Groups of Kafka Streams (KIP-1071): the coordinator assigns the tasks of a topology, creates its internal topics, and each
-//! member reconciles at its own pace.
+//! Streams groups (KIP-1071). The coordinator assigns a topology's tasks and requests the creation
+//! of its internal topics, and each member reconciles independently.
 //!
-//! Epochs are those of a consumer group: a change bumps the group epoch, the target assignment computed for it gets that epoch,
-//! and a member enters it once it has given up what it must.
+//! Epochs work as in a consumer group. A change bumps the group epoch, and the target assignment
+//! computed for it takes that epoch. A member advances to that epoch once it has revoked the tasks
+//! that are not in its target.
 //!
 //! # Layout
-//! - `tasks`: tasks by their roles; `topology`: subtopologies, their tasks and internal topics
-//! - `state`: state of a group, and the effect of each record
-//! - `draft`: a group during a decision; `configuration`, `target_assignment`, `reconcile`: the steps of a decision
+//! - `tasks`: tasks by role
+//! - `topology`: subtopologies, their tasks and their internal topics
+//! - `state`: group state and how records are applied to it
+//! - `draft`: the working copy of a group during a decision
+//! - `configuration`, `target_assignment`, `reconcile`: the steps of a decision
 //! - `sticky`: the assignor
-//! - `heartbeat`, `validation`, `membership`, `leave`, `expire`: members that join, stay and leave
-//! - `status`: problems that members are told of; `endpoints`: where they answer queries of their state
-//! - `describe`: StreamsGroupDescribe; `offset_access`: checks for offsets; `settings`: configuration of a group
+//! - `heartbeat`, `validation`, `membership`, `leave`, `expire`: group membership
+//! - `status`: problems reported to members
+//! - `endpoints`: endpoints for interactive queries
+//! - `describe`: StreamsGroupDescribe
+//! - `offset_access`: validation of offset requests
+//! - `settings`: a group's effective configuration
 mod configuration;
 mod describe;
 mod draft;

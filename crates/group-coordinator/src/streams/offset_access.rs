@@ -1,4 +1,4 @@
-//! Checks of clients that commit or fetch offsets of a streams group.
+//! Validates offset commits and fetches for a streams group.
 
 use std::sync::Arc;
 
@@ -12,7 +12,8 @@ use crate::consumer::Committer;
 /// First version of OffsetCommit for members of a streams group.
 const FIRST_VERSION_WITH_MEMBER_EPOCH: i16 = 9;
 
-/// A commit with an older epoch. It is valid for the tasks that the member had in that epoch.
+/// A commit with an older member epoch. It is valid for tasks that the member has owned since that
+/// epoch.
 #[derive(Clone, Debug)]
 pub(crate) struct OlderEpoch {
     member: Arc<Member>,
@@ -22,7 +23,8 @@ pub(crate) struct OlderEpoch {
 
 impl OlderEpoch {
     /// # Errors
-    /// If no task of the member reads the partition, or it did not have the task in that epoch.
+    /// Fails if none of the member's tasks reads the partition, or if the member received the task
+    /// after the commit's epoch.
     pub(crate) fn check(&self, topic: &str, partition: i32) -> Result<(), ErrorCode> {
         let reader = self.topology.as_ref().and_then(|topology| topology.reader_of(topic));
         let since = reader.and_then(|subtopology| {
@@ -36,12 +38,13 @@ impl OlderEpoch {
 }
 
 impl StreamsGroup {
-    /// Checks the sender of a commit. For an older epoch it returns the check that each partition needs.
+    /// Validates the committing member. For an older epoch, returns the check to run on each
+    /// partition.
     ///
-    /// `api_version` is that of OffsetCommit; `None` for TxnOffsetCommit.
+    /// `api_version` is the OffsetCommit version, or `None` for TxnOffsetCommit.
     ///
     /// # Errors
-    /// `UNKNOWN_MEMBER_ID`, `STALE_MEMBER_EPOCH`, `UNSUPPORTED_VERSION`.
+    /// Returns `UNKNOWN_MEMBER_ID`, `STALE_MEMBER_EPOCH` or `UNSUPPORTED_VERSION`.
     pub(crate) fn validate_commit(
         &self,
         committer: Committer<'_>,

@@ -1,7 +1,10 @@
-//! Reconciliation of a member with its target assignment: first it gives tasks up, then it gets those that are free.
+//! Reconciles a member with its target assignment. The member first revokes tasks and then receives
+//! the target tasks that are free.
 //!
-//! An active task is free when no member has it. The threads of a process share its disk, so no two of them may have the same
-//! task, whatever its role. A member that has the state of a task keeps it while the role changes.
+//! An active task is free only when no member owns it, and a task pending revocation still counts
+//! as owned. In addition, the threads of a process share a state directory, so two of them must
+//! never hold the same task in any role. A member that already has a task's state keeps it while
+//! the task changes role.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,11 +18,11 @@ use crate::consumer::Refusal;
 pub(super) struct Reconciliation<'a> {
     pub(super) group: &'a StreamsGroup,
     pub(super) target: &'a Tasks,
-    /// Tasks that the member reports as its own, if it does.
+    /// The tasks that the member reports owning, or `None` if the request omits them.
     pub(super) reported: Option<&'a Tasks>,
 }
 
-/// Tasks of one role: those that the member keeps, gives up and gets.
+/// The tasks in one role that the member keeps, revokes and receives.
 struct Change<Set> {
     kept: Set,
     lost: Set,
@@ -27,7 +30,7 @@ struct Change<Set> {
 }
 
 impl Reconciliation<'_> {
-    /// Next state of the member; unchanged if there is nothing to do.
+    /// Returns the member's next state, which is unchanged if there is nothing to do.
     pub(super) fn of(&self, member: &Member) -> Result<Member, Refusal> {
         match member.state {
             MemberState::Stable if member.epoch == self.group.target_epoch => Ok(member.clone()),
@@ -46,7 +49,7 @@ impl Reconciliation<'_> {
         }
     }
 
-    /// Returns true if the member still has any of these tasks, as far as it reports.
+    /// Returns true if the member reports owning any of these tasks, or did not report its tasks.
     fn still_has(&self, owned: &Owned) -> bool {
         self.reported.is_none_or(|reported| reported.overlaps(owned))
     }
@@ -66,7 +69,7 @@ impl Reconciliation<'_> {
         let mut warmup = change(&assigned.warmup, &self.target.warmup, |task| {
             is_free(self.is_warmup_taken(member, task))
         });
-        // The state is there: these change their role at once.
+        // The member already has the state of these tasks, so they change role immediately.
         for task in assigned.active.keys() {
             standby.take_over(task);
         }
@@ -89,7 +92,7 @@ impl Reconciliation<'_> {
         }
         let revoking = Owned { active: active.lost, standby: standby.lost, warmup: warmup.lost };
         let must_revoke = !revoking.is_empty() && self.still_has(&revoking);
-        // Until the active task is granted the member keeps the state that it has.
+        // The member keeps its standby or warm-up copy until the active task is granted.
         let waits_for_grant = |task: &&TaskId| {
             is_promoted(task) && (must_revoke || !active.gained.contains_key(*task))
         };
@@ -172,7 +175,7 @@ fn change(
 }
 
 impl Change<BTreeSet<TaskId>> {
-    /// Keeps a task that the member was to get. Returns false if it was not.
+    /// Moves a task from `gained` to `kept`. Returns false if it was not in `gained`.
     fn take_over(&mut self, task: &TaskId) -> bool {
         let is_gained = self.gained.remove(task);
         if is_gained {

@@ -1,4 +1,5 @@
-//! Configuration in force for one streams group: its own values, or those for all groups.
+//! The effective configuration of a streams group: its overrides, falling back to the broker
+//! defaults.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +8,7 @@ use ottla_metadata::config::list_items;
 use crate::config::Config;
 use crate::group::Metadata;
 
-/// Keys of the configuration that is recorded with each group epoch.
+/// Names of the settings that are recorded with each group epoch.
 const STANDBY_REPLICAS: &str = "num.standby.replicas";
 const RACK_TAGS: &str = "rack.aware.assignment.tags";
 
@@ -20,7 +21,7 @@ pub(super) struct StreamsSettings {
     pub(super) task_offset_interval_ms: i32,
     pub(super) acceptable_recovery_lag: i64,
     pub(super) standby_replicas: i32,
-    /// Tags that members must have. Kafka 4.4 only asks for them.
+    /// Client tags that members must have. Kafka 4.4 only checks for their presence.
     pub(super) rack_tags: Vec<String>,
 }
 
@@ -62,7 +63,7 @@ impl StreamsSettings {
         }
     }
 
-    /// Configuration whose change calls for a new assignment.
+    /// Returns the settings that require a new assignment when they change.
     pub(super) fn assignment_configs(&self) -> BTreeMap<String, String> {
         let standbys = (STANDBY_REPLICAS.to_owned(), self.standby_replicas.to_string());
         let tags =

@@ -1,4 +1,4 @@
-//! States that a response tells a member, and problems of a topology.
+//! The status codes reported in heartbeat responses, and topology errors.
 
 use ottla_wire::messages::streams_group_heartbeat_response::Status;
 
@@ -17,12 +17,12 @@ pub(in crate::streams) fn status(status_code: i8, detail: impl Into<String>) -> 
     Status { status_code, status_detail: detail.into(), ..Status::default() }
 }
 
-/// Reason for which a topology can't run.
+/// Why a topology cannot run.
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::streams) enum Problem {
-    /// Topics are missing or not as they must be. The group waits for them.
+    /// Topics are missing or incorrectly partitioned. The group waits until they are fixed.
     Topics(Status),
-    /// The topology is wrong: its member may not join.
+    /// The topology is invalid, so the member cannot join.
     Refused(Refusal),
 }
 

@@ -1,4 +1,5 @@
-//! Target assignment: computed after each new group epoch, then reached by each member step by step.
+//! Computes the target assignment after each group epoch bump and moves members toward it
+//! incrementally.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +17,8 @@ use super::topology::Configured;
 use crate::consumer::Refusal;
 
 impl Draft<'_> {
-    /// Computes a new target assignment if the group has a new epoch. An assignment that has to wait is a status.
+    /// Computes a new target assignment if the group has a new epoch. Returns a status if the
+    /// assignment is delayed.
     pub(super) fn update_target(&mut self) -> Option<Status> {
         if self.group.soft.first_assignment_at.is_some_and(|at| at > self.now) {
             let detail = "Assignment delayed due to the configured initial rebalance delay.";
@@ -42,11 +44,12 @@ impl Draft<'_> {
     fn may_assign(&self) -> bool {
         let interval_ms = Millis::from(self.settings.assignment_interval_ms);
         let since = self.group.target_since;
-        // Zero stands for no assignment. One of the future was recorded before the wall clock was set back.
+        // Zero means there is no assignment. A future timestamp means that the wall clock was set
+        // back.
         since == 0 || !(0..interval_ms).contains(&self.wall_time.saturating_sub(since))
     }
 
-    /// Tasks for each member; none while topics are not in order.
+    /// Computes each member's tasks. No tasks are assigned until the topics are ready.
     fn assign(&self) -> BTreeMap<String, Tasks> {
         let configured = self.group.soft.configured.as_deref();
         match configured.filter(|configured| configured.is_ready()) {
@@ -78,7 +81,7 @@ impl Draft<'_> {
         })
     }
 
-    /// Moves a member towards its target assignment, and returns its new state.
+    /// Moves a member toward its target assignment and returns its new state.
     pub(super) fn reconcile(
         &mut self,
         member: &Member,
@@ -91,7 +94,7 @@ impl Draft<'_> {
             return Ok(Arc::new(next));
         }
         self.write_current(&next);
-        // A member that must give tasks up has its rebalance time-out to do so.
+        // A member must revoke tasks within its rebalance timeout.
         let deadline = self.after(next.rebalance_timeout_ms);
         let revocation = (next.state == MemberState::Unrevoked).then_some((deadline, next.epoch));
         self.group.soft.set(&next.id, |timers| timers.revocation = revocation);

@@ -1,4 +1,4 @@
-//! Tasks of a streams group, by their roles.
+//! The tasks of a streams group, by role.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,16 +10,16 @@ pub(crate) struct TaskId {
     pub(crate) partition: i32,
 }
 
-/// Tasks that a member is to have, or says that it has.
+/// A member's target tasks, or the tasks that it reports owning.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Tasks {
     pub(crate) active: BTreeSet<TaskId>,
     pub(crate) standby: BTreeSet<TaskId>,
-    /// Active tasks to come, whose state is restored. Kafka 4.4 assigns none.
+    /// Future active tasks whose state is being restored. Kafka 4.4 never assigns any.
     pub(crate) warmup: BTreeSet<TaskId>,
 }
 
-/// Tasks that a member has.
+/// The tasks that a member owns.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Owned {
     /// Each with the epoch in which it was assigned.
@@ -29,7 +29,7 @@ pub(crate) struct Owned {
 }
 
 impl Tasks {
-    /// Returns true if a task has the same role in both.
+    /// Returns true if `owned` has any of these tasks in the same role.
     pub(crate) fn overlaps(&self, owned: &Owned) -> bool {
         self.active.iter().any(|task| owned.active.contains_key(task))
             || !self.standby.is_disjoint(&owned.standby)
@@ -61,7 +61,7 @@ impl Owned {
     }
 }
 
-/// Tasks of one subtopology, as messages list them.
+/// Expands a subtopology ID and partition list, as used in messages, into task IDs.
 pub(crate) fn task_ids<'a>(
     subtopology: &str,
     partitions: impl IntoIterator<Item = &'a i32>,
@@ -73,7 +73,7 @@ pub(crate) fn task_ids<'a>(
     })
 }
 
-/// Partitions by subtopology, both in order.
+/// Groups the tasks' partitions by subtopology, preserving their order.
 pub(crate) fn by_subtopology<'a>(
     tasks: impl IntoIterator<Item = &'a TaskId>,
 ) -> BTreeMap<&'a str, Vec<i32>> {

@@ -1,4 +1,4 @@
-//! Checks of a StreamsGroupHeartbeat request that do not depend on the group.
+//! Validates the parts of a StreamsGroupHeartbeat request that do not depend on the group.
 
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::streams_group_heartbeat_request::{TaskIds, Topology};
@@ -75,7 +75,7 @@ fn validate_topology(topology: &Topology) -> Result<(), Refusal> {
     Err(Refusal::new(ErrorCode::StreamsInvalidTopology, message))
 }
 
-/// Answer to a refused heartbeat.
+/// Builds the response to a rejected heartbeat.
 pub(crate) fn refused(refusal: Refusal) -> Response {
     let response = StreamsGroupHeartbeatResponse {
         error_code: refusal.code.code(),

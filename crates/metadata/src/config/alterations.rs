@@ -1,6 +1,8 @@
-//! Refusals of AlterConfigs and IncrementalAlterConfigs by the broker itself, before the controller sees the
-//! request: resources and keys that are named twice, nulls, unknown types, other brokers, additions to keys
-//! that are no lists.
+//! Validates AlterConfigs and IncrementalAlterConfigs on the broker, before they are forwarded to
+//! the controller.
+//!
+//! The broker rejects duplicate resources and settings, null values, unknown resource types, other
+//! brokers' IDs, and list operations on settings that are not lists.
 
 use std::collections::HashMap;
 
@@ -24,7 +26,7 @@ const APPEND: i8 = 2;
 /// `AlterConfigOp.OpType` of a removal from a list.
 const SUBTRACT: i8 = 3;
 
-/// A change of a key.
+/// A change to one setting.
 struct Change<'a> {
     name: &'a str,
     operation: i8,
@@ -33,7 +35,8 @@ struct Change<'a> {
 
 type Refusal = (ErrorCode, String);
 
-/// Takes the refused resources out of a request to this node. Each answer comes with the index of its resource.
+/// Removes the invalid resources from a request sent to this node. Returns their error responses,
+/// each with the resource's original index.
 #[must_use]
 pub fn take_refused(
     node_id: i32,
@@ -66,7 +69,7 @@ pub fn take_refused(
     refused.into_iter().map(answer).collect()
 }
 
-/// Does the same as [`take_refused`] for IncrementalAlterConfigs.
+/// Like [`take_refused`], but for IncrementalAlterConfigs.
 #[must_use]
 pub fn take_refused_incremental(
     node_id: i32,
@@ -98,7 +101,8 @@ pub fn take_refused_incremental(
     refused.into_iter().map(answer).collect()
 }
 
-/// Takes out the refused resources: index, resource, refusal. The others stay in their order.
+/// Removes the rejected resources and returns each with its index and error. The remaining
+/// resources keep their order.
 fn take_out<Resource>(
     resources: &mut Vec<Resource>,
     key: impl Fn(&Resource) -> (i8, &String),
@@ -122,7 +126,7 @@ fn take_out<Resource>(
     refused
 }
 
-/// The first reason to refuse a resource, in Kafka's order.
+/// Returns the first validation error for a resource, checking in the same order as Kafka.
 fn refusal(
     node_id: i32,
     (kind, name, loggers_too): (i8, &str, bool),
@@ -155,7 +159,7 @@ fn refusal(
     }
 }
 
-/// Refuses to add to, or to remove from, a broker key that is no list.
+/// Rejects an append or subtract operation on a broker setting that is not a list.
 fn not_a_list(change: &Change<'_>) -> Option<Refusal> {
     let name = change.name;
     let operation = match change.operation {
@@ -172,7 +176,7 @@ fn not_a_list(change: &Change<'_>) -> Option<Refusal> {
     Some((ErrorCode::InvalidConfig, message))
 }
 
-/// Refuses the name of another broker. An empty name stands for every broker.
+/// Rejects another broker's ID. An empty name means all brokers.
 fn not_this_broker(node_id: i32, name: &str) -> Option<String> {
     if name.is_empty() {
         return None;

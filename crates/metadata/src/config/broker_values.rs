@@ -1,6 +1,6 @@
-//! The values of one broker at one moment, in their layers.
+//! A snapshot of one broker's layered configuration.
 //!
-//! Values set at run time are shared with the image they come from: a copy costs nothing.
+//! Dynamic values are shared with the metadata image that they come from, so cloning is cheap.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use super::resolve::{self, Layers, Values};
 use crate::MetadataImage;
 use crate::image::ConfigResource;
 
-/// One broker's values: its file, and the values set for it and for all brokers.
+/// A broker's static, per-broker dynamic and cluster-wide dynamic configuration.
 #[derive(Clone, Debug)]
 pub struct BrokerValues {
     file: Arc<Values>,
@@ -21,8 +21,8 @@ pub struct BrokerValues {
 }
 
 impl BrokerValues {
-    /// The values of broker `node_id`: `file` is its properties file and command line, the rest comes from
-    /// an image.
+    /// Builds the configuration of broker `node_id`. `file` holds the values from its properties
+    /// file and command line, and `image` supplies the dynamic values.
     #[must_use]
     pub fn new(file: Arc<Values>, node_id: i32, image: &MetadataImage) -> Self {
         let set = |resource| image.configs.get(&resource).cloned().unwrap_or_default();
@@ -33,7 +33,7 @@ impl BrokerValues {
         }
     }
 
-    /// These values after changes of the broker's own; `None` removes one.
+    /// Returns a copy with these changes applied to the per-broker values. `None` removes a value.
     #[must_use]
     pub fn with_own(&self, changes: impl IntoIterator<Item = (String, Option<String>)>) -> Self {
         let mut own = Values::clone(&self.own);
@@ -46,93 +46,96 @@ impl BrokerValues {
         Self { own: Arc::new(own), ..self.clone() }
     }
 
-    /// The properties file and command line.
+    /// Returns the values from the properties file and command line.
     #[must_use]
     pub fn file(&self) -> &Arc<Values> {
         &self.file
     }
 
-    /// The values set for all brokers at run time.
+    /// Returns the cluster-wide dynamic values.
     #[must_use]
     pub fn cluster(&self) -> &Values {
         &self.cluster
     }
 
-    /// The layers that topic and broker values come from.
+    /// Returns the layers used to resolve topic and broker settings.
     #[must_use]
     pub fn layers(&self) -> Layers<'_> {
         Layers { broker: Some(&self.own), cluster: Some(&self.cluster), file: &self.file }
     }
 
-    /// The value in force of a key, as Kafka writes it; `None` when it has neither a value nor a default, or
-    /// there is no such key.
+    /// Returns a setting's effective value in Kafka's canonical form, or `None` if the setting is
+    /// unknown or has neither a value nor a default.
     #[must_use]
     pub fn text(&self, name: &str) -> Option<String> {
         let key = &find(name)?.key;
         resolve::in_force(key, &resolve::broker(key, synonyms(name), self.layers()))
     }
 
-    /// Every name that has a value: in the file, for this broker, or for all.
+    /// Returns the names of all settings that have a static or dynamic value.
     #[must_use]
     pub fn names(&self) -> BTreeSet<&str> {
         let names = [&self.file, &self.own, &self.cluster].into_iter().flat_map(|set| set.keys());
         names.map(String::as_str).collect()
     }
 
-    /// The values of one listener.
+    /// Returns the configuration of one listener.
     #[must_use]
     pub fn listener(&self, name: &str) -> ListenerValues<'_> {
         ListenerValues::new(name, self.layers())
     }
 
-    /// A whole number that is in force; `None` as for [`BrokerValues::text`], or when it is none.
+    /// Returns a setting's effective value as an integer. Returns `None` if [`BrokerValues::text`]
+    /// does, or if the value is not an integer.
     #[must_use]
     pub fn number(&self, name: &str) -> Option<i64> {
         self.text(name).and_then(|value| value.parse().ok())
     }
 
-    /// A whole number of a key that has a default. The default stands in for a number that can't be read: values are
-    /// checked before they are stored, but the metadata may come from elsewhere.
+    /// Returns the integer value of a setting that has a default. An unparsable value falls back to
+    /// the default: values are validated before they are stored, but the metadata may have been
+    /// written by other software.
     ///
     /// # Panics
-    /// The key has no numeric default.
+    /// Panics if the fallback is needed and the setting has no numeric default.
     #[must_use]
     pub fn whole(&self, name: &str) -> i64 {
         let default = || find(name)?.key.default?.parse().ok();
         self.number(name).or_else(default).expect("the key has a numeric default")
     }
 
-    /// As [`BrokerValues::whole`], for a key of type INT.
+    /// Like [`BrokerValues::whole`], but for a setting of type INT.
     #[must_use]
     pub fn int(&self, name: &str) -> i32 {
         i32::try_from(self.whole(name)).unwrap_or(i32::MAX)
     }
 
-    /// As [`BrokerValues::whole`], for a size or a count.
+    /// Like [`BrokerValues::whole`], but for a size or a count.
     #[must_use]
     pub fn size(&self, name: &str) -> usize {
         usize::try_from(self.whole(name)).unwrap_or(0)
     }
 
-    /// A time in milliseconds; `None` if it is negative, which means no limit.
+    /// Returns a millisecond setting as a duration, or `None` if it is negative, which means no
+    /// limit.
     #[must_use]
     pub fn duration(&self, name: &str) -> Option<Duration> {
         u64::try_from(self.whole(name)).ok().map(Duration::from_millis)
     }
 
-    /// A truth value; `false` when there is neither a value nor a default.
+    /// Returns a boolean setting, or `false` if it has neither a value nor a default.
     #[must_use]
     pub fn flag(&self, name: &str) -> bool {
         self.text(name).is_some_and(|value| value == "true")
     }
 
-    /// True when the properties file or the command line has the key.
+    /// Returns true if the setting appears in the properties file or on the command line.
     #[must_use]
     pub fn is_given(&self, name: &str) -> bool {
         self.file.contains_key(name)
     }
 
-    /// True when a key was set at run time.
+    /// Returns true if the setting has a dynamic value.
     #[must_use]
     pub fn is_dynamic(&self, name: &str) -> bool {
         self.own.contains_key(name) || self.cluster.contains_key(name)

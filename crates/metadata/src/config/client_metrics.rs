@@ -1,4 +1,4 @@
-//! Subscriptions to client metrics (KIP-714) as typed values, and their sum for one client.
+//! Parses client metrics subscriptions (KIP-714) and merges the subscriptions that match a client.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,10 +9,10 @@ use ottla_wire::records::crc32c;
 use super::{Values, list_items};
 use crate::{MetadataImage, ResourceType};
 
-/// The default of `interval.ms`. No client gets a longer one, as in Kafka.
+/// The default `interval.ms`. As in Kafka, no client gets a longer interval.
 const INTERVAL_MS_DEFAULT: i32 = 300_000;
 
-/// The prefix that stands for every metric.
+/// The prefix that matches every metric.
 const ALL: &str = "*";
 
 /// One subscription.
@@ -26,7 +26,7 @@ pub struct Subscription {
 }
 
 impl Subscription {
-    /// The subscriptions of a cluster, in the order in which Kafka adds them up.
+    /// Returns the cluster's subscriptions, in the order in which Kafka merges them.
     #[must_use]
     pub fn all(image: &MetadataImage) -> Vec<Self> {
         let own = image.configs.iter().filter(|(it, _)| it.kind == ResourceType::ClientMetrics);
@@ -35,7 +35,7 @@ impl Subscription {
         all
     }
 
-    /// Reads values that a controller has accepted.
+    /// Parses values that the controller has already validated.
     #[must_use]
     pub fn new(name: &str, values: &Values) -> Self {
         let value = |key: &str| values.get(key).map_or("", String::as_str);
@@ -53,16 +53,16 @@ impl Subscription {
     }
 }
 
-/// The metrics that one client is asked for, and how often.
+/// The metrics that a client should push, and the push interval.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestedMetrics {
-    /// Prefixes of names, in Kafka's order; `*` alone for all.
+    /// Metric name prefixes in Kafka's order, or just `*` for all metrics.
     pub prefixes: Vec<String>,
     pub interval_ms: i32,
 }
 
 impl RequestedMetrics {
-    /// The union of the subscriptions that a client matches, with the shortest of their intervals.
+    /// Merges the subscriptions that match a client, using their shortest interval.
     #[must_use]
     pub fn of(matching: &[&Subscription]) -> Self {
         let all = matching.iter().flat_map(|subscription| &subscription.prefixes);
@@ -75,13 +75,14 @@ impl RequestedMetrics {
         Self { prefixes, interval_ms: intervals.fold(INTERVAL_MS_DEFAULT, i32::min) }
     }
 
-    /// True if the metric of this name is asked for.
+    /// Returns true if the named metric is requested.
     #[must_use]
     pub fn contains(&self, name: &str) -> bool {
         self.prefixes.iter().any(|prefix| prefix == ALL || name.starts_with(prefix.as_str()))
     }
 
-    /// The id by which an instance names them. It is the one that Kafka computes, so that a client can go on at any broker.
+    /// Returns the subscription ID for a client instance. It is computed as in Kafka, so the client
+    /// can switch to any broker.
     #[must_use]
     pub fn subscription_id(&self, instance_id: Uuid) -> i32 {
         let text = format!("[{}]{}", self.prefixes.join(", "), self.interval_ms);
@@ -91,7 +92,7 @@ impl RequestedMetrics {
     }
 }
 
-/// The first of each text, in their order.
+/// Removes duplicate strings, preserving order.
 fn distinct<'a>(texts: impl Iterator<Item = &'a str>) -> Vec<String> {
     let mut known = BTreeSet::new();
     texts.filter(|text| known.insert(*text)).map(str::to_owned).collect()

@@ -1,9 +1,10 @@
-//! `cordoned.log.dirs` (KIP-1066): the directories of `log.dirs` that take no new logs.
+//! `cordoned.log.dirs` (KIP-1066), which lists the log directories that do not accept new logs.
 
-/// The value that stands for every directory.
+/// The value that matches every directory.
 const ALL: &str = "*";
 
-/// Kafka's refusal of a list of cordoned directories; `None` when the list is valid.
+/// Validates a list of cordoned directories. Returns Kafka's error message, or `None` if the list
+/// is valid.
 #[must_use]
 pub fn refusal(cordoned: &[String], log_dirs: &[String]) -> Option<String> {
     if cordoned.iter().any(|item| item == ALL) {
@@ -20,7 +21,7 @@ pub fn refusal(cordoned: &[String], log_dirs: &[String]) -> Option<String> {
     })
 }
 
-/// True when the list cordons a directory, named as `log.dirs` names it.
+/// Returns true if the list cordons `log_dir`, which must be spelled as in `log.dirs`.
 #[must_use]
 pub fn cordons(cordoned: &[String], log_dir: &str) -> bool {
     cordoned.iter().any(|item| item == ALL || item == log_dir)

@@ -1,15 +1,15 @@
-//! The keys of a group, each with the broker key that gives its default, and those of a subscription to
-//! client metrics (KIP-714).
+//! Group settings, each with the broker setting that supplies its default, and the settings of
+//! client metrics subscriptions (KIP-714).
 
 use ottla_settings::{Effect, Key, Kind, Rule};
 
 use super::resolve::Values;
 
-/// A group key.
+/// The definition of a group setting.
 #[derive(Clone, Copy, Debug)]
 pub struct GroupKey {
     pub key: Key,
-    /// The broker key that stands in for it.
+    /// The broker setting that supplies the default.
     pub synonym: Option<&'static str>,
 }
 
@@ -41,112 +41,117 @@ const fn without_effect(reason: &'static str, entry: GroupKey) -> GroupKey {
     GroupKey { key: entry.key.effect(Effect::None(reason)), ..entry }
 }
 
-/// Every group key, by name.
+/// Kafka's public group settings, sorted by name.
 pub static GROUP_KEYS: &[GroupKey] = &[
     number(
         "consumer.assignment.interval.ms",
         "1000",
         0,
         "group.consumer.assignment.interval.ms",
-        "How long at least lies between two assignments of the group.",
+        "The minimum time between assignment updates for the consumer group.",
     ),
     number(
         "consumer.heartbeat.interval.ms",
         "5000",
         1,
         "group.consumer.heartbeat.interval.ms",
-        "Heartbeat interval of the group's members.",
+        "The heartbeat interval for the consumer group's members.",
     ),
     number(
         "consumer.session.timeout.ms",
         "45000",
         1,
         "group.consumer.session.timeout.ms",
-        "After how long without a heartbeat a member of the group is out.",
+        "How long a member of the consumer group can go without sending a heartbeat before it \
+         is removed.",
     ),
     other(
         "errors.deadletterqueue.copy.record.enable",
         Kind::Boolean,
         "false",
         Rule::Any,
-        "Whether records that the share group can't deliver are copied to its dead letter topic as a whole.",
+        "Whether the share group copies the key and value of an undeliverable record to its \
+         dead-letter queue.",
     ),
     other(
         "errors.deadletterqueue.topic.name",
         Kind::String,
         "",
         Rule::Any,
-        "The topic that takes the records that the share group can't deliver; empty: none.",
+        "The dead-letter queue topic for the share group's undeliverable records; empty for none.",
     ),
     number(
         "share.assignment.interval.ms",
         "1000",
         0,
         "group.share.assignment.interval.ms",
-        "How long at least lies between two assignments of the share group.",
+        "The minimum time between assignment updates for the share group.",
     ),
     other(
         "share.auto.offset.reset",
         Kind::String,
         "latest",
         Rule::Any,
-        "Where a share group begins to read: latest, earliest, or by_duration: and how long ago.",
+        "Where the share group starts reading: latest, earliest, or by_duration: followed by \
+         an ISO 8601 duration.",
     ),
     number(
         "share.delivery.count.limit",
         "5",
         2,
         "group.share.delivery.count.limit",
-        "How often a record is delivered to the share group before it is given up.",
+        "The maximum number of delivery attempts for a record in the share group.",
     ),
     number(
         "share.heartbeat.interval.ms",
         "5000",
         1,
         "group.share.heartbeat.interval.ms",
-        "Heartbeat interval of the share group's members.",
+        "The heartbeat interval for the share group's members.",
     ),
     other(
         "share.isolation.level",
         Kind::String,
         "read_uncommitted",
         Rule::OneOf(&["read_committed", "read_uncommitted"]),
-        "Whether the share group reads records of transactions that have not been committed.",
+        "Whether the share group reads records from uncommitted transactions.",
     ),
     number(
         "share.partition.max.record.locks",
         "2000",
         100,
         "group.share.partition.max.record.locks",
-        "How many records of a partition the share group may hold at a time.",
+        "The maximum number of in-flight records per partition in the share group.",
     ),
     number(
         "share.record.lock.duration.ms",
         "30000",
         1000,
         "group.share.record.lock.duration.ms",
-        "How long a member of the share group may hold a record before others get it.",
+        "How long a member of the share group can hold a record's acquisition lock before the \
+         record is released to other members.",
     ),
     other(
         "share.renew.acknowledge.enable",
         Kind::Boolean,
         "true",
         Rule::Any,
-        "Whether members of the share group may ask for more time with a record.",
+        "Whether members of the share group can renew a record's acquisition lock.",
     ),
     number(
         "share.session.timeout.ms",
         "45000",
         1,
         "group.share.session.timeout.ms",
-        "After how long without a heartbeat a member of the share group is out.",
+        "How long a member of the share group can go without sending a heartbeat before it is \
+         removed.",
     ),
     number(
         "streams.assignment.interval.ms",
         "1000",
         0,
         "group.streams.assignment.interval.ms",
-        "How long at least lies between two assignments of the streams group.",
+        "The minimum time between assignment updates for the streams group.",
     ),
     with_synonym(
         "group.streams.assignors",
@@ -155,7 +160,7 @@ pub static GROUP_KEYS: &[GroupKey] = &[
             Kind::String,
             "sticky",
             Rule::Any,
-            "The assignor of the streams group's tasks.",
+            "The streams group's task assignor.",
         ),
     ),
     number(
@@ -163,7 +168,7 @@ pub static GROUP_KEYS: &[GroupKey] = &[
         "5000",
         1,
         "group.streams.heartbeat.interval.ms",
-        "Heartbeat interval of the streams group's members.",
+        "The heartbeat interval for the streams group's members.",
     ),
     number(
         "streams.initial.rebalance.delay.ms",
@@ -177,7 +182,7 @@ pub static GROUP_KEYS: &[GroupKey] = &[
         "0",
         0,
         "group.streams.num.standby.replicas",
-        "How many standby copies each task of the streams group has.",
+        "The number of standby replicas for each task in the streams group.",
     ),
     with_synonym(
         "group.streams.rack.aware.assignment.tags",
@@ -186,7 +191,8 @@ pub static GROUP_KEYS: &[GroupKey] = &[
             Kind::List,
             "",
             Rule::Any,
-            "The tags that members of the streams group must have; those that lack one are told.",
+            "The client tags that members of the streams group must have; members are notified \
+             of missing tags.",
         ),
     ),
     number(
@@ -194,11 +200,13 @@ pub static GROUP_KEYS: &[GroupKey] = &[
         "45000",
         1,
         "group.streams.session.timeout.ms",
-        "After how long without a heartbeat a member of the streams group is out.",
+        "How long a member of the streams group can go without sending a heartbeat before it \
+         is removed.",
     ),
 ];
 
-/// Group keys that Kafka takes and describes only once they are set, by name.
+/// Kafka's internal group settings, sorted by name. DescribeConfigs lists them only if they are
+/// set.
 pub static INTERNAL_GROUP_KEYS: &[GroupKey] = &[
     with_synonym(
         "group.consumer.assignor.offload.enable",
@@ -212,7 +220,8 @@ pub static INTERNAL_GROUP_KEYS: &[GroupKey] = &[
             Kind::Long,
             "10000",
             Rule::AtLeast(0),
-            "How many offsets a member of the streams group may lack and still get an active task.",
+            "The maximum lag, in offsets, at which a member of the streams group can still be \
+             assigned an active task.",
         ),
     ),
     with_synonym(
@@ -226,7 +235,7 @@ pub static INTERNAL_GROUP_KEYS: &[GroupKey] = &[
             "2",
             0,
             "group.streams.num.warmup.replicas",
-            "How many warm-up tasks the streams group has at most.",
+            "The maximum number of warm-up tasks in the streams group.",
         ),
     ),
     number(
@@ -238,48 +247,50 @@ pub static INTERNAL_GROUP_KEYS: &[GroupKey] = &[
     ),
 ];
 
-/// Group keys that Kafka does not have, by name. They are described only once they are set.
+/// Ottla-specific group settings, sorted by name. DescribeConfigs lists them only if they are set.
 pub static OWN_GROUP_KEYS: &[GroupKey] = &[
     other(
         "share.ordering",
         Kind::String,
         "none",
         Rule::OneOf(&["none", "key"]),
-        "With key, a record is delivered only after the earlier ones with its key in its partition are finished.",
+        "If set to key, a record is delivered only after all earlier records with the same key \
+         in its partition have been completed.",
     ),
     other(
         "share.release.backoff.max.ms",
         Kind::Int,
         "0",
         Rule::AtLeast(0),
-        "If longer than share.release.backoff.ms, the pause doubles with each delivery up to this one.",
+        "If this is greater than share.release.backoff.ms, the backoff doubles with each \
+         delivery attempt, up to this limit.",
     ),
     other(
         "share.release.backoff.ms",
         Kind::Int,
         "0",
         Rule::AtLeast(0),
-        "Pause before a record that was released, or whose lock has run out, is delivered again.",
+        "The backoff before redelivering a record that was released or whose lock expired.",
     ),
 ];
 
-/// True for a value that asks for something that only Ottla's brokers do.
+/// Returns true if the value enables a feature that only Ottla brokers support.
 #[must_use]
 pub fn asks_for_own_key(name: &str, value: &str) -> bool {
     OWN_GROUP_KEYS.iter().any(|entry| entry.key.name == name && entry.key.asks(value))
 }
 
 const fn offload(name: &'static str) -> GroupKey {
-    let doc = "Whether Kafka computes assignments of the group on another thread.";
+    let doc = "Whether Kafka computes the group's assignments on a background thread.";
     let entry = other(name, Kind::Boolean, "true", Rule::Any, doc);
-    without_effect("the coordinator computes them by itself", entry)
+    without_effect("the coordinator always computes assignments inline", entry)
 }
 
 const fn metrics(name: &'static str, kind: Kind, default: &'static str, doc: &'static str) -> Key {
     Key::new(name, kind, doc).or(default)
 }
 
-/// The keys of a subscription to client metrics, by name.
+/// The settings of a client metrics subscription, sorted by name.
 pub static CLIENT_METRICS_KEYS: &[Key] = &[
     metrics(
         "interval.ms",
@@ -291,18 +302,19 @@ pub static CLIENT_METRICS_KEYS: &[Key] = &[
         "match",
         Kind::List,
         "",
-        "Which clients the subscription is for, as name=pattern pairs; empty: all of them.",
+        "The clients that the subscription applies to, as name=pattern pairs; empty matches \
+         all clients.",
     ),
     metrics("metrics", Kind::List, "", "Prefixes of the metrics that are subscribed to."),
 ];
 
-/// The keys that a group with these values of its own is described with.
+/// Returns the settings that DescribeConfigs lists for a group with these overrides.
 pub fn described(own: Option<&Values>) -> impl Iterator<Item = &'static GroupKey> {
     let is_set = move |entry: &&GroupKey| own.is_some_and(|own| own.contains_key(entry.key.name));
     GROUP_KEYS.iter().chain(INTERNAL_GROUP_KEYS.iter().chain(OWN_GROUP_KEYS).filter(is_set))
 }
 
-/// The group key of that name.
+/// Looks up a group setting by name.
 #[must_use]
 pub fn find(name: &str) -> Option<&'static GroupKey> {
     all().find(|entry| entry.key.name == name)

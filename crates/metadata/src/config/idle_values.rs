@@ -1,5 +1,5 @@
-//! Values of topics, groups and subscriptions to client metrics that have no effect, as soon as they are set. A node's own
-//! file is checked when it starts.
+//! Warns when a topic, group or client metrics setting is given a value that has no effect. A
+//! node's configuration file is checked separately at startup.
 
 use std::collections::BTreeMap;
 
@@ -9,8 +9,8 @@ use super::group::{self, CLIENT_METRICS_KEYS};
 use super::topic;
 use crate::{MetadataDelta, ResourceType};
 
-/// A warning for each value that a change of the metadata has set in vain. The first change after a start has all of them,
-/// so a value that several topics have is one warning.
+/// Returns a warning for each value in a metadata delta that has no effect. The first delta after
+/// startup contains every value, so a value shared by several topics produces a single warning.
 #[must_use]
 pub fn warnings(delta: &MetadataDelta) -> Vec<String> {
     let mut found = BTreeMap::<_, Vec<&str>>::new();
@@ -35,7 +35,8 @@ pub fn warnings(delta: &MetadataDelta) -> Vec<String> {
     found.into_iter().map(warning).chain(ignored_by_new_brokers(delta)).collect()
 }
 
-/// A warning for each broker that has just registered, and serves groups without their keys that are Ottla's own.
+/// Returns a warning for each newly registered broker that ignores Ottla-specific group settings
+/// that are in use.
 fn ignored_by_new_brokers(delta: &MetadataDelta) -> impl Iterator<Item = String> {
     let changed = delta.changes().brokers.iter().filter_map(|id| delta.next().brokers.get(id));
     let registered = changed.filter(|broker| {
@@ -52,7 +53,7 @@ fn ignored_by_new_brokers(delta: &MetadataDelta) -> impl Iterator<Item = String>
         let (group, (key, value)) = asked.next()?;
         let others = match asked.count() {
             0 => String::new(),
-            count => format!(", nor have such keys of {count} other groups"),
+            count => format!(", nor do similar settings of {count} other groups"),
         };
         Some(format!(
             "{key}={value} of group {group} has no effect on partitions that broker {} leads{others}: it runs Apache \
@@ -62,7 +63,7 @@ fn ignored_by_new_brokers(delta: &MetadataDelta) -> impl Iterator<Item = String>
     })
 }
 
-/// The owner's kind and the reason, if a value asks for something that there is not.
+/// Returns the resource type and the reason if a value requests an unsupported feature.
 fn idle(kind: ResourceType, key: &str, value: &str) -> Option<(&'static str, &'static str)> {
     let (owner, key) = match kind {
         ResourceType::Topic => ("topic", &topic::find(key)?.key),

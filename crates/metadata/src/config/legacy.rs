@@ -1,25 +1,25 @@
-//! Keys of older Kafka releases, and their successors.
+//! Settings from older Kafka releases and their replacements.
 
 use super::resolve::Values;
 use super::server::Notice;
 
-/// Keys that Kafka removed, each with what holds now.
+/// Settings that Kafka has removed, each with a note on the current behavior.
 const REMOVED: &[(&str, &str)] = &[
-    ("inter.broker.protocol.version", "the feature level metadata.version took its place"),
+    ("inter.broker.protocol.version", "it was replaced by the metadata.version feature level"),
     ("log.message.format.version", "records are always stored in format 2"),
     ("log.message.downconversion.enable", "records are never converted to older formats"),
     (
         "log.message.timestamp.difference.max.ms",
         "use log.message.timestamp.before.max.ms and log.message.timestamp.after.max.ms",
     ),
-    ("broker.id.generation.enable", "a node without node.id has the id 1"),
-    ("reserved.broker.max.id", "every node id from 0 on is allowed"),
-    ("control.plane.listener.name", "controllers have listeners of their own"),
+    ("broker.id.generation.enable", "node.id defaults to 1"),
+    ("reserved.broker.max.id", "any non-negative node id is allowed"),
+    ("control.plane.listener.name", "controllers have their own listeners"),
     ("delegation.token.master.key", "use delegation.token.secret.key"),
     ("offsets.commit.required.acks", "an offset commit always waits for all in-sync replicas"),
 ];
 
-/// Puts today's names in the place of old ones, and says so.
+/// Replaces legacy settings with their current equivalents, adding a notice for each.
 pub(super) fn translate(given: &mut Values, notices: &mut Vec<Notice>) {
     let is_current = given.contains_key("listeners") || given.contains_key("process.roles");
     endpoint(given, notices, ("host.name", "port"), "listeners");
@@ -64,18 +64,19 @@ fn endpoint(
         .collect();
     let old = old.join(" and ");
     if given.contains_key(today) {
-        notices.push(Notice::Warn(format!("{old} is ignored: {today} is set and wins")));
+        notices.push(Notice::Warn(format!("{old} is ignored: {today} is set and takes precedence")));
         return;
     }
     let host = host.unwrap_or_default();
     let port = port.unwrap_or_else(|| "9092".to_owned());
     let value = format!("PLAINTEXT://{}:{}", host.trim(), port.trim());
-    notices.push(Notice::Warn(format!("{old} is an old spelling: it became {today}={value}")));
+    notices.push(Notice::Warn(format!("{old} is obsolete and was translated to {today}={value}")));
     given.insert(today.to_owned(), value);
 }
 
-/// Replaces `advertised.host.name` and `advertised.port`, which Kafka ignores since 3.0. Only a file of older releases
-/// still means them: one without `listeners` and `process.roles`. The listener gives the part that is missing.
+/// Translates `advertised.host.name` and `advertised.port`, which Kafka has ignored since 3.0. They
+/// are honored only in a legacy file, which has neither `listeners` nor `process.roles`. A missing
+/// host or port is taken from the listener.
 fn advertised(given: &mut Values, notices: &mut Vec<Notice>, is_current: bool) {
     let keys = ["advertised.host.name", "advertised.port"];
     let [host, port] = keys.map(|key| given.remove(key));
@@ -86,8 +87,8 @@ fn advertised(given: &mut Values, notices: &mut Vec<Notice>, is_current: bool) {
     }
     if is_current || given.contains_key("advertised.listeners") {
         notices.push(Notice::Warn(format!(
-            "{names} has no effect since Kafka 3.0: set advertised.listeners if clients need another address \
-             than that of listeners"
+            "{names} has no effect since Kafka 3.0: set advertised.listeners if clients need a \
+             different address from the one in listeners"
         )));
         return;
     }
@@ -98,11 +99,11 @@ fn advertised(given: &mut Values, notices: &mut Vec<Notice>, is_current: bool) {
         let value = value.map(|value| value.trim().to_owned());
         value.filter(|value| !value.is_empty()).unwrap_or_else(|| own.to_owned())
     };
-    // Without a host the machine's own name is advertised.
+    // An empty host advertises the machine's hostname.
     let own_host = if own_host == "0.0.0.0" { "" } else { own_host };
     let value = format!("PLAINTEXT://{}:{}", or(host, own_host), or(port, own_port));
     notices.push(Notice::Warn(format!(
-        "{names} is an old spelling: it became advertised.listeners={value}"
+        "{names} is obsolete and was translated to advertised.listeners={value}"
     )));
     given.insert("advertised.listeners".to_owned(), value);
 }

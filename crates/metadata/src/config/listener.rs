@@ -1,6 +1,7 @@
-//! Keys of one listener: `listener.name.NAME.KEY`, and `listener.name.NAME.MECHANISM.KEY` for its logins.
+//! Per-listener settings: `listener.name.NAME.KEY`, and `listener.name.NAME.MECHANISM.KEY` for
+//! SASL.
 //!
-//! The nearest value counts: that of the mechanism, that of the listener, that of all listeners.
+//! The most specific value wins: the mechanism's, then the listener's, then the broker-wide value.
 
 use ottla_settings::{Effect, Invalid};
 
@@ -9,7 +10,7 @@ use super::resolve::{self, Layers};
 
 const PREFIX: &str = "listener.name.";
 
-/// Keys that count for one listener too, beside those of TLS and SASL.
+/// Settings other than TLS and SASL that can be set per listener.
 const OTHERS: [&str; 5] = [
     "connections.max.reauth.ms",
     "max.connection.creation.rate",
@@ -18,19 +19,19 @@ const OTHERS: [&str; 5] = [
     "principal.builder.class",
 ];
 
-/// The name of a listener's key, taken apart.
+/// A parsed per-listener setting name.
 #[derive(Clone, Copy, Debug)]
 pub struct ListenerKey<'a> {
-    /// In lower case, as the name of the key has it.
+    /// In lowercase, as it appears in the setting name.
     pub listener: &'a str,
-    /// In lower case.
+    /// In lowercase.
     pub mechanism: Option<&'a str>,
-    /// The key that it sets.
+    /// The broker setting that is overridden.
     pub entry: &'static BrokerKey,
 }
 
 impl<'a> ListenerKey<'a> {
-    /// Takes a name apart; `None` if it names no key of a listener.
+    /// Parses a name. Returns `None` if it is not a per-listener setting.
     #[must_use]
     pub fn parse(name: &'a str) -> Option<Self> {
         let (listener, rest) = name.strip_prefix(PREFIX)?.split_once('.')?;
@@ -42,10 +43,10 @@ impl<'a> ListenerKey<'a> {
         Some(Self { listener, mechanism: Some(mechanism), entry })
     }
 
-    /// Checks a value of this key, whose whole name is `name`.
+    /// Validates a value for this setting, whose full name is `name`.
     ///
     /// # Errors
-    /// As for [`ottla_settings::Key::validate`].
+    /// See [`ottla_settings::Key::validate`].
     pub fn validate(&self, name: &str, value: &str) -> Result<(), Invalid> {
         self.entry
             .key
@@ -53,7 +54,7 @@ impl<'a> ListenerKey<'a> {
             .map_err(|invalid| Invalid { key: name.to_owned(), ..invalid })
     }
 
-    /// True if the value has nothing to tune.
+    /// Returns true if the setting has no effect in Ottla.
     #[must_use]
     pub fn is_idle(&self) -> bool {
         matches!(self.entry.key.effect, Effect::None(_))
@@ -69,7 +70,8 @@ fn is_of_logins(name: &str) -> bool {
     name.starts_with("sasl.") || name == "connections.max.reauth.ms"
 }
 
-/// True for a key of one mechanism on all listeners, such as `plain.sasl.jaas.config`.
+/// Returns true for a setting with a mechanism prefix but no listener prefix, such as
+/// `plain.sasl.jaas.config`.
 #[must_use]
 pub fn is_of_mechanism(name: &str) -> bool {
     let mechanisms = ["plain", "scram-sha-256", "scram-sha-512", "oauthbearer"];
@@ -77,19 +79,19 @@ pub fn is_of_mechanism(name: &str) -> bool {
     parts.is_some_and(|(mechanism, key)| mechanisms.contains(&mechanism) && is_of_logins(key))
 }
 
-/// True for names with the prefix of a listener.
+/// Returns true if the name has a listener prefix.
 #[must_use]
 pub fn has_prefix(name: &str) -> bool {
     name.starts_with(PREFIX)
 }
 
-/// The key that a name sets: the one of that name, or that of one listener.
+/// Looks up a broker setting by name, with or without a listener prefix.
 #[must_use]
 pub fn key_of(name: &str) -> Option<&'static BrokerKey> {
     broker::find(name).or_else(|| ListenerKey::parse(name).map(|key| key.entry))
 }
 
-/// The values of one listener.
+/// The configuration of one listener.
 #[derive(Clone, Debug)]
 pub struct ListenerValues<'a> {
     /// `listener.name.NAME.`
@@ -98,32 +100,33 @@ pub struct ListenerValues<'a> {
 }
 
 impl<'a> ListenerValues<'a> {
-    /// The values of a listener in these layers.
+    /// Creates a listener's view of these layers.
     #[must_use]
     pub fn new(listener: &str, layers: Layers<'a>) -> Self {
         Self { prefix: format!("{PREFIX}{}.", listener.to_lowercase()), layers }
     }
 
-    /// The value in force of a key: the listener's own, that of all listeners, or the default.
+    /// Returns a setting's effective value: the listener's override, the broker-wide value or the
+    /// default.
     #[must_use]
     pub fn text(&self, name: &str) -> Option<String> {
         self.own(name).or_else(|| self.shared(name))
     }
 
-    /// The value that a key has for this listener alone.
+    /// Returns this listener's override for a setting.
     #[must_use]
     pub fn own(&self, name: &str) -> Option<String> {
         self.given(&format!("{}{name}", self.prefix), name)
     }
 
-    /// The value in force of a key for one mechanism.
+    /// Returns a setting's effective value for one SASL mechanism.
     #[must_use]
     pub fn of_mechanism(&self, mechanism: &str, name: &str) -> Option<String> {
         let own = format!("{}{}.{name}", self.prefix, mechanism.to_lowercase());
         self.given(&own, name).or_else(|| self.text(name))
     }
 
-    /// The value of a whole name as it is written, such as `plain.sasl.jaas.config`.
+    /// Returns the unparsed value for an exact name, such as `plain.sasl.jaas.config`.
     #[must_use]
     pub fn raw(&self, name: &str) -> Option<String> {
         self.layers.nearest(name).cloned()

@@ -1,19 +1,21 @@
-//! The tables of configuration keys, and all that reads them: validation, defaults, sources, files.
+//! The definitions of all settings, and the code that parses, validates and resolves their values.
 //!
 //! # Layout
-//! - [`alterations`]: requests that a broker refuses before the controller sees them
-//! - [`broker`]: the keys of a broker; [`BrokerValues`]: the values of one broker at one moment
-//! - [`client_metrics`]: subscriptions to client metrics, and their sum for one client
-//! - [`cordoned`]: directories that take no new logs
-//! - [`group`]: the keys of groups and of subscriptions to client metrics
-//! - [`idle_values`]: values that are set without effect
-//! - [`listener`]: keys of one listener
-//! - [`tiering`]: topics that use the object store, keys of Kafka's plug-ins, and rules between limits of retention
-//! - [`topic`]: the keys of a topic
-//! - [`requirements`]: rules between the keys of a broker
-//! - [`resolve`]: the value in force of a key, and its source
-//! - [`server`]: a server's configuration as given, with old spellings translated
-//! - [`share_group`]: the settings of a share group
+//! - [`alterations`]: broker-side validation of requests that alter configurations
+//! - [`broker`]: broker settings
+//! - [`BrokerValues`]: a snapshot of one broker's configuration
+//! - [`client_metrics`]: client metrics subscriptions and how they are merged for a client
+//! - [`cordoned`]: log directories that do not accept new logs
+//! - [`group`]: settings for groups and client metrics subscriptions
+//! - [`idle_values`]: warnings about values that have no effect
+//! - [`listener`]: per-listener settings
+//! - [`tiering`]: topics that use object storage, Kafka's plugin settings, and constraints on
+//!   retention limits
+//! - [`topic`]: topic settings
+//! - [`requirements`]: constraints between broker settings
+//! - [`resolve`]: a setting's effective value and its source
+//! - [`server`]: a server's static configuration, with legacy names translated
+//! - [`share_group`]: a share group's effective configuration
 //! - [`properties`]: the `.properties` file format
 pub mod alterations;
 pub mod broker;

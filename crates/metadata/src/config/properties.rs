@@ -1,12 +1,12 @@
-//! Entries of configuration files. `ottla_text_files` reads them.
+//! Configuration file entries, as parsed by `ottla_text_files`.
 
 pub use ottla_text_files::properties::Property;
 
-/// Entries of a text in the source, as tests have it. Files of users may be malformed: use
-/// [`ottla_text_files::properties::parse`] for those.
+/// Parses a properties string that is embedded in source code, such as in a test. For user files,
+/// which may be malformed, use [`ottla_text_files::properties::parse`].
 ///
 /// # Panics
-/// If the text is malformed.
+/// Panics if the string is malformed.
 #[must_use]
 pub fn parse(text: &str) -> Vec<Property> {
     ottla_text_files::properties::parse(text).expect("a text in the source is well-formed")

@@ -1,6 +1,8 @@
-//! Rules between the keys of a broker, and bounds that Kafka checks only once all keys are read.
+//! Constraints between broker settings, and bounds that Kafka checks only after it has read all
+//! settings.
 //!
-//! The same rules, in Kafka's order and words, hold for a starting node and for a change at run time.
+//! The same checks apply at startup and to dynamic updates, in Kafka's order and with Kafka's
+//! messages.
 
 use ottla_settings::{Invalid, list_items};
 
@@ -12,22 +14,22 @@ const DEDUPE_BUFFER: &str = "log.cleaner.dedupe.buffer.size";
 const CONNECTIONS_PER_IP: &str = "max.connections.per.ip";
 const CONNECTION_OVERRIDES: &str = "max.connections.per.ip.overrides";
 
-/// Deduplication buffer that each cleaner thread must exceed.
+/// Each cleaner thread's deduplication buffer must be larger than this.
 const BYTES_PER_CLEANER: i64 = 1 << 20;
 
-/// Keys without a part here whose defaults other keys are measured by.
+/// Names and defaults of the settings that the replication constraints compare.
 const REPLICA_FETCH_WAIT: (&str, i64) = ("replica.fetch.wait.max.ms", 500);
 const REPLICA_SOCKET_TIMEOUT: (&str, i64) = ("replica.socket.timeout.ms", 30_000);
 
-/// Keys with Java classes that restrict clients, and what does so here.
+/// Settings for Java classes that restrict clients, each with Ottla's alternative.
 pub const GUARDS: [(&str, &str); 3] = [
-    ("alter.config.policy.class.name", "ACLs say who may change configurations"),
-    ("client.quota.callback.class", "kafka-configs.sh sets quotas of users and clients"),
-    ("create.topic.policy.class.name", "ACLs say who may create topics"),
+    ("alter.config.policy.class.name", "use ACLs to control who can change configurations"),
+    ("client.quota.callback.class", "use kafka-configs.sh to set user and client quotas"),
+    ("create.topic.policy.class.name", "use ACLs to control who can create topics"),
 ];
 
-/// Everything that is wrong with the values of a broker as a whole. `value` gives what is in force for a
-/// key, `None` where there is neither a value nor a default.
+/// Returns all constraint violations in a broker's configuration. `value` returns a setting's
+/// effective value, or `None` if it has neither a value nor a default.
 #[must_use]
 pub fn violations(value: impl Fn(&str) -> Option<String>) -> Vec<Invalid> {
     let values = InForce { value: &value };
@@ -57,12 +59,12 @@ struct InForce<'a> {
     value: &'a dyn Fn(&str) -> Option<String>,
 }
 
-/// A sentence that names the keys by itself.
+/// Creates an error whose message already names the settings.
 fn sentence(reason: impl Into<String>) -> Invalid {
     Invalid { key: String::new(), value: None, reason: reason.into() }
 }
 
-/// Refuses with the words of Kafka's `require`.
+/// Returns an error in the format of Kafka's `require` unless the condition holds.
 fn require(holds: bool, reason: &str) -> Option<Invalid> {
     (!holds).then(|| sentence(format!("requirement failed: {reason}")))
 }
@@ -91,20 +93,21 @@ impl InForce<'_> {
         )))
     }
 
-    /// Another authorizer than the built-in one is a Java class.
+    /// Rejects any authorizer other than the built-in one, because Java classes cannot be loaded.
     fn authorizer(&self) -> Option<Invalid> {
         let class = self.text(AUTHORIZER);
         let is_known = ["", STANDARD_AUTHORIZER].contains(&class.trim());
         (!is_known).then(|| {
             sentence(format!(
-                "{AUTHORIZER}={} is a Java class, which Ottla can't load; the authorizer that it has is \
-                 {STANDARD_AUTHORIZER}",
+                "{AUTHORIZER}={} is a Java class, which Ottla can't load; the only supported \
+                 authorizer is {STANDARD_AUTHORIZER}",
                 class.trim()
             ))
         })
     }
 
-    /// Policies and quotas in Java would restrict what clients do. A node that went without them would let them do it.
+    /// Rejects Java policy and quota classes. Ignoring them would let clients do what the classes
+    /// are meant to prevent.
     fn guards(&self) -> Vec<Invalid> {
         let given = GUARDS.iter().map(|(key, instead)| (key, self.text(key), instead));
         let given = given.filter(|(_, class, _)| !class.trim().is_empty());
@@ -136,7 +139,7 @@ impl InForce<'_> {
     }
 
     fn node_id(&self) -> Option<Invalid> {
-        // -1 is the default of the old name.
+        // -1 is the default value of `broker.id`.
         let old = self.number("broker.id").filter(|id| *id != -1)?;
         (self.number("node.id")? != old).then(|| {
             sentence(
@@ -150,7 +153,7 @@ impl InForce<'_> {
         let at_least = |name: &str, least: i64| self.number(name).is_none_or(|ms| ms >= least);
         let roll = at_least("log.roll.ms", 1);
         let jitter = at_least("log.roll.jitter.ms", 0);
-        // Zero is none in every unit, and people write it who mean "no limit".
+        // Zero means no retention in any unit, but users often write it when they mean "no limit".
         let retention = self.number("log.retention.ms") != Some(0);
         [
             require(roll, "log.roll.ms must be greater than or equal to 1"),
@@ -217,7 +220,7 @@ impl InForce<'_> {
         require(delay < idle, &reason)
     }
 
-    /// The bounds that groups of a type may ask for must leave room for the default.
+    /// Checks that a group type's defaults are within its configured minimums and maximums.
     fn groups_with_bounds(&self, group_type: &str) -> Vec<Invalid> {
         let mut reasons = Vec::new();
         for name in ["heartbeat.interval.ms", "session.timeout.ms", "assignment.interval.ms"] {
@@ -244,7 +247,7 @@ impl InForce<'_> {
         reasons.into_iter().map(sentence).collect()
     }
 
-    /// As [`Self::groups_with_bounds`], for what a share group may hold of a partition.
+    /// Like [`Self::groups_with_bounds`], but for a share group's delivery and record lock limits.
     fn share_partitions(&self) -> Vec<Invalid> {
         let mut reasons = Vec::new();
         for name in
@@ -270,7 +273,7 @@ impl InForce<'_> {
     }
 }
 
-/// Reads `host:number` pairs. Empty entries at the end don't count, as in Java's `split`.
+/// Parses `host:number` pairs. Trailing empty entries are ignored, as in Java's `split`.
 fn connection_overrides(text: &str) -> Result<Vec<(&str, i32)>, String> {
     let mut entries: Vec<&str> = text.split(',').map(str::trim).collect();
     while entries.pop_if(|last| last.is_empty()).is_some() {}
@@ -297,7 +300,7 @@ mod tests {
     use super::super::properties::parse;
     use super::super::server::ServerConfig;
 
-    /// Messages of Kafka 4.4.0 for these files, and `None` where it starts.
+    /// Kafka 4.4.0's error message for each configuration, or `None` if it starts.
     const CASES: [(&str, Option<&str>); 50] = [
         ("log.retention.hours=0", Some("log.retention.ms must be unlimited (-1) or,")),
         ("log.retention.minutes=0", Some("log.retention.ms must be unlimited (-1) or,")),

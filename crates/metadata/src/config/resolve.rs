@@ -1,7 +1,7 @@
-//! The value in force of a key, and its source.
+//! Resolves a setting's effective value and its source.
 //!
-//! A topic's own value wins; then the broker's dynamic value, the cluster-wide dynamic default, the
-//! server's properties file, and the key's default, in that order (KIP-226).
+//! The order of precedence is the topic override, the per-broker dynamic value, the cluster-wide
+//! dynamic default, the server's properties file, and the built-in default (KIP-226).
 
 use std::collections::BTreeMap;
 
@@ -10,10 +10,10 @@ use ottla_settings::Key;
 use super::group::GroupKey;
 use super::topic::{Synonym, TopicKey, Unit};
 
-/// Values by key name.
+/// Values by setting name.
 pub type Values = BTreeMap<String, String>;
 
-/// The source of a value, with the codes of DescribeConfigs.
+/// The source of a value, as reported by DescribeConfigs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
     Topic,
@@ -27,7 +27,7 @@ pub enum Source {
 }
 
 impl Source {
-    /// The code in a DescribeConfigs response.
+    /// Returns the code used in DescribeConfigs responses.
     #[must_use]
     pub const fn code(self) -> i8 {
         match self {
@@ -43,7 +43,8 @@ impl Source {
     }
 }
 
-/// One value that is in force, or would be if those before it were not.
+/// A candidate value for a setting, which applies unless a layer with higher precedence overrides
+/// it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Layer {
     pub name: String,
@@ -51,26 +52,26 @@ pub struct Layer {
     pub source: Source,
 }
 
-/// The layers that a broker's and its topics' values come from.
+/// The configuration layers used to resolve broker and topic settings.
 #[derive(Clone, Copy, Debug)]
 pub struct Layers<'a> {
-    /// Set for this broker at run time.
+    /// Per-broker dynamic values.
     pub broker: Option<&'a Values>,
-    /// Set for all brokers at run time.
+    /// Cluster-wide dynamic values.
     pub cluster: Option<&'a Values>,
     /// The server's properties file and command line.
     pub file: &'a Values,
 }
 
 impl<'a> Layers<'a> {
-    /// The nearest value of a whole name, as it is written.
+    /// Returns the unparsed value with the highest precedence for an exact name.
     #[must_use]
     pub fn nearest(&self, name: &str) -> Option<&'a String> {
         let layers = [self.broker, self.cluster, Some(self.file)];
         layers.into_iter().flatten().find_map(|values| values.get(name))
     }
 
-    /// Every layer that gives `name` a value, nearest first, the default not included.
+    /// Returns every layer that sets `name`, in order of precedence and excluding the default.
     #[must_use]
     pub fn of(&self, name: &str, unit: Unit) -> Vec<Layer> {
         let layers = [
@@ -92,7 +93,8 @@ impl<'a> Layers<'a> {
     }
 }
 
-/// The layers of a topic key, nearest first; the first one is in force. Never empty.
+/// Returns a topic setting's layers in order of precedence. The result is never empty, and the
+/// first layer is effective.
 #[must_use]
 pub fn topic(entry: &TopicKey, own: Option<&Values>, layers: Layers<'_>) -> Vec<Layer> {
     let mut all = Vec::new();
@@ -108,14 +110,17 @@ pub fn topic(entry: &TopicKey, own: Option<&Values>, layers: Layers<'_>) -> Vec<
     all
 }
 
-/// The layers of a topic key as Kafka describes them, nearest first. Of a key in several units the list
-/// begins with the one in the topic key's unit: where a file has `log.retention.hours` alone the list is
-/// empty, and `retention.ms` counts as a default.
+/// Returns a topic setting's layers as Kafka's DescribeConfigs reports them, in order of
+/// precedence.
+///
+/// If the broker setting exists in several units, the list starts at the synonym with the topic
+/// setting's unit. For example, if the file sets only `log.retention.hours`, the list is empty and
+/// `retention.ms` is reported as a default.
 #[must_use]
 pub fn topic_told(entry: &TopicKey, own: Option<&Values>, layers: Layers<'_>) -> Vec<Layer> {
     let [first, _, ..] = entry.synonyms else {
         let mut all = topic(entry, None, layers);
-        // A key that the server does not have gives no synonym for the default.
+        // A setting with no broker equivalent does not list its default as a synonym.
         all.retain(|layer| !entry.synonyms.is_empty() || layer.source != Source::Default);
         all.splice(0..0, own_layer(&entry.key, own, Source::Topic));
         return all;
@@ -131,7 +136,8 @@ pub fn topic_told(entry: &TopicKey, own: Option<&Values>, layers: Layers<'_>) ->
     own_layer(&entry.key, own, Source::Topic).into_iter().chain(known).collect()
 }
 
-/// The layers of a broker key, nearest first; the first one is in force. Never empty.
+/// Returns a broker setting's layers in order of precedence. The result is never empty, and the
+/// first layer is effective.
 #[must_use]
 pub fn broker(key: &Key, synonyms: &[Synonym], layers: Layers<'_>) -> Vec<Layer> {
     let mut all = layers.of(key.name, Unit::Same);
@@ -142,7 +148,8 @@ pub fn broker(key: &Key, synonyms: &[Synonym], layers: Layers<'_>) -> Vec<Layer>
     all
 }
 
-/// The layers of a group key, nearest first; the first one is in force. Never empty.
+/// Returns a group setting's layers in order of precedence. The result is never empty, and the
+/// first layer is effective.
 #[must_use]
 pub fn group(entry: &GroupKey, own: Option<&Values>, layers: Layers<'_>) -> Vec<Layer> {
     let mut all: Vec<Layer> = own_layer(&entry.key, own, Source::Group).into_iter().collect();
@@ -153,14 +160,14 @@ pub fn group(entry: &GroupKey, own: Option<&Values>, layers: Layers<'_>) -> Vec<
     all
 }
 
-/// The layers of a key of a subscription to client metrics: only what is set has a name.
+/// Returns the only layer of a client metrics setting, or `None` if it is not set.
 #[must_use]
 pub fn client_metrics(key: &Key, own: Option<&Values>) -> Option<Layer> {
     own_layer(key, own, Source::ClientMetrics)
 }
 
-/// A resource's own value of a key, in canonical form. The values of brokers behind it stay as they were
-/// set: Kafka describes both that way.
+/// Returns a resource's override for a setting, in canonical form. As in Kafka, the broker values
+/// that it overrides are reported exactly as they were set.
 fn own_layer(key: &Key, own: Option<&Values>, source: Source) -> Option<Layer> {
     let value = Some(key.canonical(own?.get(key.name)?));
     Some(Layer { name: key.name.to_owned(), value, source })
@@ -171,13 +178,14 @@ fn default_layer(name: &str, key: &Key) -> Layer {
     Layer { name: name.to_owned(), value, source: Source::Default }
 }
 
-/// The value of a topic key that is in force, as Kafka writes it.
+/// Returns a topic setting's effective value in Kafka's canonical form.
 #[must_use]
 pub fn topic_value(entry: &TopicKey, own: Option<&Values>, layers: Layers<'_>) -> String {
     in_force(&entry.key, &topic(entry, own, layers)).unwrap_or_default()
 }
 
-/// The value in force among a key's layers, as Kafka writes it: what a key is described with.
+/// Returns the effective value among a setting's layers, in the canonical form that DescribeConfigs
+/// reports.
 #[must_use]
 pub fn in_force(key: &Key, layers: &[Layer]) -> Option<String> {
     Some(key.canonical(layers.first()?.value.as_deref()?))

@@ -1,7 +1,8 @@
-//! A server's configuration as given: the properties file and the command line, checked.
+//! A server's validated static configuration, from the properties file and the command line.
 //!
-//! Old spellings become today's keys. Each key without effect and each unknown one gets a [`Notice`], with
-//! the nearest known name: nothing is dropped in silence.
+//! Legacy settings are translated to their current names. Nothing is dropped silently: a setting
+//! that is unknown or has no effect produces a [`Notice`], which suggests the closest known name
+//! for an unknown setting.
 
 use std::fmt;
 
@@ -17,21 +18,21 @@ use super::resolve::{Layers, Values};
 use super::tiering;
 use super::topic::TOPIC_KEYS;
 
-/// A remark about the given configuration, for the log.
+/// A message to log about the configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
     /// Nothing is wrong.
     Info(String),
-    /// The configuration probably means something else than it says.
+    /// The configuration probably does not do what the user intended.
     Warn(String),
 }
 
-/// The checked values by today's names.
+/// Validated values, keyed by their current names.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct ServerConfig {
-    /// As they were written.
+    /// The values as the user wrote them.
     given: Values,
-    /// As Kafka writes them, for the keys of the table.
+    /// The values of known settings, in Kafka's canonical form.
     canonical: Values,
 }
 
@@ -43,10 +44,10 @@ impl fmt::Debug for ServerConfig {
 }
 
 impl ServerConfig {
-    /// Checks every property. Values of the same key: the last one wins.
+    /// Validates every property. If a setting is repeated, the last value wins.
     ///
     /// # Errors
-    /// Every value that its key refuses.
+    /// Returns all invalid values.
     pub fn new(
         properties: impl IntoIterator<Item = Property>,
     ) -> Result<(Self, Vec<Notice>), Vec<Invalid>> {
@@ -68,7 +69,8 @@ impl ServerConfig {
                 None if absent::contains(name) => without_part.push(name.as_str()),
                 None if tiering::is_of_plug_in(&given, name) => {}
                 None if listener::is_of_mechanism(name) => {
-                    // As in Kafka, a login module alone counts for all listeners.
+                    // As in Kafka, only the JAAS configuration can be set per mechanism for all
+                    // listeners.
                     if !name.ends_with(".sasl.jaas.config") {
                         notices.push(Notice::Warn(format!(
                             "{name} is ignored; hint: write listener.name.NAME.{name} for the listener NAME"
@@ -89,13 +91,13 @@ impl ServerConfig {
         if !idle.is_empty() {
             let names = idle.join(", ");
             notices.push(Notice::Info(format!(
-                "these keys are accepted and have nothing to tune in Ottla: {names}"
+                "these settings are accepted but are not needed in Ottla: {names}"
             )));
         }
         if !without_part.is_empty() {
             let names = without_part.join(", ");
             notices.push(Notice::Warn(format!(
-                "these keys of Apache Kafka have no effect in this version of Ottla: {names}"
+                "these Apache Kafka settings have no effect in this version of Ottla: {names}"
             )));
         }
         if !invalid.is_empty() {
@@ -129,80 +131,82 @@ impl ServerConfig {
         self.given.insert(name, value);
     }
 
-    /// A warning for each list that repeats an item, which counts once.
+    /// Returns a warning for each list with duplicate items, which are ignored.
     fn repeated_items(&self) -> impl Iterator<Item = Notice> {
         self.given.iter().filter_map(|(name, value)| {
             let kept = self.canonical.get(name)?;
             let is_list = broker::find(name)?.key.kind == Kind::List;
             let is_repeated = list_items(value).count() > list_items(kept).count();
             (is_list && is_repeated).then(|| {
-                Notice::Warn(format!("{name} has items twice, which count once: {name}={kept}"))
+                Notice::Warn(format!("{name} contains duplicate items, which are ignored: {name}={kept}"))
             })
         })
     }
 
-    /// The values as they were written, by today's names.
+    /// Returns the values as the user wrote them, keyed by their current names.
     #[must_use]
     pub fn values(&self) -> &Values {
         &self.given
     }
 
-    /// Sets a key that has no value yet: a default of the embedded configuration.
+    /// Applies a default from the embedded configuration, unless the setting already has a value.
     pub fn set_default(&mut self, name: &str, value: &str) {
         if !self.is_given(name) {
             self.insert(name.to_owned(), value.to_owned());
         }
     }
 
-    /// True when the file or the command line has the key.
+    /// Returns true if the setting appears in the file or on the command line.
     #[must_use]
     pub fn is_given(&self, name: &str) -> bool {
         self.given.contains_key(name)
     }
 
-    /// The value in force, as Kafka writes it: the given one, one of its synonyms', or the default.
+    /// Returns the effective value in Kafka's canonical form: the configured value, a synonym's
+    /// value or the default.
     #[must_use]
     pub fn text(&self, name: &str) -> Option<&str> {
-        let entry = broker::find(name).expect("only keys of the table are asked for");
+        let entry = broker::find(name).expect("callers look up only known settings");
         let mut names =
             std::iter::once(name).chain(broker::synonyms(name).iter().map(|synonym| synonym.name));
         let given = names.find_map(|name| self.canonical.get(name)).map(String::as_str);
         given.or(entry.key.default)
     }
 
-    /// A whole number; `None` when there is neither a value nor a default.
+    /// Returns an integer setting, or `None` if it has neither a value nor a default.
     #[must_use]
     pub fn number(&self, name: &str) -> Option<i64> {
         self.text(name).map(|value| value.parse().expect("values are checked when they are given"))
     }
 
-    /// A whole number of a key that has a default.
+    /// Returns the integer value of a setting that has a default.
     #[must_use]
     pub fn whole(&self, name: &str) -> i64 {
         self.number(name).expect("the key has a default")
     }
 
-    /// A truth value; `false` when there is neither a value nor a default.
+    /// Returns a boolean setting, or `false` if it has neither a value nor a default.
     #[must_use]
     pub fn flag(&self, name: &str) -> bool {
         self.text(name) == Some("true")
     }
 
-    /// The values of one listener.
+    /// Returns the configuration of one listener.
     #[must_use]
     pub fn listener(&self, name: &str) -> ListenerValues<'_> {
         ListenerValues::new(name, Layers { broker: None, cluster: None, file: &self.given })
     }
 
-    /// The items of a list.
+    /// Returns the items of a list setting.
     #[must_use]
     pub fn list(&self, name: &str) -> Vec<String> {
         list_items(self.text(name).unwrap_or_default()).map(str::to_owned).collect()
     }
 }
 
-/// The keys of a configuration that are warned of as unknown or without effect. Names of another shape than Kafka's are
-/// left out: they may be pieces of a password whose line was broken.
+/// Returns the settings that are ignored as unknown or unsupported. Names that do not look like
+/// Kafka settings are omitted, because they may be fragments of a password that was split across
+/// lines.
 pub fn ignored_keys(given: &Values) -> impl Iterator<Item = &str> {
     given.keys().map(String::as_str).filter(|name| {
         let is_plain =
@@ -219,17 +223,17 @@ fn unknown(name: &str) -> Notice {
     let known = broker::all().map(|entry| entry.key.name).chain(absent::all());
     if listener::has_prefix(name) {
         let hint =
-            "keys of TLS, SASL and connections may be set for one listener, others only for all";
+            "only TLS, SASL and connection settings can be set per listener";
         return Notice::Warn(format!("{name} is ignored; hint: {hint}"));
     }
     let hint = match nearest(name, known) {
         Some(near) => format!("did you mean {near}?"),
         None if TOPIC_KEYS.iter().any(|entry| entry.key.name == name) => {
-            "it is a key of topics: set it with kafka-topics.sh or kafka-configs.sh".to_owned()
+            "this is a topic setting: set it with kafka-topics.sh or kafka-configs.sh".to_owned()
         }
-        None => "docs/configuration.md lists every key".to_owned(),
+        None => "docs/configuration.md lists every setting".to_owned(),
     };
-    Notice::Warn(format!("unknown key {name} is ignored; hint: {hint}"))
+    Notice::Warn(format!("unknown setting {name} is ignored; hint: {hint}"))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Settings of a share group, as the leaders of its partitions use them.
+//! A share group's effective configuration, as used by share partition leaders.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use super::resolve::{self, Layers};
 use crate::version::SHARE_VERSION;
 use crate::{ConfigResource, MetadataImage, ResourceType};
 
-/// The level of `share.version` that brings dead letters (KIP-1191).
+/// The `share.version` level that adds dead-letter queues (KIP-1191).
 const DEAD_LETTERS_LEVEL: i16 = 2;
 
 /// Where a share group begins to read a partition (`share.auto.offset.reset`).
@@ -16,39 +16,39 @@ const DEAD_LETTERS_LEVEL: i16 = 2;
 pub enum ShareOffsetReset {
     Latest,
     Earliest,
-    /// The first record that is not older.
+    /// The first record that is no older than this duration.
     Age(Duration),
 }
 
-/// The place for records that a share group gives up.
+/// The dead-letter queue for a share group's undeliverable records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeadLetterConfig {
     pub topic: String,
-    /// True when a dead letter has the key and the value of its record.
+    /// Whether a dead-letter record includes the original key and value.
     pub copies_records: bool,
 }
 
 /// Settings of one share group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShareGroupConfig {
-    /// How often a record is delivered before it is given up.
+    /// Maximum number of delivery attempts for a record.
     pub deliveries_max: i16,
-    /// Offsets of a partition that may be in flight.
+    /// Maximum number of in-flight offsets per partition.
     pub record_locks_max: i64,
     pub lock_duration: Duration,
-    /// True when members may ask for more time with a record.
+    /// Whether members can renew a record's acquisition lock.
     pub may_renew: bool,
     pub reads_committed: bool,
     pub offset_reset: ShareOffsetReset,
     pub dead_letters: Option<DeadLetterConfig>,
-    /// Pause before a record that was given back is delivered again, and the length to which it grows.
+    /// The initial backoff before a released record is redelivered. It grows up to `backoff_max`.
     pub backoff: Duration,
     pub backoff_max: Duration,
     pub is_ordered_by_key: bool,
 }
 
 impl ShareGroupConfig {
-    /// The settings in force of a group: its own, then those of the broker.
+    /// Resolves a group's configuration from its overrides and the broker defaults.
     #[must_use]
     pub fn of(group_id: &str, image: &MetadataImage, layers: Layers<'_>) -> Self {
         let resource = ConfigResource { kind: ResourceType::Group, name: group_id.to_owned() };
@@ -133,7 +133,7 @@ mod tests {
             may_renew: true,
             reads_committed: true,
             offset_reset: ShareOffsetReset::Age(Duration::from_secs(2)),
-            // The cluster has no level of share.version.
+            // The cluster has not enabled share.version.
             dead_letters: None,
             backoff: Duration::from_millis(250),
             backoff_max: Duration::ZERO,

@@ -1,67 +1,71 @@
-//! Object storage in the configuration: the topics that use it, the keys of Kafka's plug-ins, and the rules between
-//! limits of retention.
+//! Object storage configuration: which topics use it, Kafka's plugin settings, and the constraints
+//! between retention limits.
 
 use ottla_settings::{Invalid, list_items};
 
 use super::resolve::{self, Layers, Values};
 use super::{broker, topic};
 
-/// The key that lets topics be tiered.
+/// The broker setting that enables tiered storage.
 pub const SYSTEM_ENABLE: &str = "remote.log.storage.system.enable";
 
-/// The key that names the store.
+/// The broker setting that holds the object storage URL.
 pub const STORE_URL: &str = "ottla.remote.storage.url";
 
 /// The cluster-wide setting in which the active controller records the identity of the bucket.
 pub const STORE_ID: &str = "ottla.remote.storage.id";
 
-/// The key whose value begins the keys of the storage plug-in.
+/// The setting that holds the prefix of the storage plugin's settings.
 pub const STORAGE_PREFIX: &str = "remote.log.storage.manager.impl.prefix";
 
-/// The key whose value begins the keys of the metadata plug-in.
+/// The setting that holds the prefix of the metadata plugin's settings.
 pub const METADATA_PREFIX: &str = "remote.log.metadata.manager.impl.prefix";
 
-/// The key of a topic that has its records acknowledged by the store.
+/// The topic setting that delays acknowledgments until records are in object storage.
 pub const DISKLESS_ENABLE: &str = "ottla.diskless.enable";
 
-/// The key of a broker for the least time from the beginning of one upload of its journal to that of the next.
+/// The broker setting for the minimum time between the starts of two journal uploads.
 pub const UPLOAD_INTERVAL: &str = "ottla.diskless.upload.interval.ms";
 
-/// The key of a topic that decides on its snapshots, where [`gets_snapshots`] is not to go by its kind.
+/// The topic setting that enables or disables snapshots, overriding the default rule in
+/// [`gets_snapshots`].
 pub const SNAPSHOT_ENABLE: &str = "ottla.remote.snapshot.enable";
 
-/// The key of a broker for the greatest age of anything that the snapshots lack; -1 for no snapshots for a restore.
+/// The broker setting for how far snapshots can lag behind the cluster. -1 disables the snapshots
+/// used for restores.
 pub const SNAPSHOT_INTERVAL: &str = "ottla.remote.snapshot.interval.ms";
 
 /// The topic that lists remote segments. Snapshots list them too.
 pub const SEGMENTS_TOPIC: &str = "__remote_log_metadata";
 
-/// A local retention that is the total one.
+/// The local retention value that means "same as the total retention".
 const AS_TOTAL: i64 = -2;
 
-/// True for a topic with these values of its own that asks for tiering.
+/// Returns true if these topic overrides enable tiered storage.
 #[must_use]
 pub fn is_enabled(own: &Values) -> bool {
     flag(own, "remote.storage.enable") == Some(true)
 }
 
-/// True for a topic with these values of its own that is diskless.
+/// Returns true if these topic overrides make the topic diskless.
 #[must_use]
 pub fn is_diskless(own: &Values) -> bool {
     flag(own, DISKLESS_ENABLE) == Some(true)
 }
 
-/// The value of [`SNAPSHOT_ENABLE`] among a topic's own; `None` if it is not set.
+/// Returns the topic's value for [`SNAPSHOT_ENABLE`], or `None` if it is not set.
 #[must_use]
 pub fn asks_for_snapshots(own: &Values) -> Option<bool> {
     flag(own, SNAPSHOT_ENABLE)
 }
 
-/// True if a broker with a store and these `layers` writes snapshots of the topic `name`, whose own values are `own`.
+/// Returns true if a broker with object storage and the configuration `layers` writes snapshots of
+/// topic `name`, whose overrides are `own`.
 ///
-/// A diskless topic always gets them, and no other does while [`SNAPSHOT_INTERVAL`] is -1. Otherwise
-/// [`SNAPSHOT_ENABLE`] decides. Without it, tiered topics get them, and those that hold state: compacted ones, and
-/// those that are named like the topics of servers and of Kafka Streams.
+/// Diskless topics always get snapshots. Other topics get none if [`SNAPSHOT_INTERVAL`] is -1, and
+/// otherwise follow [`SNAPSHOT_ENABLE`]. If that is not set, snapshots cover tiered topics and
+/// topics that hold state: compacted topics, and topics named like the internal topics of servers
+/// or Kafka Streams.
 #[must_use]
 pub fn gets_snapshots(name: &str, own: Option<&Values>, layers: Layers<'_>) -> bool {
     if own.is_some_and(is_diskless) {
@@ -85,7 +89,8 @@ fn flag(own: &Values, name: &str) -> Option<bool> {
     own.get(name).map(|value| value.trim().eq_ignore_ascii_case("true"))
 }
 
-/// True for a key of Kafka's plug-ins for tiered storage. No table has those; the node reads them when it starts.
+/// Returns true for a setting of Kafka's tiered storage plugins. These settings are not defined in
+/// any table; the node reads them at startup.
 pub(super) fn is_of_plug_in(given: &Values, name: &str) -> bool {
     [STORAGE_PREFIX, METADATA_PREFIX].into_iter().any(|key| {
         let prefix = given.get(key).map(|prefix| prefix.trim());
@@ -94,7 +99,7 @@ pub(super) fn is_of_plug_in(given: &Values, name: &str) -> bool {
     })
 }
 
-/// The limits of a tiered log in one unit.
+/// A tiered log's retention limits, in either milliseconds or bytes.
 #[derive(Clone, Debug)]
 pub struct Retention {
     total: Limit,
@@ -115,8 +120,9 @@ impl Limit {
 }
 
 impl Retention {
-    /// The limits in `unit`, which is `ms` or `bytes`. `in_force` gives the value of a topic key; refusals put `prefix`
-    /// before its name, which is `log.` for a broker.
+    /// Reads the limits in `unit`, which is `ms` or `bytes`. `in_force` returns a topic setting's
+    /// effective value. Error messages prepend `prefix` (`log.` for a broker) to the setting's
+    /// name.
     pub fn of(unit: &str, prefix: &str, in_force: impl Fn(&str) -> String) -> Self {
         let limit = |name: &str| {
             let name = format!("{name}.{unit}");
@@ -129,10 +135,10 @@ impl Retention {
         }
     }
 
-    /// Checks that the disk is to keep no more than the whole log.
+    /// Checks that local retention does not exceed total retention.
     ///
     /// # Errors
-    /// Kafka's words against the local retention.
+    /// Returns Kafka's error for the local retention setting.
     pub fn check_local(&self) -> Result<(), Invalid> {
         let Limit { key, value: total } = &self.total;
         match self.local.value {
@@ -147,10 +153,10 @@ impl Retention {
         }
     }
 
-    /// Checks that a segment is copied before it is to leave the disk (KIP-1241).
+    /// Checks that a segment is copied before local retention would delete it (KIP-1241).
     ///
     /// # Errors
-    /// Kafka's words against the lag.
+    /// Returns Kafka's error for the copy lag setting.
     pub fn check_copy_lag(&self) -> Result<(), Invalid> {
         let local = if self.local.value == AS_TOTAL { self.total.value } else { self.local.value };
         if local < 0 || self.copy_lag.value <= local {
@@ -160,7 +166,7 @@ impl Retention {
         Err(self.copy_lag.refused(reason))
     }
 
-    /// True if the disk keeps the whole log.
+    /// Returns true if the whole log is retained locally.
     #[must_use]
     pub fn is_all_local(&self) -> bool {
         [AS_TOTAL, self.total.value].contains(&self.local.value)

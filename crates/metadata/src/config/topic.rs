@@ -1,17 +1,17 @@
-//! The keys of a topic, each with the broker keys that give its default.
+//! Topic settings, each with the broker settings that supply its default.
 
 use ottla_settings::{Key, Kind, Rule};
 
 use super::resolve::Values;
 
-/// A broker key that stands in for a topic key when the topic does not set it.
+/// A broker setting that applies when a topic does not override it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Synonym {
     pub name: &'static str,
     pub unit: Unit,
 }
 
-/// The unit of a broker key, next to that of the topic key.
+/// The conversion from a broker setting's unit to the topic setting's unit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unit {
     Same,
@@ -19,13 +19,13 @@ pub enum Unit {
     MinutesToMs,
 }
 
-/// The keys that Kafka has too, in its order, as its tools list them.
+/// Returns the topic settings that also exist in Kafka, in the order that its tools list them.
 pub fn kafka_names() -> impl Iterator<Item = &'static str> {
     told_of(None).map(|entry| entry.key.name).filter(|name| !name.starts_with("ottla."))
 }
 
-/// The keys that a topic with these values of its own is described with. A key without a default appears once
-/// it is set, and so does one of tables or of diskless topics.
+/// Returns the settings that DescribeConfigs lists for a topic with these overrides. Iceberg
+/// settings, diskless settings and settings with no default are listed only if they are set.
 pub fn told_of(own: Option<&Values>) -> impl Iterator<Item = &'static TopicKey> {
     TOPIC_KEYS.iter().filter(move |entry| {
         let is_of = |feature| entry.key.name.starts_with(feature);
@@ -35,7 +35,7 @@ pub fn told_of(own: Option<&Values>) -> impl Iterator<Item = &'static TopicKey> 
     })
 }
 
-/// True if a topic with these values of its own is written to an Iceberg table.
+/// Returns true if a topic with these overrides is written to an Iceberg table.
 #[must_use]
 pub fn has_table(own: &Values) -> bool {
     own.get("ottla.iceberg.mode").is_some_and(|mode| mode.trim() != "off")
@@ -59,7 +59,8 @@ fn check_partition_by(_: &str, value: &ottla_settings::Value) -> Result<(), Stri
 }
 
 impl Unit {
-    /// The value in the topic key's unit. Negative values mean "no limit" and stay as they are.
+    /// Converts a value to the topic setting's unit. Negative values mean "no limit" and are
+    /// unchanged.
     #[must_use]
     pub fn convert(self, value: &str) -> String {
         let factor = match self {
@@ -74,7 +75,7 @@ impl Unit {
     }
 }
 
-/// A topic key and where its default comes from, nearest first.
+/// The definition of a topic setting, with its broker synonyms in order of precedence.
 #[derive(Clone, Copy, Debug)]
 pub struct TopicKey {
     pub key: Key,
@@ -107,7 +108,7 @@ const fn topic(
 const MAX: &str = "9223372036854775807";
 const CODECS: Rule = Rule::OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]);
 
-/// Every topic key, by name.
+/// All topic settings, sorted by name.
 pub static TOPIC_KEYS: &[TopicKey] = &[
     topic(
         "cleanup.policy",
@@ -115,7 +116,8 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "delete",
         Rule::ListOf { items: &["compact", "delete"], empty: true },
         &[same("log.cleanup.policy")],
-        "What happens to old segments: deleted, compacted to the newest record of each key, both, or (empty) kept for ever.",
+        "Whether old segments are deleted, compacted to the latest record for each key, or \
+         both; an empty list retains them forever.",
     ),
     topic(
         "compression.gzip.level",
@@ -139,7 +141,8 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "producer",
         CODECS,
         &[same("compression.type")],
-        "The codec that batches are stored with; producer keeps what the producer chose.",
+        "The compression codec for stored batches; producer retains the codec that the \
+         producer used.",
     ),
     topic(
         "compression.zstd.level",
@@ -155,7 +158,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "86400000",
         Rule::AtLeast(0),
         &[same("log.cleaner.delete.retention.ms")],
-        "How long a tombstone stays readable in a compacted topic after cleaning reached it.",
+        "How long a tombstone remains readable in a compacted topic after it is first cleaned.",
     ),
     topic(
         "errors.deadletterqueue.group.enable",
@@ -163,7 +166,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "false",
         Rule::Any,
         &[],
-        "Whether share groups may write records that can't be delivered to the topic.",
+        "Whether share groups can use the topic as a dead-letter queue.",
     ),
     topic(
         "file.delete.delay.ms",
@@ -179,7 +182,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         MAX,
         Rule::AtLeast(1),
         &[same("log.flush.interval.messages")],
-        "After how many records the log is forced to disk.",
+        "The number of records after which the log is flushed to disk.",
     ),
     topic(
         "flush.ms",
@@ -187,7 +190,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         MAX,
         Rule::AtLeast(0),
         &[same("log.flush.interval.ms"), same("log.flush.scheduler.interval.ms")],
-        "After how long an unflushed record is forced to disk.",
+        "The maximum time before a record is flushed to disk.",
     ),
     topic(
         "follower.replication.throttled.replicas",
@@ -195,7 +198,8 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "",
         Rule::ThrottledReplicas,
         &[],
-        "The replicas whose fetching as followers is throttled, as partition:broker pairs, or * for all.",
+        "The replicas whose replication is throttled on the follower side, as partition:broker \
+         pairs, or * for all.",
     ),
     topic(
         "index.interval.bytes",
@@ -203,13 +207,13 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "4096",
         Rule::AtLeast(0),
         &[same("log.index.interval.bytes")],
-        "How many bytes of records lie between two entries of the offset index.",
+        "The number of log bytes between entries in the offset index.",
     ),
     TopicKey {
         key: Key::new(
             "internal.segment.bytes",
             Kind::Int,
-            "The size at which a new segment is begun, instead of segment.bytes and without its lower bound: for tests.",
+            "A segment size for testing, which overrides segment.bytes and has no lower bound.",
         ),
         synonyms: &[],
     },
@@ -219,7 +223,8 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "",
         Rule::ThrottledReplicas,
         &[],
-        "The replicas whose serving as leaders is throttled, as partition:broker pairs, or * for all.",
+        "The replicas whose replication is throttled on the leader side, as partition:broker \
+         pairs, or * for all.",
     ),
     topic(
         "local.retention.bytes",
@@ -227,7 +232,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "-2",
         Rule::AtLeast(-2),
         &[same("log.local.retention.bytes")],
-        "How many bytes of a tiered partition stay on local disk; -2 follows retention.bytes.",
+        "How many bytes of a tiered partition stay on local disk; -2 uses retention.bytes.",
     ),
     topic(
         "local.retention.ms",
@@ -235,7 +240,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "-2",
         Rule::AtLeast(-2),
         &[same("log.local.retention.ms")],
-        "How long segments of a tiered partition stay on local disk; -2 follows retention.ms.",
+        "How long segments of a tiered partition stay on local disk; -2 uses retention.ms.",
     ),
     topic(
         "max.compaction.lag.ms",
@@ -243,7 +248,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         MAX,
         Rule::AtLeast(1),
         &[same("log.cleaner.max.compaction.lag.ms")],
-        "The longest time a record may stay uncompacted.",
+        "The maximum time that a record can remain uncompacted.",
     ),
     topic(
         "max.decompressed.message.bytes",
@@ -267,7 +272,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "3600000",
         Rule::AtLeast(0),
         &[same("log.message.timestamp.after.max.ms")],
-        "How far a record's timestamp may lie after the broker's clock.",
+        "How far a record's timestamp can be ahead of the broker's clock.",
     ),
     topic(
         "message.timestamp.before.max.ms",
@@ -275,7 +280,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         MAX,
         Rule::AtLeast(0),
         &[same("log.message.timestamp.before.max.ms")],
-        "How far a record's timestamp may lie before the broker's clock.",
+        "How far a record's timestamp can be behind the broker's clock.",
     ),
     topic(
         "message.timestamp.type",
@@ -283,7 +288,8 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "CreateTime",
         Rule::OneOf(&["CreateTime", "LogAppendTime"]),
         &[same("log.message.timestamp.type")],
-        "Whether records carry the producer's time or the broker's time of append.",
+        "Whether record timestamps are the producer's create time or the broker's log append \
+         time.",
     ),
     topic(
         "min.cleanable.dirty.ratio",
@@ -291,7 +297,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "0.5",
         Rule::Between(0, 1),
         &[same("log.cleaner.min.cleanable.ratio")],
-        "The share of uncleaned bytes at which a compacted log is cleaned.",
+        "The fraction of the log that must be dirty before the log is compacted.",
     ),
     topic(
         "min.compaction.lag.ms",
@@ -299,7 +305,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "0",
         Rule::AtLeast(0),
         &[same("log.cleaner.min.compaction.lag.ms")],
-        "The shortest time a record stays uncompacted.",
+        "The minimum time that a record remains uncompacted.",
     ),
     topic(
         "min.insync.replicas",
@@ -315,7 +321,8 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "false",
         Rule::Any,
         &[],
-        "Whether records are acknowledged only once the object store has them, so that any broker can take a partition over.",
+        "Whether records are acknowledged only once they are in object storage, so that a \
+         partition can fail over to any broker.",
     ),
     topic(
         "ottla.durability",
@@ -323,7 +330,8 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "os",
         Rule::OneOf(&["os", "fsync"]),
         &[same("ottla.durability")],
-        "What an acknowledgement means: os, the page cache has the records, as in Kafka; fsync, the disk has them.",
+        "When records are acknowledged: with os, once they are in the page cache, as in Kafka; \
+         with fsync, once they are on disk.",
     ),
     topic(
         "ottla.iceberg.commit.interval.ms",
@@ -331,7 +339,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "60000",
         Rule::AtLeast(1),
         &[],
-        "How old a record may be before the topic's table shows it.",
+        "How long it can take for a record to appear in the topic's table.",
     ),
     topic(
         "ottla.iceberg.hold.max.ms",
@@ -339,7 +347,8 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "259200000",
         Rule::AtLeast(-1),
         &[],
-        "How long retention and compaction wait for records that the topic's table does not have yet; -1 waits without a limit, 0 does not wait.",
+        "How long retention and compaction wait for records to be written to the topic's \
+         table; -1 waits indefinitely and 0 does not wait.",
     ),
     topic(
         "ottla.iceberg.mode",
@@ -347,7 +356,8 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "off",
         Rule::OneOf(&["off", "raw", "schema"]),
         &[],
-        "Whether the topic is an Iceberg table too: raw, with values as bytes; schema, with their fields as columns.",
+        "Whether the topic is also written to an Iceberg table: raw stores values as bytes, \
+         and schema stores their fields as columns.",
     ),
     topic(
         "ottla.iceberg.partition.by",
@@ -355,13 +365,15 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "none",
         Rule::Own(check_partition_by),
         &[],
-        "How new files of the topic's table are partitioned: none; hour or day, of the record's timestamp; hour(COLUMN), day(COLUMN) or identity(COLUMN).",
+        "How new files in the topic's table are partitioned: none; hour or day, by record \
+         timestamp; or hour(COLUMN), day(COLUMN) or identity(COLUMN).",
     ),
     TopicKey {
         key: Key::new(
             "ottla.iceberg.snapshot.retention.ms",
             Kind::Long,
-            "How long a snapshot of the topic's table can be queried after it was replaced; when not set, for an hour and at most 500 snapshots.",
+            "How long a snapshot of the topic's table can be queried after it is superseded; \
+             defaults to one hour, with at most 500 snapshots.",
         )
         .rule(Rule::AtLeast(0)),
         synonyms: &[],
@@ -380,13 +392,16 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "append",
         Rule::OneOf(&["append", "upsert", "debezium"]),
         &[],
-        "The rows of the topic's table: append, one for each record; upsert, the newest of each key; debezium, those of the table whose changes the records are.",
+        "How records become table rows: append adds a row per record, upsert keeps the latest \
+         row per key, and debezium applies change events to mirror the source table.",
     ),
     TopicKey {
         key: Key::new(
             "ottla.remote.snapshot.enable",
             Kind::Boolean,
-            "Whether the object store gets snapshots of the topic, for a restore; when not set, it does of tiered, compacted and diskless topics, and of names that begin with _ or end in -changelog or -repartition.",
+            "Whether snapshots of the topic are written to object storage for restores; \
+             enabled by default for tiered, compacted and diskless topics, and for topics \
+             whose names start with _ or end in -changelog or -repartition.",
         ),
         synonyms: &[],
     },
@@ -404,7 +419,8 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "-1",
         Rule::AtLeast(-1),
         &[same("log.remote.copy.lag.bytes")],
-        "How many bytes of newer records a tiered segment waits for before it is copied; -1 follows local.retention.bytes.",
+        "How many bytes of newer records must accumulate before a segment is copied to remote \
+         storage; -1 uses local.retention.bytes.",
     ),
     topic(
         "remote.copy.lag.ms",
@@ -412,7 +428,8 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "0",
         Rule::AtLeast(-1),
         &[same("log.remote.copy.lag.ms")],
-        "How long a tiered segment waits before it is copied; -1 follows local.retention.ms.",
+        "How long to wait before a segment is copied to remote storage; -1 uses \
+         local.retention.ms.",
     ),
     topic(
         "remote.log.copy.disable",
@@ -420,7 +437,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "false",
         Rule::Any,
         &[],
-        "Whether a tiered topic has stopped copying segments to remote storage.",
+        "Whether to stop copying a tiered topic's segments to remote storage.",
     ),
     topic(
         "remote.log.delete.on.disable",
@@ -428,7 +445,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "false",
         Rule::Any,
         &[],
-        "Whether turning tiering off deletes what lies in remote storage.",
+        "Whether disabling tiered storage deletes the topic's remote segments.",
     ),
     topic(
         "remote.storage.enable",
@@ -444,7 +461,8 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "-1",
         Rule::Any,
         &[same("log.retention.bytes")],
-        "How large a partition may grow before its oldest segments are deleted; -1 means without limit.",
+        "How large a partition may grow before its oldest segments are deleted; -1 means no \
+         limit.",
     ),
     topic(
         "retention.ms",
@@ -452,7 +470,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "604800000",
         Rule::AtLeast(-1),
         &[same("log.retention.ms"), minutes("log.retention.minutes"), hours("log.retention.hours")],
-        "How long a segment is kept after its newest record; -1 means for ever.",
+        "How long a segment is kept after its newest record; -1 means forever.",
     ),
     topic(
         "segment.bytes",
@@ -460,7 +478,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "1073741824",
         Rule::AtLeast(1_048_576),
         &[same("log.segment.bytes")],
-        "The size at which a new segment is begun.",
+        "The size at which a new segment is rolled.",
     ),
     topic(
         "segment.index.bytes",
@@ -468,7 +486,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "10485760",
         Rule::AtLeast(4),
         &[same("log.index.size.max.bytes")],
-        "The size to which a segment's offset index may grow.",
+        "The maximum size of a segment's offset index.",
     ),
     topic(
         "segment.jitter.ms",
@@ -476,7 +494,8 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "0",
         Rule::AtLeast(0),
         &[same("log.roll.jitter.ms"), hours("log.roll.jitter.hours")],
-        "The most by which segment.ms is shortened at random, so that partitions do not roll together.",
+        "The maximum random jitter subtracted from segment.ms, so that partitions do not all \
+         roll at once.",
     ),
     topic(
         "segment.ms",
@@ -484,7 +503,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "604800000",
         Rule::AtLeast(1),
         &[same("log.roll.ms"), hours("log.roll.hours")],
-        "The age at which a new segment is begun even if the old one is not full.",
+        "The maximum time before a new segment is rolled, even if the active segment is not full.",
     ),
     topic(
         "unclean.leader.election.enable",
@@ -492,11 +511,12 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "false",
         Rule::Any,
         &[same("unclean.leader.election.enable")],
-        "Whether a replica that is not in sync may become leader when no other can, losing records.",
+        "Whether an out-of-sync replica can be elected leader as a last resort, which may lose \
+         records.",
     ),
 ];
 
-/// The topic key of that name.
+/// Looks up a topic setting by name.
 #[must_use]
 pub fn find(name: &str) -> Option<&'static TopicKey> {
     TOPIC_KEYS.binary_search_by(|entry| entry.key.name.cmp(name)).ok().map(|at| &TOPIC_KEYS[at])

@@ -1,7 +1,7 @@
-//! The effect of each record type on an image.
+//! Applies each type of metadata record to an image.
 //!
-//! Begin, end and abort of a metadata transaction change nothing here: [`crate::Replayer`] holds the image
-//! from before the transaction.
+//! Records that begin, end or abort a metadata transaction have no effect here. [`crate::Replayer`]
+//! handles them by retaining the image from before the transaction.
 
 use std::sync::Arc;
 
@@ -16,7 +16,8 @@ use super::broker::sorted;
 use super::partition::PartitionImage;
 use super::{BrokerImage, MetadataImage, ResourceType, TopicImage};
 
-/// A record that does not fit the image. The log is damaged, or comes from a newer version.
+/// A record that is inconsistent with the image. The log is corrupt or was written by a newer
+/// version.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ApplyError {
@@ -34,9 +35,9 @@ pub enum ApplyError {
         "{record} names epoch {epoch} of broker {id}, which is registered with epoch {current}"
     )]
     OtherBrokerEpoch { record: &'static str, id: i32, epoch: i64, current: i64 },
-    #[error("{record} holds {value} in {field}, which means nothing")]
+    #[error("{record} has unknown value {value} in {field}")]
     UnknownValue { record: &'static str, field: &'static str, value: i64 },
-    #[error("producer ids go back: {next} after {current}")]
+    #[error("producer ids must increase, but {next} follows {current}")]
     ProducerIdsGoBack { current: i64, next: i64 },
 }
 
@@ -44,7 +45,7 @@ impl MetadataImage {
     /// Applies one record.
     ///
     /// # Errors
-    /// [`ApplyError`] when the record does not fit; the image is unchanged then.
+    /// Returns [`ApplyError`] and leaves the image unchanged if the record is inconsistent with it.
     pub fn apply(&mut self, record: &MetadataRecord) -> Result<(), ApplyError> {
         use MetadataRecord as R;
         match record {
@@ -114,7 +115,7 @@ impl MetadataImage {
                 security.delegation_tokens.remove(&record.token_id);
             }
             R::ClientQuota(record) => security.set_quota(record),
-            other => unreachable!("apply hands over access records only, not {other:?}"),
+            other => unreachable!("expected a security record, found {other:?}"),
         }
     }
 

@@ -6,7 +6,7 @@ use ottla_wire::Uuid;
 use ottla_wire::messages::RegisterBrokerRecord;
 use ottla_wire::messages::register_broker_record::{BrokerEndpoint, BrokerFeature};
 
-/// A listener of a broker, as it is advertised.
+/// A broker's advertised listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {
     /// The listener's name.
@@ -17,7 +17,7 @@ pub struct Endpoint {
     pub security_protocol: i16,
 }
 
-/// The levels of a feature that a node supports, both ends included.
+/// The inclusive range of feature levels that a node supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VersionRange {
     pub min: i16,
@@ -25,7 +25,7 @@ pub struct VersionRange {
 }
 
 impl VersionRange {
-    /// True when the level lies within the range.
+    /// Returns true if the level is within the range.
     #[must_use]
     pub const fn contains(self, level: i16) -> bool {
         self.min <= level && level <= self.max
@@ -38,7 +38,7 @@ pub struct BrokerImage {
     pub id: i32,
     pub epoch: i64,
     pub incarnation_id: Uuid,
-    /// Listeners in the order of the registration.
+    /// Listeners in registration order.
     pub endpoints: Vec<Endpoint>,
     pub features: BTreeMap<String, VersionRange>,
     pub rack: Option<String>,
@@ -46,32 +46,34 @@ pub struct BrokerImage {
     pub in_controlled_shutdown: bool,
     /// Log directories that are online, sorted.
     pub directories: Vec<Uuid>,
-    /// Log directories that take no new replicas (KIP-1066); `None` before the first report.
+    /// Log directories that do not accept new replicas (KIP-1066). `None` until the broker first
+    /// reports them.
     pub cordoned_directories: Option<Vec<Uuid>>,
     /// Set by brokers that migrated from ZooKeeper.
     pub migrating_zk_broker: bool,
 }
 
 impl BrokerImage {
-    /// True for a broker that serves the keys of groups which Kafka does not have.
+    /// Returns true if the broker supports Ottla-specific group settings.
     #[must_use]
     pub fn serves_own_group_keys(&self) -> bool {
         self.features.contains_key(crate::version::OWN_GROUP_KEYS_MARK.0)
     }
 
-    /// True for a broker of Ottla that reads no remote segments. One of Apache Kafka does not say whether it does.
+    /// Returns true for an Ottla broker that cannot read remote segments. Apache Kafka brokers do
+    /// not advertise this capability.
     #[must_use]
     pub fn lacks_tiering(&self) -> bool {
         self.serves_own_group_keys() && !self.features.contains_key(crate::version::TIERING_MARK.0)
     }
 
-    /// True for a broker that writes snapshots and serves diskless topics.
+    /// Returns true if the broker writes snapshots and supports diskless topics.
     #[must_use]
     pub fn serves_diskless(&self) -> bool {
         self.features.contains_key(crate::version::DISKLESS_MARK.0)
     }
 
-    /// The broker that a record registers.
+    /// Creates a broker from its registration record.
     #[must_use]
     pub fn from_record(record: &RegisterBrokerRecord) -> Self {
         let endpoints = record.end_points.iter().map(|endpoint| Endpoint {
@@ -102,7 +104,7 @@ impl BrokerImage {
         }
     }
 
-    /// The record that registers this broker as it is now.
+    /// Returns a registration record with the broker's current state.
     #[must_use]
     pub fn to_record(&self) -> RegisterBrokerRecord {
         let endpoints = self.endpoints.iter().map(|endpoint| BrokerEndpoint {
@@ -134,26 +136,27 @@ impl BrokerImage {
         }
     }
 
-    /// The listener of that name.
+    /// Looks up a listener by name.
     #[must_use]
     pub fn endpoint(&self, listener: &str) -> Option<&Endpoint> {
         self.endpoints.iter().find(|endpoint| endpoint.name == listener)
     }
 
-    /// True when the broker may lead and take new replicas.
+    /// Returns true if the broker can lead partitions and accept new replicas.
     #[must_use]
     pub fn is_active(&self) -> bool {
         !self.fenced && !self.in_controlled_shutdown
     }
 
-    /// True when every log directory is cordoned.
+    /// Returns true if every log directory is cordoned.
     #[must_use]
     pub fn is_cordoned(&self) -> bool {
         let cordoned = self.cordoned_directories.as_deref().unwrap_or_default();
         !cordoned.is_empty() && self.directories.iter().all(|id| cordoned.contains(id))
     }
 
-    /// True when a directory is online. A broker that registered no directories has all of them online.
+    /// Returns true if a directory is online. If the broker registered no directories, all are
+    /// considered online.
     #[must_use]
     pub fn has_online_directory(&self, id: Uuid) -> bool {
         id != super::directory::LOST

@@ -1,4 +1,4 @@
-//! Configuration values by resource, as they were set, without defaults.
+//! The explicitly set configuration values of each resource, excluding defaults.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ pub enum ResourceType {
 }
 
 impl ResourceType {
-    /// The type for a code from the wire.
+    /// Converts a protocol code to a resource type.
     #[must_use]
     pub const fn from_code(code: i8) -> Option<Self> {
         match code {
@@ -31,7 +31,7 @@ impl ResourceType {
         }
     }
 
-    /// The code on the wire.
+    /// Returns the protocol code.
     #[must_use]
     pub const fn code(self) -> i8 {
         match self {
@@ -44,7 +44,7 @@ impl ResourceType {
     }
 }
 
-/// A topic, a broker (the empty name stands for all of them), a group or a metrics subscription.
+/// A topic, broker, group or client metrics subscription. An empty broker name means all brokers.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConfigResource {
     pub kind: ResourceType,
@@ -52,19 +52,19 @@ pub struct ConfigResource {
 }
 
 impl ConfigResource {
-    /// The topic of that name.
+    /// Returns the resource for a topic.
     #[must_use]
     pub fn topic(name: &str) -> Self {
         Self { kind: ResourceType::Topic, name: name.to_owned() }
     }
 
-    /// The broker with that id.
+    /// Returns the resource for a broker.
     #[must_use]
     pub fn broker(id: i32) -> Self {
         Self { kind: ResourceType::Broker, name: id.to_string() }
     }
 
-    /// Every broker of the cluster.
+    /// Returns the resource for cluster-wide broker defaults.
     #[must_use]
     pub fn all_brokers() -> Self {
         Self { kind: ResourceType::Broker, name: String::new() }
@@ -78,19 +78,19 @@ pub struct Configs {
 }
 
 impl Configs {
-    /// The values set for a resource, if there are any.
+    /// Returns the values set for a resource, if any.
     #[must_use]
     pub fn get(&self, resource: &ConfigResource) -> Option<&Arc<Values>> {
         self.by_resource.get(resource)
     }
 
-    /// The values set for a topic.
+    /// Returns the values set for a topic, if any.
     #[must_use]
     pub fn topic(&self, name: &str) -> Option<&Arc<Values>> {
         self.get(&ConfigResource::topic(name))
     }
 
-    /// Every resource with its values.
+    /// Iterates over all resources and their values.
     pub fn iter(&self) -> impl Iterator<Item = (&ConfigResource, &Arc<Values>)> {
         self.by_resource.iter()
     }
@@ -102,7 +102,8 @@ impl Configs {
 
     pub(super) fn set(&mut self, kind: ResourceType, record: &ConfigRecord) {
         let resource = ConfigResource { kind, name: record.resource_name.clone() };
-        // In place: a copy for each record would make many values of one resource quadratic.
+        // Update in place. Copying the map for each record would take quadratic time for a resource
+        // with many values.
         let values = self.by_resource.entry(resource.clone()).or_default();
         let own = Arc::make_mut(values);
         match &record.value {

@@ -1,26 +1,27 @@
-//! One partition: its replicas, in-sync set and leader.
+//! A partition's replicas, ISR and leader.
 
 use ottla_wire::Uuid;
 use ottla_wire::messages::{PartitionChangeRecord, PartitionRecord};
 
-/// The leader of a partition that has none.
+/// The leader ID of a partition that has no leader.
 pub const NO_LEADER: i32 = -1;
 
-/// The value of `leader` in a [`PartitionChangeRecord`] that leaves the leader alone.
+/// The value of `leader` in a [`PartitionChangeRecord`] that does not change the leader.
 const NO_LEADER_CHANGE: i32 = -2;
 
-/// Directory ids with a meaning of their own (KIP-858).
+/// Reserved directory IDs (KIP-858).
 pub mod directory {
     use ottla_wire::Uuid;
 
-    /// Not known: the replica comes from a metadata.version without directories.
+    /// The directory is unknown because the replica was created under a metadata.version without
+    /// directory IDs.
     pub const MIGRATING: Uuid = Uuid::from_halves(0, 0);
     /// The broker has not chosen a directory yet.
     pub const UNASSIGNED: Uuid = Uuid::from_halves(0, 1);
     /// The directory is offline and its id unknown.
     pub const LOST: Uuid = Uuid::from_halves(0, 2);
 
-    /// True for the first hundred ids, which Kafka reserves.
+    /// Returns true for the first 100 IDs, which Kafka reserves.
     #[must_use]
     pub fn is_reserved(id: Uuid) -> bool {
         u128::from_be_bytes(*id.as_bytes()) < 100
@@ -36,7 +37,7 @@ pub enum LeaderRecovery {
 }
 
 impl LeaderRecovery {
-    /// The value for a code from a record or request.
+    /// Converts the code used in records and requests.
     #[must_use]
     pub fn from_code(code: i8) -> Option<Self> {
         match code {
@@ -46,7 +47,7 @@ impl LeaderRecovery {
         }
     }
 
-    /// The code in records and requests.
+    /// Returns the code used in records and requests.
     #[must_use]
     pub const fn code(self) -> i8 {
         match self {
@@ -77,7 +78,7 @@ pub struct PartitionImage {
 }
 
 impl PartitionImage {
-    /// The partition that a record creates or replaces.
+    /// Creates a partition from its record.
     #[must_use]
     pub fn from_record(record: &PartitionRecord) -> Self {
         Self {
@@ -96,7 +97,7 @@ impl PartitionImage {
         }
     }
 
-    /// The record that creates this partition in one step.
+    /// Returns a single record that recreates this partition.
     #[must_use]
     pub fn to_record(&self, topic_id: Uuid, partition_id: i32) -> PartitionRecord {
         let list = |ids: &Vec<i32>| (!ids.is_empty()).then(|| ids.clone());
@@ -118,7 +119,8 @@ impl PartitionImage {
         }
     }
 
-    /// Applies a change. Every change raises the partition epoch, a named leader the leader epoch.
+    /// Applies a change. Every change bumps the partition epoch, and a change that sets the leader
+    /// also bumps the leader epoch.
     pub fn merge(&mut self, change: &PartitionChangeRecord) {
         if let Some(replicas) = &change.replicas {
             self.replicas.clone_from(replicas);
@@ -142,26 +144,26 @@ impl PartitionImage {
         self.partition_epoch = self.partition_epoch.wrapping_add(1);
     }
 
-    /// The directory that holds the replica of a broker.
+    /// Returns the directory that holds a broker's replica.
     #[must_use]
     pub fn directory_of(&self, broker: i32) -> Option<Uuid> {
         let at = self.replicas.iter().position(|replica| *replica == broker)?;
         self.directories.get(at).copied()
     }
 
-    /// True when the partition has a leader.
+    /// Returns true if the partition has a leader.
     #[must_use]
     pub fn has_leader(&self) -> bool {
         self.leader != NO_LEADER
     }
 
-    /// The first replica.
+    /// Returns the preferred leader, which is the first replica.
     #[must_use]
     pub fn preferred_leader(&self) -> i32 {
         self.replicas.first().copied().unwrap_or(NO_LEADER)
     }
 
-    /// True while replicas are being added or removed.
+    /// Returns true while replicas are being added or removed.
     #[must_use]
     pub fn is_reassigning(&self) -> bool {
         !self.removing.is_empty() || !self.adding.is_empty()
@@ -174,7 +176,7 @@ fn replace(list: &mut Vec<i32>, with: Option<&Vec<i32>>) {
     }
 }
 
-/// Fills up the directories to one for each replica: older record versions name none.
+/// Pads the list to one directory per replica, because older record versions have no directories.
 fn padded(directories: &[Uuid], replicas: usize) -> Vec<Uuid> {
     let mut all = directories.to_vec();
     all.resize(replicas, directory::MIGRATING);

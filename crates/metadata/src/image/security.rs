@@ -1,4 +1,4 @@
-//! Access control entries, SCRAM credentials, delegation tokens and client quotas, as their records have them.
+//! Security metadata: ACLs, SCRAM credentials, delegation tokens and client quotas.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use ottla_wire::messages::{
     AccessControlEntryRecord, ClientQuotaRecord, DelegationTokenRecord, UserScramCredentialRecord,
 };
 
-/// The entity of a quota: types with names, `None` for the type's default.
+/// A quota entity, which maps entity types to names. `None` is the type's default entity.
 pub type QuotaEntity = BTreeMap<String, Option<String>>;
 
 /// The security metadata of an image.
@@ -25,7 +25,7 @@ pub struct Security {
     pub client_quotas: OrdMap<QuotaEntity, Arc<BTreeMap<String, f64>>>,
 }
 
-/// Access control entries that one of two moments has and the other has not.
+/// The ACLs removed and added between two images.
 #[derive(Debug, Default)]
 pub struct AclChanges<'a> {
     pub removed: Vec<&'a AccessControlEntryRecord>,
@@ -33,7 +33,7 @@ pub struct AclChanges<'a> {
 }
 
 impl Security {
-    /// The changes of access control entries that lead from here to `next`.
+    /// Returns the ACL changes between this image and `next`.
     #[must_use]
     pub fn acl_changes<'a>(&'a self, next: &'a Self) -> AclChanges<'a> {
         let mut changes = AclChanges::default();

@@ -1,4 +1,4 @@
-//! An image as records: what a snapshot of the metadata log holds, in Kafka's order.
+//! Converts an image to the records of a metadata snapshot, in the same order as Kafka.
 
 use ottla_wire::messages::{
     ConfigRecord, FeatureLevelRecord, MetadataRecord, ProducerIdsRecord, TopicRecord,
@@ -8,15 +8,16 @@ use super::MetadataImage;
 use crate::version::METADATA_VERSION;
 
 impl MetadataImage {
-    /// The records from which an empty image becomes this one.
+    /// Returns the records that rebuild this image from an empty image.
     ///
-    /// The first one sets metadata.version, on which the versions of all others depend.
+    /// The first record sets metadata.version, which determines the versions of all other records.
     #[must_use]
     pub fn to_records(&self) -> Vec<MetadataRecord> {
         self.records().collect()
     }
 
-    /// The same records one after the other: of a million partitions they would take more memory than the image.
+    /// Generates the snapshot records lazily. With a million partitions, collecting them would take
+    /// more memory than the image itself.
     pub fn records(&self) -> impl Iterator<Item = MetadataRecord> {
         let mut first = Vec::new();
         self.feature_records(&mut first);
@@ -24,7 +25,7 @@ impl MetadataImage {
         first.into_iter().chain(self.topic_records()).chain(self.last_records())
     }
 
-    /// The records behind those of the topics.
+    /// Returns the records that follow the topic records.
     fn last_records(&self) -> Vec<MetadataRecord> {
         let mut records = Vec::new();
         self.config_records(&mut records);

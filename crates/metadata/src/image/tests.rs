@@ -87,7 +87,7 @@ pub(crate) fn image_of(records: &[MetadataRecord]) -> MetadataImage {
     image
 }
 
-/// One record or more of every type that leaves a trace.
+/// Returns at least one record of every type that affects the image.
 pub(crate) fn everything() -> Vec<MetadataRecord> {
     let token = |id: &str| {
         MetadataRecord::from(DelegationTokenRecord {
@@ -211,7 +211,7 @@ fn removals_leave_an_empty_image() {
     for record in &removals {
         image.apply(record).expect("what was added can be removed");
     }
-    // Producer ids never come back.
+    // Producer IDs are never reused.
     assert_eq!(image.next_producer_id, 1000);
     image.next_producer_id = 0;
     assert!(image.is_empty(), "{image:?}");

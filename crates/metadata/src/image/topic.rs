@@ -1,4 +1,4 @@
-//! Topics by id and by name.
+//! Topics, indexed by ID and by name.
 
 use std::sync::Arc;
 
@@ -16,14 +16,14 @@ pub struct TopicImage {
 }
 
 impl TopicImage {
-    /// The partition with that index.
+    /// Looks up a partition by index.
     #[must_use]
     pub fn partition(&self, index: i32) -> Option<&PartitionImage> {
         self.partitions.get(&index).map(Arc::as_ref)
     }
 }
 
-/// Every topic, found by id or by name.
+/// All topics, indexed by ID and by name.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Topics {
     by_id: OrdMap<Uuid, Arc<TopicImage>>,
@@ -31,47 +31,47 @@ pub struct Topics {
 }
 
 impl Topics {
-    /// The topic with that id.
+    /// Looks up a topic by ID.
     #[must_use]
     pub fn by_id(&self, id: Uuid) -> Option<&Arc<TopicImage>> {
         self.by_id.get(&id)
     }
 
-    /// The topic with that name.
+    /// Looks up a topic by name.
     #[must_use]
     pub fn by_name(&self, name: &str) -> Option<&Arc<TopicImage>> {
         self.by_id.get(self.by_name.get(name)?)
     }
 
-    /// The id of the topic with that name.
+    /// Returns the ID of the named topic.
     #[must_use]
     pub fn id_of(&self, name: &str) -> Option<Uuid> {
         self.by_name.get(name).copied()
     }
 
-    /// Every topic, ordered by name.
+    /// Iterates over all topics in name order.
     pub fn iter(&self) -> impl Iterator<Item = &Arc<TopicImage>> {
         self.by_name.values().filter_map(|id| self.by_id.get(id))
     }
 
-    /// Topics whose names are `name` or follow it, ordered by name.
+    /// Iterates over topics in name order, starting at `name`.
     pub fn from_name(&self, name: &str) -> impl Iterator<Item = &Arc<TopicImage>> {
         self.by_name.range(Arc::<str>::from(name)..).filter_map(|(_, id)| self.by_id.get(id))
     }
 
-    /// The number of topics.
+    /// Returns the number of topics.
     #[must_use]
     pub fn len(&self) -> usize {
         self.by_id.len()
     }
 
-    /// True when there is no topic.
+    /// Returns true if there are no topics.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.by_id.is_empty()
     }
 
-    /// Ids that are present in one of two sets only, or with other content.
+    /// Returns the IDs of topics that were added, removed or changed in `next`.
     pub(crate) fn differing_ids(&self, next: &Self) -> Vec<Uuid> {
         self.by_id.diff(&next.by_id).map(|item| *diff_key(item)).collect()
     }
@@ -96,7 +96,7 @@ impl Topics {
     }
 }
 
-/// The key that an item of a map difference is about.
+/// Returns the key of an entry in a map diff.
 pub(crate) fn diff_key<'a, K, V>(item: imbl::ordmap::DiffItem<'a, 'a, K, V>) -> &'a K {
     match item {
         imbl::ordmap::DiffItem::Add(key, _) | imbl::ordmap::DiffItem::Remove(key, _) => key,

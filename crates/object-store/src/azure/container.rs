@@ -1,9 +1,9 @@
-//! The URL of a container, as Hadoop's drivers for Azure write it.
+//! Parses container URLs in the format of Hadoop's Azure drivers.
 
 use crate::bucket::endpoint::check_name;
 
 const FORM: &str =
-    "the URL of an Azure container is abfss://CONTAINER@ACCOUNT.dfs.core.windows.net/PREFIX";
+    "the URL of an Azure container must be abfss://CONTAINER@ACCOUNT.dfs.core.windows.net/PREFIX";
 
 pub(crate) struct Container {
     pub name: String,
@@ -22,20 +22,23 @@ impl Container {
         let is_plain = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit();
         if !(3..=24).contains(&account.len()) || !account.chars().all(is_plain) {
             return Err(
-                "the name of a storage account has 3 to 24 lowercase letters and digits".into()
+                "the name of a storage account must consist of 3 to 24 lowercase letters and \
+                 digits".into()
             );
         }
         let is_word = |word: &str| !word.is_empty() && word.chars().all(is_plain);
         if !(3..=63).contains(&name.len()) || !name.split('-').all(is_word) {
             return Err(
-                "the name of a container has 3 to 63 lowercase letters, digits and single hyphens"
+                "the name of a container must consist of 3 to 63 lowercase letters, digits and \
+                 single hyphens"
                     .into(),
             );
         }
         Ok(Self { name: name.to_owned(), account: account.to_owned(), suffix: suffix.to_owned() })
     }
 
-    /// The one spelling that Spark, pyiceberg and DuckDB all understand. Iceberg tables store it.
+    /// Returns the URL in the only form that Spark, pyiceberg and DuckDB all accept. Iceberg tables
+    /// store it.
     pub(super) fn url(&self) -> String {
         format!("abfss://{}@{}.dfs.{}", self.name, self.account, self.suffix)
     }

@@ -1,4 +1,4 @@
-//! Responses to List Blobs.
+//! Parses List Blobs responses.
 
 use std::error::Error;
 use std::time::UNIX_EPOCH;

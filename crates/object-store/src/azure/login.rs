@@ -1,4 +1,5 @@
-//! The endpoint of a storage account, and the choice of credentials. The variables are those of Azure's own tools.
+//! Selects a storage account's endpoint and credentials, using the same environment variables as
+//! Azure's tools.
 
 use std::sync::Arc;
 
@@ -17,10 +18,10 @@ const TENANT_ID: &str = "AZURE_TENANT_ID";
 const CLIENT_SECRET: &str = "AZURE_CLIENT_SECRET";
 const TOKEN_FILE: &str = "AZURE_FEDERATED_TOKEN_FILE";
 
-/// The way to an account.
+/// The endpoint and credentials for a storage account.
 pub(super) struct Access<'a> {
     pub endpoint: String,
-    /// `None` for an identity of Microsoft Entra ID.
+    /// `None` for a Microsoft Entra ID identity.
     login: Option<AzureLogin>,
     environment: &'a Environment,
 }
@@ -68,7 +69,7 @@ impl<'a> Access<'a> {
                 let pairs = split_sas(token.trim()).ok().filter(|pairs| {
                     pairs.iter().any(|(name, _)| name == "sig") && !token.contains("://")
                 });
-                let form = "a SAS token is the query of a SAS URL, such as sv=…&sp=…&sig=…";
+                let form = "a SAS token must be the query string of a SAS URL, such as sv=…&sp=…&sig=…";
                 AzureCredential::SASToken(pairs.ok_or(form)?)
             }
             None => return self.add_identity(builder),
@@ -76,20 +77,22 @@ impl<'a> Access<'a> {
         Ok(builder.with_credentials(Arc::new(StaticCredentialProvider::new(credential))))
     }
 
-    /// A service principal or a workload identity if the variables name one, and otherwise the machine's managed identity.
+    /// Uses a service principal or workload identity if the environment specifies one, and
+    /// otherwise the machine's managed identity.
     fn add_identity(
         &self,
         mut builder: MicrosoftAzureBuilder,
     ) -> Result<MicrosoftAzureBuilder, String> {
         if self.endpoint.starts_with("http://") {
             return Err(
-                "an http:// endpoint of Azure Blob Storage needs an account key or a SAS token: \
-                        set AZURE_STORAGE_KEY"
+                "an http:// endpoint for Azure Blob Storage needs an account key or a SAS \
+                 token: set AZURE_STORAGE_KEY"
                     .to_owned(),
             );
         }
         let variable = |name| self.environment.get(name);
-        // The library would fall back to the machine's identity.
+        // Reject an incomplete configuration, for which the library would fall back to the
+        // machine's identity.
         if let Some(proof) =
             [CLIENT_SECRET, TOKEN_FILE].into_iter().find(|name| variable(name).is_some())
             && (variable(CLIENT_ID).is_none() || variable(TENANT_ID).is_none())
@@ -120,7 +123,7 @@ impl<'a> Access<'a> {
     }
 }
 
-/// A value in a connection string, which is `NAME=VALUE;NAME=VALUE`.
+/// Looks up a value in a connection string of the form `NAME=VALUE;NAME=VALUE`.
 fn field<'t>(connection_string: &'t str, name: &str) -> Option<&'t str> {
     let mut fields = connection_string.split(';').filter_map(|field| field.split_once('='));
     fields.find(|(found, _)| found.trim().eq_ignore_ascii_case(name)).map(|(_, value)| value.trim())

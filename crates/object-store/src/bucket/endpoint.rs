@@ -1,13 +1,14 @@
-//! Checks of the addresses and names that go into requests. The library panics on a URL that it cannot parse.
+//! Validates the URLs and names used in requests, because the library panics on a URL that it
+//! cannot parse.
 
 use hyper::Uri;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
 
-/// Characters that a signed query has encoded.
+/// Characters that must be percent-encoded in a signed query.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-/// The URL of a service's endpoint, with a scheme and without a trailing slash. The error does not repeat the text, which
-/// may hold a secret.
+/// Normalizes an endpoint URL so that it has a scheme and no trailing slash. The error does not
+/// quote the input, which may contain a secret.
 pub(crate) fn parse(service: &str, text: &str) -> Result<String, String> {
     let text = text.trim();
     let (scheme, rest) = text.split_once("://").unwrap_or(("https", text));
@@ -17,7 +18,8 @@ pub(crate) fn parse(service: &str, text: &str) -> Result<String, String> {
     let is_valid = endpoint.parse::<Uri>().is_ok() && url::Url::parse(&endpoint).is_ok();
     if !is_plain || rest.is_empty() || !is_valid {
         return Err(format!(
-            "the endpoint of {service} is http://HOST:PORT or https://HOST, without a login"
+            "the endpoint of {service} must be http://HOST:PORT or https://HOST, without \
+             credentials"
         ));
     }
     Ok(endpoint)
@@ -27,7 +29,8 @@ pub(crate) fn parse(service: &str, text: &str) -> Result<String, String> {
 pub(crate) fn check_name(what: &str, name: &str) -> Result<(), String> {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-._".contains(letter);
     if !name.starts_with(char::is_alphanumeric) || !name.chars().all(is_plain) {
-        return Err(format!("the name of a {what} has letters, digits, - . and _"));
+        return Err(format!("the name of a {what} must start with a letter or digit and contain only letters, \
+             digits, - . and _"));
     }
     Ok(())
 }

@@ -1,10 +1,11 @@
-//! Errors of the library and answers of the server, as [`StoreError`].
+//! Converts library errors and server error responses to [`StoreError`].
 
 use object_store::Error;
 
 use crate::StoreError;
 
-/// Codes of S3 and Google Cloud Storage that no repetition changes. The library tells the status of a listing only in its text.
+/// Non-retriable S3 and Google Cloud Storage error codes. For a listing, the library exposes the
+/// status only in its error message.
 const REFUSALS: [&str; 16] = [
     "AccessDenied",
     "AuthenticationRequired",
@@ -24,7 +25,7 @@ const REFUSALS: [&str; 16] = [
     "UserProjectAccountProblem",
 ];
 
-/// The same for Azure, with the usual remedy.
+/// Non-retriable Azure error codes, each with its usual remedy.
 const AZURE_REFUSALS: [(&str, &str); 10] = [
     ("AccountIsDisabled", "enable the storage account"),
     (
@@ -44,7 +45,7 @@ const AZURE_REFUSALS: [(&str, &str); 10] = [
 const PERMISSIONS: &str =
     "grant the role Storage Blob Data Contributor, or use a SAS token with the permissions racwdl";
 
-/// Errors by which a token service rejects credentials (RFC 6749, section 5.2).
+/// Errors that a token service returns when it rejects credentials (RFC 6749, section 5.2).
 const OAUTH_REFUSALS: [&str; 3] = ["invalid_client", "invalid_grant", "unauthorized_client"];
 
 pub(super) fn of_library(url: String, error: &Error) -> StoreError {
@@ -61,12 +62,12 @@ pub(super) fn of_library(url: String, error: &Error) -> StoreError {
     }
     match error {
         _ if REFUSALS.contains(&code) => StoreError::Refused { url, detail },
-        // The library's own check of a range, where a server has not responded with `InvalidRange`.
+        // The library's own range check, which fails if the server did not return `InvalidRange`.
         Error::Generic { .. } if text.contains("Wanted range starting at") => {
             StoreError::Refused { url, detail }
         }
         Error::NotFound { .. } => StoreError::NotFound { url },
-        // An upload that was completed or aborted before.
+        // The upload was already completed or aborted.
         _ if matches!(code, "NoSuchUpload" | "InvalidBlockList") => StoreError::NotFound { url },
         Error::AlreadyExists { source, .. }
             if code == "BlobAlreadyExists" || is_failed_condition(&source.to_string()) =>
@@ -80,15 +81,16 @@ pub(super) fn of_library(url: String, error: &Error) -> StoreError {
     }
 }
 
-/// True for the statuses 412 and 304, which prove that the key is taken. The library reports every 409 as an existing
-/// object too, but a 409 may only say that another write of the key is in progress, and that write may still fail.
+/// Returns true for status 412 or 304, which proves that the key exists. The library also reports
+/// every 409 as an existing object, but a 409 may only mean that another write to the key is in
+/// progress, and that write may still fail.
 fn is_failed_condition(text: &str) -> bool {
     let status = text.split_once("non-2xx status code: ").and_then(|(_, rest)| rest.get(..3));
     matches!(status, Some("412" | "304"))
 }
 
-/// Code and message of the server's error in a text, else the text. The rest of such an error may repeat the request,
-/// with its token and its key of encryption.
+/// Extracts the server's error code and message, or else the first line of `text`. The rest is
+/// dropped because it may echo the request, including its token and encryption key.
 fn detail(text: &str) -> String {
     let first_line = |text: &str| text.lines().next().unwrap_or_default().to_owned();
     match element(text, "Code") {

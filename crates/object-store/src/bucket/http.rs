@@ -1,4 +1,4 @@
-//! Requests of the library `object_store`, sent by the client that the rest of Ottla uses.
+//! Sends the `object_store` library's requests through Ottla's shared HTTP client.
 
 use std::error::Error;
 use std::time::Duration;
@@ -13,18 +13,19 @@ use object_store::client::{
     HttpResponse, HttpService,
 };
 
-/// Time for the head of an answer, and for each further piece of it.
+/// Timeout for the response headers and for each subsequent chunk of the body.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 
-/// Lowest rate at which the body of a request still arrives in time.
+/// The slowest upload rate that the request timeout allows for.
 const BYTES_PER_SECOND_MIN: u64 = 256 << 10;
 
-/// Connections to a store and to the services that hand out credentials.
+/// Connections to object storage and to credential services.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Connections(ottla_http_client::HttpClient);
 
 impl Connections {
-    /// Sends a request that the library lacks, once. Returns the status and the body of the response.
+    /// Sends a request that the library does not implement, without retries. Returns the response
+    /// status and body.
     pub(crate) async fn send(&self, request: HttpRequest) -> object_store::Result<(u16, String)> {
         let (head, body) = self.call(request).await.map_err(failure)?.into_parts();
         let body = body.bytes().await.map_err(failure)?;
@@ -32,17 +33,17 @@ impl Connections {
     }
 }
 
-/// A request without a body.
+/// Builds a request with no body.
 pub(crate) fn request(method: Method, uri: &str) -> object_store::Result<HttpRequest> {
     Request::builder().method(method).uri(uri).body(HttpRequestBody::empty()).map_err(failure)
 }
 
-/// A failure of one of our own requests, as an error of the library.
+/// Wraps the failure of a custom request in a library error.
 pub(crate) fn failure(source: impl Into<Box<dyn Error + Send + Sync>>) -> object_store::Error {
     object_store::Error::Generic { store: "HTTP", source: source.into() }
 }
 
-/// An error response to one of our own requests.
+/// Converts an error response to a custom request into a library error.
 pub(crate) fn unexpected(status: u16, body: &str) -> object_store::Error {
     failure(format!("status code: {status}: {body}"))
 }

@@ -1,4 +1,4 @@
-//! The operations in which the clouds differ.
+//! The operations that differ between cloud providers.
 
 use std::time::Duration;
 
@@ -11,7 +11,8 @@ use object_store::{ObjectStoreExt as _, Result, RetryConfig};
 use crate::Object;
 use crate::store::PAGE_OBJECTS;
 
-/// Repetitions of a request at once, and the time after which there is none. Longer outages are the caller's.
+/// Maximum number of immediate retries, which stop after `RETRY_TIME`. The caller must handle
+/// longer outages.
 const RETRIES: usize = 2;
 const RETRY_TIME: Duration = Duration::from_secs(10);
 
@@ -27,22 +28,23 @@ pub(crate) trait Client:
 
 impl<T: object_store::ObjectStore + MultipartStore + PaginatedListStore> Client for T {}
 
-/// One response to a listing, in the order of the keys' bytes. The keys include the store's prefix.
+/// One page of a listing, sorted by key in byte order. The keys include the configured prefix.
 pub(crate) struct Listing {
     pub objects: Vec<Object>,
-    /// The token for the next response; `None` at the end.
+    /// The continuation token, or `None` on the last page.
     pub next: Option<String>,
 }
 
 /// One bucket in one cloud.
 #[async_trait]
 pub(crate) trait Service: Send + Sync + 'static {
-    /// URL of the bucket for other programs, without a trailing slash.
+    /// Returns the bucket URL for use by other programs, without a trailing slash.
     fn url(&self) -> String;
 
     fn client(&self) -> &dyn Client;
 
-    /// Lists objects whose keys begin with `prefix`. The response may include objects up to `after`.
+    /// Lists objects whose keys start with `prefix`. The result may also include keys at or before
+    /// `after`.
     async fn list(
         &self,
         prefix: &str,
@@ -68,6 +70,6 @@ pub(crate) trait Service: Send + Sync + 'static {
         self.client().delete(path).await
     }
 
-    /// Ids of the uploads of a key that can be aborted.
+    /// Returns the IDs of a key's incomplete uploads that can be aborted.
     async fn unfinished_uploads(&self, path: &Path) -> Result<Vec<String>>;
 }

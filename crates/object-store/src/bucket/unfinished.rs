@@ -1,4 +1,4 @@
-//! Multipart uploads that nobody has completed, in S3 and Google Cloud Storage. The library has no request that lists them.
+//! Lists incomplete multipart uploads in S3 and Google Cloud Storage, which the library cannot do.
 
 use std::sync::Once;
 
@@ -38,13 +38,14 @@ impl UnfinishedUploads {
         Self { connections, address, permission, warned: Once::new() }
     }
 
-    /// The request for [`Self::list`], which the caller has to authorize.
+    /// Builds the request for [`Self::list`]. The caller must authorize it.
     pub(crate) fn request(&self, path: &Path) -> object_store::Result<HttpRequest> {
         let uri = format!("{}?prefix={}&uploads=", self.address, escaped(path.as_ref()));
         http::request(Method::GET, &uri)
     }
 
-    /// Ids of the first thousand uploads of a key. Warns once and returns none if they may not be listed.
+    /// Returns the IDs of up to 1,000 uploads for a key. If listing is not permitted, warns once
+    /// and returns an empty list.
     pub(crate) async fn list(
         &self,
         request: HttpRequest,
@@ -57,8 +58,9 @@ impl UnfinishedUploads {
                 self.warned.call_once(|| {
                     tracing::warn!(
                         bucket = self.address,
-                        "unfinished uploads cannot be listed, so their parts stay and are billed; allow \
-                         {}, or let a lifecycle rule abort them",
+                        "unfinished uploads cannot be listed, so their parts will remain and \
+                         incur storage charges; grant {}, or add a lifecycle rule that aborts \
+                         them",
                         self.permission
                     );
                 });

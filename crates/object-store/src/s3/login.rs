@@ -1,4 +1,4 @@
-//! The choice of credentials, in the order of Amazon's own clients.
+//! Selects S3 credentials in the same order as the AWS SDKs.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key, AwsCredential
 use super::profile::Profile;
 use crate::{Credentials, Secret, StoreSettings};
 
-/// Variables that name a service for credentials, or what it needs.
+/// Environment variables that configure a credential service.
 const SERVICES: [(&str, Key); 8] = [
     ("AWS_WEB_IDENTITY_TOKEN_FILE", Key::WebIdentityTokenFile),
     ("AWS_ROLE_ARN", Key::RoleArn),
@@ -20,7 +20,7 @@ const SERVICES: [(&str, Key); 8] = [
     ("AWS_EC2_METADATA_SERVICE_ENDPOINT", Key::MetadataEndpoint),
 ];
 
-/// Variables of which one is set where a web identity or a container has a role.
+/// Environment variables that indicate a web identity or container role.
 const ROLES: [&str; 3] = [
     "AWS_WEB_IDENTITY_TOKEN_FILE",
     "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
@@ -57,7 +57,7 @@ pub(super) fn add(
     Ok(builder)
 }
 
-/// The key in variables, or in a profile, which has the same names.
+/// Reads an access key from the environment or from a profile, which use the same names.
 pub(super) fn access_key<'v>(value: impl Fn(&str) -> Option<&'v str>) -> Option<Credentials> {
     let secret = |name| value(name).map(|text| Secret(text.to_owned()));
     Some(Credentials {
@@ -67,13 +67,14 @@ pub(super) fn access_key<'v>(value: impl Fn(&str) -> Option<&'v str>) -> Option<
     })
 }
 
-/// Converts an access key for the library, which puts its id and its token into headers.
+/// Converts an access key for the library, checking that its ID and token are valid in HTTP
+/// headers.
 pub(super) fn for_signing(credentials: Credentials) -> Result<AwsCredential, String> {
     let Credentials { key_id, secret, session_token } = credentials;
     let token = session_token.map(|token| token.0);
     let mut in_headers = key_id.chars().chain(token.as_deref().unwrap_or_default().chars());
     if !in_headers.all(|letter| letter.is_ascii_graphic()) {
-        return Err("the access key for S3 has spaces, or characters beyond ASCII".to_owned());
+        return Err("the access key for S3 contains spaces or non-ASCII characters".to_owned());
     }
     Ok(AwsCredential { key_id, secret_key: secret.0, token })
 }

@@ -1,4 +1,5 @@
-//! The access key in the profile file. The file is read again while the process runs, because tools renew temporary keys there.
+//! Reads an access key from the shared credentials file. The file is reloaded periodically, because
+//! tools refresh temporary keys in it.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -14,7 +15,7 @@ use tokio::time::Instant;
 use super::login::{access_key, for_signing};
 use crate::Environment;
 
-/// Time for which an access key is used before the file is read again.
+/// How long an access key is cached before the file is reloaded.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 
 /// One profile of a credentials file.
@@ -32,8 +33,8 @@ struct Cached {
 }
 
 impl Profile {
-    /// Reads the profile; `None` if the default profile has no access key. A profile that is named must have one: another
-    /// identity is not taken in its place.
+    /// Reads the profile. Returns `None` if the default profile has no access key. An explicitly
+    /// named profile without a key is an error, so that a different identity is never used instead.
     pub(super) fn open(environment: &Environment) -> Result<Option<Self>, String> {
         let path = environment.get("AWS_SHARED_CREDENTIALS_FILE").map(str::to_owned);
         let path = path.or_else(|| Some(format!("{}/.aws/credentials", environment.get("HOME")?)));
@@ -64,7 +65,8 @@ impl CredentialProvider for Profile {
         if cached.read_at.elapsed() >= REFRESH_INTERVAL {
             let path = self.path.clone();
             let name = self.name.clone();
-            // A tool may be rewriting the file just now. The previous key is used until the file has a complete one.
+            // A tool may be rewriting the file. Keep the previous key until the file contains a
+            // complete key.
             if let Ok(Ok(Some(renewed))) =
                 tokio::task::spawn_blocking(move || read(&path, &name)).await
             {
@@ -86,7 +88,7 @@ fn read(path: &str, name: &str) -> Result<Option<AwsCredential>, String> {
     access_key(|name| values.get(name).copied()).map(for_signing).transpose()
 }
 
-/// Values of one `[section]`, by their names in capitals.
+/// Returns the values in one `[section]`, keyed by uppercase name.
 fn section<'t>(text: &'t str, name: &str) -> BTreeMap<String, &'t str> {
     let mut values = BTreeMap::new();
     let mut is_inside = false;

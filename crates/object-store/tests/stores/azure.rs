@@ -1,4 +1,5 @@
-//! Responses of Azure Blob Storage that differ from those of S3, including some that Azurite never gives.
+//! Tests Azure Blob Storage responses that differ from S3's, including some that Azurite never
+//! returns.
 
 use std::sync::{Arc, mpsc};
 

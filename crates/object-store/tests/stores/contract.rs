@@ -1,4 +1,4 @@
-//! Behaviour that every store has.
+//! The behavior that every object storage backend must have.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Requests and responses of Google Cloud Storage that differ from those of S3.
+//! Tests Google Cloud Storage requests and responses that differ from S3's.
 
 use std::sync::{Arc, mpsc};
 

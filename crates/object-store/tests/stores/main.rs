@@ -1,4 +1,5 @@
-//! The contract of a store, on a folder and in memory. The tests of the binary put a real bucket to the same.
+//! Runs the object storage contract against the directory and in-memory backends. The binary's
+//! tests run it against a real bucket.
 
 mod azure;
 mod contract;
@@ -20,7 +21,7 @@ async fn a_folder_and_the_memory_keep_the_contract() {
     let url = format!("file://{}/not/there/yet", folder.path().display());
     let store = StoreSettings::new(&url, Environment::default()).open().expect("a folder");
     contract::check(store, 3).await;
-    // More objects than a page of a listing has.
+    // More objects than fit in one page of a listing.
     contract::check(MemoryStore::new(0, 0), 1500).await;
 }
 

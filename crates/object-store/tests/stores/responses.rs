@@ -1,4 +1,4 @@
-//! A bucket on a server that gives the same response to every request.
+//! Tests a bucket against a server that returns the same response to every request.
 
 use std::sync::{Arc, mpsc};
 
@@ -7,7 +7,7 @@ use ottla_object_store::{Environment, ObjectStore, StoreError, StoreSettings, li
 
 use crate::server::serve;
 
-/// The bucket, and the head of each request.
+/// Returns the bucket and a channel that receives each request's headers.
 fn bucket(status: u16, body: &str) -> (Arc<dyn ObjectStore>, mpsc::Receiver<String>) {
     let keys = [("AWS_ACCESS_KEY_ID", "id"), ("AWS_SECRET_ACCESS_KEY", "secret")];
     let mut settings = StoreSettings::new("s3://bucket", Environment::new(keys));

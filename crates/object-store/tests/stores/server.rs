@@ -1,10 +1,11 @@
-//! A scripted HTTP server on the loopback.
+//! A scripted HTTP server on the loopback interface.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpListener;
 use std::sync::mpsc;
 
-/// Responds to the head of each request with a status and a body. Returns the endpoint, and the heads.
+/// Starts a server that maps each request's headers to a status and body. Returns its endpoint and
+/// a channel that receives the headers.
 pub fn serve(
     respond: impl Fn(&str) -> (u16, String) + Send + 'static,
 ) -> (String, mpsc::Receiver<String>) {

@@ -1,4 +1,4 @@
-//! URLs and credentials of Azure and Google Cloud. Opening a store sends no request.
+//! Tests Azure and Google Cloud URLs and credentials. Opening a store sends no request.
 
 use ottla_object_store::{Encryption, Environment, StoreSettings};
 

@@ -1,14 +1,16 @@
-//! The comparison of a page of keys with `docs/`, for a test of the crate that has the keys:
+//! Compares a generated settings page with the file in `docs/`. Include it in a test of the crate
+//! that defines the settings:
 //! `#[path = "../../settings/tests/page/mod.rs"] mod page;`
 
 use std::path::Path;
 
-/// Compares a page of `docs/` with its wanted text, and writes it first when `cargo xtask docs` runs.
+/// Compares a page in `docs/` with its expected contents. Under `cargo xtask docs`, writes the page
+/// first.
 ///
 /// # Panics
-/// If the page is stale.
+/// Panics if the page is stale.
 pub fn check(file: &str, wanted: &str) {
-    // Tests run in the folder of their crate.
+    // Tests run in their crate's directory.
     let path = Path::new("../../docs").join(file);
     if std::env::var_os("OTTLA_WRITE_DOCS").is_some() {
         std::fs::write(&path, wanted).expect("docs can be written");

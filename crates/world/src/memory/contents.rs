@@ -1,4 +1,4 @@
-//! Contents of a file: in the page cache, on disk, and after a crash.
+//! Models a file's contents in the page cache, on disk and after a crash.
 use super::SeededRandom;
 use crate::Random;
 
@@ -15,7 +15,7 @@ pub(super) struct Contents {
     /// Changes since the last sync, in order.
     unsynced: Vec<ContentChange>,
     pub(super) modified_ms: i64,
-    /// Open handles: a file without a name lives as long as it has one.
+    /// Number of open handles. An unlinked file exists until its last handle is closed.
     pub(super) handles: usize,
 }
 
@@ -25,12 +25,13 @@ pub(super) enum ContentChange {
     Resize(usize),
 }
 
-/// Part of the unsynced changes that reaches the disk.
+/// Which of the unsynced changes reach the disk.
 #[derive(Clone, Copy)]
 enum Fate {
     Nothing,
     Everything,
-    /// Each piece of so many bytes as it was at some moment since the last sync.
+    /// Each block of this size independently keeps its contents from some point since the last
+    /// sync.
     Pieces(usize),
 }
 
@@ -47,19 +48,20 @@ impl Contents {
         }
     }
 
-    /// True when a power loss would leave the file as it is.
+    /// Returns true if a power failure would not change the file.
     pub(super) fn is_durable(&self) -> bool {
         self.unsynced.is_empty() && self.bytes == self.durable
     }
 
-    /// Power fails.
+    /// Simulates a power failure.
     pub(super) fn crash(&mut self, random: &SeededRandom) {
         self.write_back(random);
         self.bytes.clone_from(&self.durable);
     }
 
-    /// A sync fails: what should have become durable may or may not have, and no later sync will
-    /// try again. The page cache shows what was written, or what the platter has.
+    /// Simulates a failed sync. The unsynced changes may or may not reach the disk, and later syncs
+    /// do not retry them. The page cache either keeps the written data or reverts to the data on
+    /// disk.
     pub(super) fn fail_sync(&mut self, random: &SeededRandom) {
         self.write_back(random);
         if random.below(2) == 0 {
@@ -67,8 +69,9 @@ impl Contents {
         }
     }
 
-    /// Pages are written back in any order, whole or by sectors; the size is a matter of its own and
-    /// may be ahead of the pages, which are zero then, or behind.
+    /// Writes back pages or individual sectors in any order. The file size is persisted
+    /// independently, so it may cover unwritten pages, which read as zeros, or exclude written
+    /// pages.
     fn write_back(&mut self, random: &SeededRandom) {
         let changes = std::mem::take(&mut self.unsynced);
         if changes.is_empty() {
@@ -104,7 +107,7 @@ impl Contents {
                 > index
         };
         let mut size = self.durable.len();
-        // Blocks that a lost truncation has freed are not written.
+        // Blocks freed by a lost truncation are not written.
         let mut freed_from = usize::MAX;
         for (index, change) in changes.iter().enumerate() {
             let size_is_kept = index < sizes_kept;
@@ -149,7 +152,7 @@ fn put(bytes: &mut Vec<u8>, offset: usize, written: &[u8]) {
     bytes[offset..end].copy_from_slice(written);
 }
 
-/// A write in parts that each lie in one piece of the file.
+/// Splits a write at block boundaries.
 fn pieces(
     offset: usize,
     written: &[u8],

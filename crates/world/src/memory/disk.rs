@@ -1,8 +1,8 @@
-//! A disk in memory.
+//! An in-memory disk that gives fewer guarantees than most real file systems.
 //!
-//! Strict where real file systems are kind: bytes survive a crash once synced, names once their
-//! directory is synced. Of what was not synced a seed decides, page by page or sector by sector, and
-//! name by name; a size may be ahead of the bytes or behind.
+//! Data is guaranteed to survive a crash only once the file is synced, and a directory entry only
+//! once its directory is synced. The seed determines which unsynced pages, sectors and entries
+//! survive. A file's size may end up larger or smaller than its surviving data.
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind, IoSlice};
 use std::os::fd::BorrowedFd;
@@ -18,7 +18,7 @@ use super::names::{NameChange, Names, Node};
 use crate::Random;
 use crate::disk::{Disk, Entry, File, Lock, Metadata, OpenMode, Space};
 
-/// A disk in memory. Clones share it.
+/// An in-memory disk. Clones share the same state.
 #[derive(Clone, Debug)]
 pub struct MemoryDisk(Arc<Mutex<State>>);
 
@@ -27,10 +27,10 @@ struct State {
     names: Names,
     files: BTreeMap<u64, Contents>,
     next_file: u64,
-    /// Starts so far: a handle from before one is dead.
+    /// Number of restarts so far. A restart invalidates all earlier handles.
     starts: u64,
     locks: BTreeMap<PathBuf, u64>,
-    /// Files that a sync has failed for since the last start, unless they were written again.
+    /// Files that have had a failed sync since the last restart and have not been rewritten.
     failed_syncs: BTreeSet<PathBuf>,
     faults: FaultMap,
     countdown: Countdown,
@@ -38,7 +38,7 @@ struct State {
 }
 
 impl MemoryDisk {
-    /// An empty disk whose faults and crashes `seed` decides.
+    /// Creates an empty disk whose faults and crashes are determined by `seed`.
     pub fn new(seed: u64) -> MemoryDisk {
         MemoryDisk(Arc::new(Mutex::new(State {
             names: Names::new(),
@@ -53,8 +53,8 @@ impl MemoryDisk {
         })))
     }
 
-    /// Names that are not durable are lost in the reverse of the order in which they came, and in no
-    /// other, as file systems lose them that keep a journal of their names (ext4, XFS).
+    /// Persists directory changes in order, so that a crash loses only the most recent changes.
+    /// This models file systems with metadata journaling, such as ext4 and XFS.
     #[must_use]
     pub fn with_names_in_order(self) -> MemoryDisk {
         self.state().names.keep_order();
@@ -66,36 +66,38 @@ impl MemoryDisk {
         self.state().faults.set(faults);
     }
 
-    /// Sets the faults below `path`, in place of those elsewhere: one disk of several fails.
+    /// Overrides the faults under `path`, to simulate the failure of one of several disks.
     pub fn set_faults_under(&self, path: &Path, faults: Faults) {
         self.state().faults.set_under(path, faults);
     }
 
-    /// Number of changing operations so far: the count of [`MemoryDisk::stop_after`].
+    /// Returns the number of mutating operations so far, as counted by [`MemoryDisk::stop_after`].
     pub fn operations(&self) -> u64 {
         self.state().countdown.operations
     }
 
-    /// After so many more operations the machine stops in the middle of the next one: that one fails,
-    /// though it may have happened, and so does everything after it, until [`MemoryDisk::crash`] or
-    /// [`MemoryDisk::kill`] starts it again.
+    /// Allows `operations` more operations and then halts the machine during the next. That
+    /// operation fails but may have taken effect. All later operations fail until
+    /// [`MemoryDisk::crash`] or [`MemoryDisk::kill`] restarts the machine.
     pub fn stop_after(&self, operations: u64) {
         self.state().countdown.stop_after(operations);
     }
 
-    /// Files that a sync has failed for since the last start, and that were not written again since: they may show
-    /// bytes that are not on disk, and that no later sync writes.
+    /// Returns the files that have had a failed sync since the last restart and have not been
+    /// rewritten. Reading them may return bytes that are not on disk and that no later sync will
+    /// write.
     pub fn failed_syncs(&self) -> BTreeSet<PathBuf> {
         self.state().failed_syncs.clone()
     }
 
-    /// True when the machine has stopped.
+    /// Returns true if the machine has halted.
     pub fn is_stopped(&self) -> bool {
         self.state().countdown.is_stopped
     }
 
-    /// Power fails and comes back: unsynced pages and names are kept, torn or lost as the seed
-    /// decides. Handles and locks from before are dead, faults end.
+    /// Simulates a power failure and reboot. The seed determines whether unsynced pages and
+    /// directory entries are kept, torn or lost. Existing handles and locks become invalid, and
+    /// faults are cleared.
     pub fn crash(&self) {
         let state = &mut *self.state();
         state.names.crash(&state.random);
@@ -105,8 +107,8 @@ impl MemoryDisk {
         state.restart();
     }
 
-    /// The process is killed and started again: the page cache stays as it is. Handles and locks from
-    /// before are dead, faults end.
+    /// Simulates killing and restarting the process, which preserves the page cache. Existing
+    /// handles and locks become invalid, and faults are cleared.
     pub fn kill(&self) {
         self.state().restart();
     }
@@ -115,7 +117,7 @@ impl MemoryDisk {
         self.0.lock()
     }
 
-    /// Runs what changes the disk, unless the machine has stopped or stops now.
+    /// Runs a mutating operation, which fails if the machine has halted or halts during it.
     fn change<T>(&self, change: impl FnOnce(&mut State, Step) -> io::Result<T>) -> io::Result<T> {
         self.state().run(change)
     }
@@ -155,7 +157,7 @@ impl State {
         self.forget_unnamed();
     }
 
-    /// Drops files without a name or handle.
+    /// Drops files that are unlinked and have no open handle.
     fn forget_unnamed(&mut self) {
         let named = self.names.files();
         self.files.retain(|id, contents| contents.handles > 0 || named.contains(id));
@@ -177,7 +179,7 @@ impl State {
         self.files.values().map(|contents| contents.bytes.len() as u64).sum()
     }
 
-    /// Size to which the file may grow, up to `wanted`.
+    /// Returns the size that the file can grow to, up to `wanted`.
     fn room_for(&self, id: u64, wanted: usize, faults: &Faults) -> io::Result<usize> {
         let len = self.files[&id].bytes.len();
         if faults.capacity_bytes == 0 || wanted <= len {
@@ -383,7 +385,7 @@ impl Drop for MemoryLock {
 struct MemoryFile {
     disk: MemoryDisk,
     id: u64,
-    /// Path when it was opened, by which faults are looked up.
+    /// The path that the file was opened with, used to look up faults.
     path: PathBuf,
     start: u64,
     writable: bool,

@@ -1,30 +1,31 @@
-//! Faults of the disk, and stops of the machine.
+//! Injected disk faults and machine halts.
 use std::io;
 use std::path::{Path, PathBuf};
 
 use super::SeededRandom;
 use crate::Random;
 
-/// Faults and their frequency. The default is a perfect disk without limit.
+/// Faults and their frequency. The default is a fault-free disk with unlimited capacity.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Faults {
     /// One in this many writes fails with an IO error (0: none).
     pub write_error_one_in: u64,
     /// One in this many reads fails with an IO error (0: none).
     pub read_error_one_in: u64,
-    /// One in this many syncs fails with an IO error (0: none). A part of the unsynced bytes is on disk then
-    /// and the rest is dropped: the next sync succeeds without it.
+    /// One in this many syncs fails with an IO error (0: none). Some unsynced bytes reach the disk
+    /// and the rest are dropped, so the next sync succeeds without writing them.
     pub sync_error_one_in: u64,
     /// One in this many creations, renames and removals fails with an IO error (0: none).
     pub name_error_one_in: u64,
-    /// One in this many reads and writes does a part of its work (0: none).
+    /// One in this many reads and writes is short (0: none).
     pub short_one_in: u64,
-    /// Room for file bytes (0: no limit); a write that goes beyond is cut short there, and one that
-    /// begins beyond fails with `StorageFull`. A full disk may have no place for another name.
+    /// Capacity for file data (0: unlimited). A write that crosses the limit is short, and a write
+    /// that starts beyond it fails with `StorageFull`. Creating a file may also fail on a full
+    /// disk.
     pub capacity_bytes: u64,
-    /// Failed syncs report a full disk instead of a broken one.
+    /// Failed syncs return `StorageFull` instead of an IO error.
     pub sync_says_full: bool,
-    /// The machine stops when a sync of a file fails, so that the caller does not see the error.
+    /// The machine halts when a file sync fails, so the caller never sees the sync error.
     pub sync_error_stops: bool,
 }
 
@@ -45,7 +46,7 @@ impl FaultMap {
         self.under.push((path.to_owned(), faults));
     }
 
-    /// Faults of the longest path that contains `path`.
+    /// Returns the faults for the longest configured prefix of `path`.
     pub(super) fn at(&self, path: &Path) -> Faults {
         let below = self.under.iter().filter(|(root, _)| path.starts_with(root));
         let closest = below.max_by_key(|(root, _)| root.as_os_str().len());
@@ -53,7 +54,7 @@ impl FaultMap {
     }
 }
 
-/// Counts what changes the disk, and stops the machine in the middle of it.
+/// Counts mutating operations and halts the machine during a chosen operation.
 #[derive(Debug, Default)]
 pub(super) struct Countdown {
     pub(super) operations: u64,
@@ -61,22 +62,23 @@ pub(super) struct Countdown {
     pub(super) is_stopped: bool,
 }
 
-/// Extent of an operation.
+/// Whether an operation runs to completion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
-    /// The whole operation.
+    /// The operation completes normally.
     Whole,
-    /// The machine stops within it: it happens in part or as a whole, and its result is lost.
+    /// The machine halts during the operation. It may take partial or full effect, and its result
+    /// is lost.
     Last,
 }
 
 impl Countdown {
-    /// The machine stops in the operation that follows so many others.
+    /// Halts the machine after this many more operations have completed.
     pub(super) fn stop_after(&mut self, operations: u64) {
         self.left = Some(operations);
     }
 
-    /// The machine stops now.
+    /// Halts the machine immediately.
     pub(super) fn stop(&mut self) {
         self.is_stopped = true;
     }
@@ -108,12 +110,12 @@ impl Countdown {
     }
 }
 
-/// Error of every operation while the machine is stopped.
+/// Returns the error that every operation gets while the machine is halted.
 pub(super) fn stopped() -> io::Error {
     io::Error::other("the machine has stopped")
 }
 
-/// A sync fails, one time in so many.
+/// Fails a sync with the configured probability.
 pub(super) fn fail_sync(random: &SeededRandom, faults: &Faults) -> io::Result<()> {
     match fail(random, faults.sync_error_one_in) {
         Err(_) if faults.sync_says_full => Err(io::ErrorKind::StorageFull.into()),
@@ -121,7 +123,7 @@ pub(super) fn fail_sync(random: &SeededRandom, faults: &Faults) -> io::Result<()
     }
 }
 
-/// Fails with an IO error, one time in so many.
+/// Fails with an IO error with a probability of one in `one_in`.
 pub(super) fn fail(random: &SeededRandom, one_in: u64) -> io::Result<()> {
     if happens(random, one_in) { Err(io::Error::from_raw_os_error(5)) } else { Ok(()) }
 }

@@ -1,9 +1,11 @@
-//! Fakes for tests: a disk in memory with fsync semantics and faults, a clock moved by hand, random
-//! numbers from a seed.
+//! Test fakes: an in-memory disk with fsync semantics and fault injection, a manual clock, and
+//! seeded random numbers.
 //!
 //! # Layout
-//! - `disk`: the disk; `names`: its directories; `contents`: its files
-//! - `faults`: what goes wrong, and when the machine stops
+//! - `disk`: the disk
+//! - `names`: its directory entries
+//! - `contents`: its file contents
+//! - `faults`: injected faults and machine halts
 mod contents;
 mod disk;
 mod faults;

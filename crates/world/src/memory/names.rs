@@ -1,4 +1,4 @@
-//! Names: what directories hold, what of it is durable, and what a crash leaves.
+//! Models directory entries: which exist, which are durable and which survive a crash.
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -20,14 +20,14 @@ pub(super) enum NameChange {
     Rename(PathBuf, PathBuf),
 }
 
-/// Every name of the disk.
+/// All directory entries on the disk.
 #[derive(Debug)]
 pub(super) struct Names {
     current: BTreeMap<PathBuf, Node>,
     durable: BTreeMap<PathBuf, Node>,
     /// Changes that no directory sync has made durable, in the order in which they happened.
     pending: Vec<NameChange>,
-    /// Once one is lost, so is all that came later.
+    /// If set, losing one change also loses all later changes.
     in_order: bool,
 }
 
@@ -71,7 +71,7 @@ impl Names {
         self.pending.push(change);
     }
 
-    /// Makes the names in a directory durable.
+    /// Makes a directory's entries durable.
     pub(super) fn sync(&mut self, directory: &Path) {
         let (durable, pending): (Vec<_>, Vec<_>) = std::mem::take(&mut self.pending)
             .into_iter()
@@ -82,8 +82,8 @@ impl Names {
         self.pending = pending;
     }
 
-    /// Power fails: of the changes that are not durable any may be lost, and with one those that came
-    /// later and concern the same names. A rename is kept or lost as a whole.
+    /// Simulates a power failure. Any change that is not durable may be lost, along with later
+    /// changes to the same paths. Renames are atomic.
     pub(super) fn crash(&mut self, random: &SeededRandom) {
         let kept_of_eight = [0, 4, 7, 8][random.below(4) as usize];
         let mut lost: Vec<NameChange> = Vec::new();
@@ -99,7 +99,7 @@ impl Names {
         self.current = self.durable.clone();
     }
 
-    /// Files that a name stands for, or stood for and may again after a crash.
+    /// Returns the files that are linked now or could be linked again after a crash.
     pub(super) fn files(&self) -> BTreeSet<u64> {
         let added = self.pending.iter().filter_map(|change| match change {
             NameChange::Add(_, node) => Some(node),
@@ -150,14 +150,14 @@ impl NameChange {
         self.paths().any(|path| path.parent() == Some(directory))
     }
 
-    /// True when both concern one name, or a name and one below it.
+    /// Returns true if both changes affect the same path, or a path and its descendant.
     fn touches(&self, other: &NameChange) -> bool {
         let related = |one: &Path, other: &Path| one.starts_with(other) || other.starts_with(one);
         self.paths().any(|one| other.paths().any(|other| related(one, other)))
     }
 }
 
-/// A name is reachable only through its directories.
+/// Removes entries that are unreachable because an ancestor directory is missing.
 fn drop_orphans(names: &mut BTreeMap<PathBuf, Node>) {
     let known: BTreeSet<PathBuf> = names.keys().cloned().collect();
     names.retain(|name, _| name.ancestors().all(|ancestor| known.contains(ancestor)));

@@ -1,4 +1,5 @@
-//! The simulated disk keeps synced data, may lose the rest, and has faults on demand.
+//! Tests that the simulated disk keeps synced data, can lose unsynced data and injects faults on
+//! demand.
 use std::io::{ErrorKind, IoSlice};
 use std::path::Path;
 
@@ -181,7 +182,8 @@ fn one_directory_of_several_fails() {
     assert!(disk.open(Path::new("/two/new"), OpenMode::Create).is_err());
 }
 
-/// A later change of the same name never outlives an earlier one, and others come in any order.
+/// A change never survives if an earlier change to the same path is lost. Unrelated changes are
+/// lost independently.
 #[test]
 fn names_are_lost_in_any_order() {
     let mut seen = std::collections::BTreeSet::new();
@@ -232,7 +234,7 @@ fn crash_keeps_sizes_and_pages_independently() {
     assert!(ahead > 0 && behind > 0 && mixed > 0, "{ahead} {behind} {mixed}");
 }
 
-/// The two disks answer alike.
+/// The in-memory disk and the real disk behave the same.
 #[test]
 fn memory_and_real_agree() {
     let folder = tempfile::tempdir().unwrap();

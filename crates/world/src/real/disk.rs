@@ -1,4 +1,4 @@
-//! The file system of the machine, through `pread`, `pwritev` and friends.
+//! The real file system, accessed through `pread`, `pwritev` and related calls.
 use std::fs;
 use std::io::{self, ErrorKind, IoSlice};
 use std::os::fd::{AsFd, BorrowedFd};
@@ -14,7 +14,7 @@ use super::lock::RealLock;
 use crate::disk::{Disk, Entry, File, Lock, Metadata, OpenMode, Space};
 use crate::platform::uses_portable_io;
 
-/// The file system of the machine.
+/// The real file system.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RealDisk;
 
@@ -30,7 +30,8 @@ impl File for RealFile {
         if let [slice] = slices {
             return self.0.write_at(slice, offset);
         }
-        // Linux and macOS take at most 1,024 slices a call; the rest is for the caller's next one.
+        // Linux and macOS accept at most 1,024 slices per call. The caller writes the rest in its
+        // next call.
         let slices = &slices[..slices.len().min(1024)];
         Ok(rustix::io::pwritev(&self.0, slices, offset)?)
     }
@@ -62,7 +63,7 @@ impl File for RealFile {
         self.0.sync_all()
     }
 
-    // Other systems cannot tell, and keep the default of the trait.
+    // Other platforms cannot check this and use the trait's default.
     #[cfg(target_os = "linux")]
     fn is_in_memory(&self, range: std::ops::Range<u64>) -> bool {
         if uses_portable_io() {
@@ -75,8 +76,8 @@ impl File for RealFile {
                 position,
                 rustix::io::ReadWriteFlags::NOWAIT,
             );
-            // Only `EAGAIN` shows that the disk is needed. File systems without `RWF_NOWAIT` return other
-            // errors.
+            // Only `EAGAIN` means that the read would hit the disk. File systems without
+            // `RWF_NOWAIT` return other errors.
             !matches!(read, Err(Errno::AGAIN))
         };
         range.is_empty() || (is_there(range.start) && is_there(range.end - 1))
@@ -88,7 +89,8 @@ impl File for RealFile {
 }
 
 impl RealFile {
-    /// Reserves room only if the file has to grow. On macOS `fallocate` ends with `ftruncate`, which would cut a longer file.
+    /// Reserves space only if the file has to grow. On macOS, `fallocate` ends with `ftruncate`,
+    /// which would truncate a longer file.
     fn reserve_if_shorter(
         &self,
         len: u64,
@@ -99,7 +101,8 @@ impl RealFile {
 
     fn reserve(&self, len: u64) -> io::Result<()> {
         match rustix::fs::fallocate(&self.0, FallocateFlags::empty(), 0, len) {
-            // Some file systems cannot reserve room; Kafka makes a sparse file there too. The two codes differ on macOS.
+            // Some file systems cannot reserve space. Fall back to a sparse file, as Kafka does.
+            // The two error codes differ on macOS.
             Err(error) if [Errno::OPNOTSUPP, Errno::NOTSUP].contains(&error) => {
                 self.reserve_if_shorter(len, Self::set_len)
             }
@@ -210,7 +213,7 @@ mod tests {
         assert_eq!(file.len().unwrap(), 4096);
     }
 
-    /// `set_len` stands for the `fallocate` of macOS, which sets the length in both directions.
+    /// `set_len` stands in for macOS's `fallocate`, which can both grow and shrink a file.
     #[test]
     fn portable_allocation_keeps_the_contents_of_a_longer_file() {
         let file = file_with(b"records");

@@ -1,9 +1,12 @@
-//! Exclusive locks on files.
+//! Exclusive file locks.
 //!
-//! A record lock keeps other processes out: Apache Kafka takes the same kind, and NFS and SMB carry it to
-//! other machines. Within one process it holds nothing off, and it ends with the first descriptor of the file
-//! that is closed, so a table of locked files does that part. `flock` can't: over NFS and SMB it is a
-//! record lock of another owner, and a process would lock itself out.
+//! A POSIX record lock excludes other processes. Apache Kafka uses the same kind of lock, and NFS
+//! and SMB enforce it across machines. However, a record lock provides no exclusion within a
+//! process, and closing any descriptor for the file releases it. A table of locked files therefore
+//! provides exclusion within this process.
+//!
+//! `flock` cannot be used for that purpose. NFS and SMB implement it as a record lock with a
+//! different owner, so the process would conflict with itself.
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -30,10 +33,11 @@ pub(super) struct RealLock {
 }
 
 impl RealLock {
-    /// Takes the lock; `WouldBlock` when another process has it, or this one.
+    /// Takes the lock. Returns `WouldBlock` if this or another process holds it.
     pub(super) fn take(path: &Path) -> io::Result<RealLock> {
         let mut locked = LOCKED.lock();
-        // Before the file is opened: closing it again would end the lock that is held.
+        // Check before opening the file, because closing a second descriptor would release the
+        // existing lock.
         if fs::metadata(path).is_ok_and(|metadata| locked.contains(&id_of(&metadata))) {
             return Err(ErrorKind::WouldBlock.into());
         }
@@ -55,7 +59,8 @@ impl Lock for RealLock {}
 impl Drop for RealLock {
     fn drop(&mut self) {
         let mut locked = LOCKED.lock();
-        // Closed before the next one may open the file, whose lock would end with it.
+        // Close the file before another caller can open it, because a later close would release
+        // that caller's lock.
         drop(self.file.take());
         locked.remove(&self.id);
     }
@@ -65,7 +70,7 @@ fn id_of(metadata: &fs::Metadata) -> FileId {
     (metadata.dev(), metadata.ino())
 }
 
-// Only Linux shows a process its own record locks, and keeps them apart from `flock`.
+// Only Linux lets a process inspect its own record locks and keeps them independent of `flock`.
 #[cfg(target_os = "linux")]
 #[cfg(test)]
 mod tests {
@@ -77,8 +82,8 @@ mod tests {
         locks.lines().any(|line| line.contains("POSIX") && line.contains(&inode))
     }
 
-    /// Over NFS and SMB `flock` meets the record lock of its own process, and is refused. Here another descriptor
-    /// holds the `flock`, so that any attempt to take one is refused in the same way.
+    /// On NFS and SMB, `flock` fails because it conflicts with the process's own record lock. The
+    /// test simulates this by holding the `flock` on another descriptor.
     #[test]
     fn lock_succeeds_where_flock_is_refused() {
         let directory = tempfile::tempdir().unwrap();

@@ -1,10 +1,12 @@
-//! The operating system's limit on the open files of this process.
+//! The operating system's open file limit for this process.
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// `OPEN_MAX` of macOS: the soft limit that its manual for `setrlimit` recommends, and that a JVM sets there.
+/// macOS's `OPEN_MAX`, the soft limit that its `setrlimit` man page recommends and that the JVM
+/// sets.
 const OPEN_MAX: u64 = 10_240;
 
-/// Raises the soft limit on open files as far as the system allows, as a JVM does, and returns the limit in force.
+/// Raises the soft limit on open files as far as the system allows, as the JVM does, and returns
+/// the effective limit.
 pub fn raise_open_files_limit() -> u64 {
     let limit = getrlimit(Resource::Nofile);
     raise(limit, |soft| {
@@ -14,8 +16,9 @@ pub fn raise_open_files_limit() -> u64 {
 
 /// Tries the hard limit and then `OPEN_MAX`, and never lowers the soft limit.
 ///
-/// The hard limit of macOS is usually unlimited. Depending on its version, macOS refuses an unlimited soft limit or
-/// accepts it and enforces a smaller one, so only finite values are tried.
+/// On macOS, the hard limit is usually unlimited. Depending on its version, macOS either rejects an
+/// unlimited soft limit or accepts it and enforces a smaller limit, so only finite values are
+/// tried.
 fn raise(limit: Rlimit, mut try_set: impl FnMut(u64) -> bool) -> u64 {
     let Some(current) = limit.current else { return u64::MAX };
     let fallback = limit.maximum.is_none_or(|maximum| maximum > OPEN_MAX).then_some(OPEN_MAX);

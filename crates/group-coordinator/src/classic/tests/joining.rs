@@ -162,7 +162,7 @@ fn version_0_uses_the_session_timeout_for_rebalances() {
     let old = harness.joined(token);
     harness.sync(&old.member_id, 1, &[]);
     let (_, joining) = harness.join_new();
-    // The old member is removed after its session time-out at the latest.
+    // The old member is removed no later than its session timeout.
     harness.pass(SESSION_MS);
     assert_eq!(harness.joined(joining).members.len(), 1);
 }

@@ -1,4 +1,4 @@
-//! Classic groups, by their requests and responses.
+//! Tests classic groups through their requests and responses.
 
 mod describing;
 mod joining;

@@ -13,7 +13,7 @@ fn join_as(harness: &mut Harness, version: i16, instance: &str, member_id: &str)
     harness.ask(version, Body::JoinGroup(request))
 }
 
-/// Stable group of static members, with the join response of each, the leader first.
+/// Creates a stable group of static members. Returns their join responses, with the leader's first.
 fn stable(instances: &[&str]) -> (Harness, Vec<JoinGroupResponse>) {
     let mut harness = Harness::new(Config::default());
     let joins: Vec<_> =
@@ -26,7 +26,7 @@ fn stable(instances: &[&str]) -> (Harness, Vec<JoinGroupResponse>) {
     (harness, members)
 }
 
-/// Instance id, with which the member id begins.
+/// Returns the instance ID, which is the prefix of the member ID.
 fn instance_of(member: &JoinGroupResponse) -> String {
     member.member_id[..1].to_owned()
 }
@@ -59,7 +59,7 @@ fn restarted_static_leader_need_not_assign() {
     assert!(response.skip_assignment);
     assert_eq!(response.members.len(), 2);
 
-    // An older client gets the former leader's id, so that it doesn't assign.
+    // An older client gets the previous leader's ID so that it does not compute an assignment.
     let former = response.member_id;
     let join = join_as(&mut harness, 8, &instance, "");
     let response = harness.joined(join);

@@ -1,6 +1,7 @@
-//! Embedded consumer protocol: the consumer's metadata and assignment inside the classic protocol.
+//! The embedded consumer protocol: the subscriptions and assignments carried inside classic
+//! protocol messages.
 //!
-//! The bytes come from clients. Unreadable ones are answered with `UNKNOWN_SERVER_ERROR`, as in Kafka.
+//! The bytes come from clients. As in Kafka, malformed bytes result in `UNKNOWN_SERVER_ERROR`.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +19,8 @@ use crate::group::Metadata;
 /// Protocol type of Kafka's consumers.
 pub(in crate::consumer) const PROTOCOL_TYPE: &str = "consumer";
 
-/// Subscription in a JoinGroup request. All protocols of a member have the same one, so the first is read.
+/// Decodes the subscription in a JoinGroup request. All of a member's protocols carry the same
+/// subscription, so only the first is read.
 pub(in crate::consumer) fn subscription_of(
     request: &JoinGroupRequest,
 ) -> Result<ConsumerProtocolSubscription, ErrorCode> {
@@ -26,15 +28,15 @@ pub(in crate::consumer) fn subscription_of(
     read(&first.metadata).map_err(|_| ErrorCode::InconsistentGroupProtocol)
 }
 
-/// Reads a message whose version may be newer than any known one: it begins with the fields of the newest known
-/// version.
+/// Decodes a message. An unknown newer version is decoded as the latest known version, because it
+/// starts with the same fields.
 pub(in crate::consumer) fn read<M: Message>(bytes: &Bytes) -> Result<M, ErrorCode> {
     let (version, body) = split_number(bytes).map_err(|_| ErrorCode::UnknownServerError)?;
     let version = version.min(*M::VERSIONS.end());
     M::decode(&mut Reader::new(&body), version).map_err(|_| ErrorCode::UnknownServerError)
 }
 
-/// Assignment of a classic member, for its SyncGroup response.
+/// Encodes a classic member's assignment for its SyncGroup response.
 pub(in crate::consumer) fn assignment_of(
     member: &Member,
     metadata: &Metadata,
@@ -49,7 +51,7 @@ pub(in crate::consumer) fn assignment_of(
     )
 }
 
-/// Assignment in the version of the member's `subscription`.
+/// Encodes an assignment using the version of the member's `subscription`.
 pub(in crate::consumer) fn write<'a, Partitions: Iterator<Item = &'a i32>>(
     topics: impl Iterator<Item = (Uuid, Partitions)>,
     subscription: &Bytes,
@@ -68,7 +70,7 @@ pub(in crate::consumer) fn write<'a, Partitions: Iterator<Item = &'a i32>>(
     encode_numbered(version, version, &assignment).map_err(|_| ErrorCode::UnknownServerError)
 }
 
-/// Partitions of an assignment by topic id, without those of deleted topics.
+/// Returns an assignment's partitions by topic ID, omitting deleted topics.
 pub(in crate::consumer) fn partitions_of(
     assignment: &ConsumerProtocolAssignment,
     metadata: &Metadata,

@@ -1,7 +1,8 @@
-//! Classic members of a consumer group: JoinGroup, SyncGroup, Heartbeat and LeaveGroup.
+//! Handles JoinGroup, SyncGroup, Heartbeat and LeaveGroup for classic members of a consumer group.
 //!
-//! Such a member is reconciled like the others: its heartbeat tells it to join again, its join reports the partitions
-//! that it still owns, and its sync brings the present assignment. There is no leader, and no request waits.
+//! A classic member is reconciled like any other. Its heartbeat response tells it to rejoin, its
+//! join reports the partitions that it still owns, and its sync returns the current assignment.
+//! There is no leader, and no request waits for other members.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -28,13 +29,13 @@ use crate::coordinator::GroupCoordinator;
 use crate::group::CauseKind;
 use crate::request::{Caller, Response};
 
-/// First version in which a dynamic member must join with an id that the coordinator gave it.
+/// First version in which a dynamic member must join with an ID issued by the coordinator.
 const FIRST_VERSION_WITH_REQUIRED_MEMBER_ID: i16 = 4;
 
 /// Result of a join.
 pub(crate) enum Joined {
     Answer(JoinGroupResponse),
-    /// A member id was given out, and nothing else has changed.
+    /// A member ID was issued and nothing else changed.
     MemberId(String),
 }
 
@@ -93,7 +94,8 @@ impl GroupCoordinator {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
         let mut draft = Draft::new(self, now, group.clone());
-        // A member that is revoking partitions has joined already: it finishes that first.
+        // A member that is revoking partitions has already rejoined and must finish the revocation
+        // first.
         let must_join = group.target_epoch > member.epoch && member.state != MemberState::Unrevoked;
         let response = if must_join {
             draft.expect_join(&member);
@@ -197,7 +199,8 @@ impl ConsumerGroup {
 }
 
 impl Draft<'_> {
-    /// Joins a classic member. Returns it, and whether the group is downgraded with this join.
+    /// Adds or updates a classic member. Returns the member and whether this join downgrades the
+    /// group.
     fn join_classic(
         &mut self,
         member_id: &str,
@@ -263,7 +266,7 @@ impl Draft<'_> {
         }
     }
 
-    /// Partitions that the member reports as its own, without those of deleted topics.
+    /// Returns the partitions that the member reports owning, omitting deleted topics.
     fn claimed(&self, subscription: &ConsumerProtocolSubscription) -> Vec<TopicPartitions> {
         let topics = subscription.owned_partitions.iter().filter_map(|topic| {
             Some(TopicPartitions {
@@ -275,7 +278,7 @@ impl Draft<'_> {
         topics.collect()
     }
 
-    /// Starts the deadline of a member that must join again, unless it runs already.
+    /// Starts the member's rejoin timer, unless it is already running.
     fn expect_join(&mut self, member: &Member) {
         let deadline = self.after(member.rebalance_timeout_ms);
         self.group.soft.set(&member.id, |timers| {
@@ -304,7 +307,7 @@ fn update(
         member.rebalance_timeout_ms = request.rebalance_timeout_ms;
     }
     member.topics = subscription.topics.iter().cloned().collect();
-    // The classic protocol has no regular expressions on the server.
+    // The classic protocol does not support server-side regular expressions.
     member.regex = Some(String::new());
     member.client_id.clone_from(&caller.client_id);
     member.client_host.clone_from(&caller.client_host);

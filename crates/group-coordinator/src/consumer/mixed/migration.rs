@@ -1,5 +1,6 @@
-//! Online migration: a classic group is upgraded when the first member of the consumer protocol joins, and a consumer
-//! group is downgraded when the last one leaves and classic members are left.
+//! Online migration between the group protocols. A classic group is upgraded when the first member
+//! that uses the consumer protocol joins. A consumer group is downgraded when the last such member
+//! leaves and classic members remain.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,7 +24,8 @@ use crate::group::CauseKind;
 use crate::record::Record;
 
 impl GroupCoordinator {
-    /// Upgrades a classic group. Its members keep their partitions; those that wait in a join or sync must join again.
+    /// Upgrades a classic group. Members keep their partitions, but any member with a pending join
+    /// or sync must rejoin.
     pub(in crate::consumer) fn upgrade(
         &self,
         classic: &ClassicGroup,
@@ -35,7 +37,7 @@ impl GroupCoordinator {
             return Ok(draft);
         }
         self.check_upgrade(classic)?;
-        let reason = "a member of the consumer protocol joins a classic group";
+        let reason = "a member using the consumer protocol joined a classic group";
         draft.causes.push(CauseKind::Upgraded.alone(reason));
         let generation = classic.generation();
         let mut members = Vec::new();
@@ -62,8 +64,8 @@ impl GroupCoordinator {
         Ok(draft)
     }
 
-    /// Hash of the topics that the classic assignment covers. Its leader may not know of new partitions yet: the hash
-    /// then matches no metadata, so that everything is assigned anew.
+    /// Returns the metadata hash for the classic assignment. If the leader was unaware of new
+    /// partitions, returns a hash that matches no metadata, which forces a new assignment.
     fn assigned_topics_hash(&self, group: &ConsumerGroup, members: &[(Member, Assignment)]) -> i64 {
         let (metadata, topics) = (self.metadata(), group.subscribed_topics());
         let is_whole = topics.iter().filter_map(|topic| metadata.id_of(topic)).all(|topic| {
@@ -166,7 +168,8 @@ impl Draft<'_> {
             && count <= self.config.members_max()
     }
 
-    /// Decision that downgrades the group to the remaining members, which must join again.
+    /// Returns the decision that removes `leaving` and downgrades the group. The remaining members
+    /// must rejoin.
     pub(in crate::consumer) fn downgrade_without(
         self,
         leaving: &BTreeSet<String>,
@@ -174,8 +177,9 @@ impl Draft<'_> {
         self.downgrade_to(leaving, true)
     }
 
-    /// Decision that downgrades the group with all members. They need not join again if each has exactly its target
-    /// assignment; otherwise a member could get partitions that another one has yet to revoke.
+    /// Returns the decision that downgrades the group with all its members. They must rejoin unless
+    /// each has exactly its target assignment, because a member could otherwise receive partitions
+    /// that another has not yet revoked.
     pub(in crate::consumer) fn downgrade(self) -> Decision<GroupCoordinator> {
         let must_rebalance = self.group.state() != State::Stable;
         self.downgrade_to(&BTreeSet::new(), must_rebalance)
@@ -189,7 +193,8 @@ impl Draft<'_> {
         let staying = self.group.members.values().filter(|member| !leaving.contains(&member.id));
         let members: Vec<Arc<Member>> = staying.cloned().collect();
         let downgraded = members.iter().map(|member| self.downgraded(member));
-        // Members with the epoch from before this decision must join again, and not consider themselves fenced.
+        // Use the epoch from before this decision, so that members still at that epoch are told to
+        // rejoin rather than fenced.
         let mut classic = ClassicGroup::downgraded(
             self.group.id.clone(),
             self.epoch_before,
@@ -198,8 +203,8 @@ impl Draft<'_> {
         );
         for member in &members {
             let metadata = classic.metadata_of(&member.id);
-            // Members that must join again keep their partitions until then, in case the group is upgraded again
-            // before.
+            // Members keep their partitions until they rejoin, in case the group is upgraded again
+            // in the meantime.
             let partitions = match must_rebalance {
                 true => member.owned_by_topic(),
                 false => Assignment::clone(&self.group.target_of(&member.id)),
@@ -213,7 +218,7 @@ impl Draft<'_> {
         self.forget_group();
         let mut draft = classic::Draft::new(self.config, self.now, self.wall_time, classic);
         self.causes.into_iter().for_each(|cause| draft.note(cause));
-        draft.note(CauseKind::Downgraded.alone("only members of the classic protocol are left"));
+        draft.note(CauseKind::Downgraded.alone("only members using the classic protocol remain"));
         if must_rebalance {
             draft.prepare_rebalance();
         } else {

@@ -1,8 +1,8 @@
-//! Classic members in groups of the consumer protocol.
+//! Support for classic members in consumer groups.
 //!
 //! # Layout
-//! - `members`: requests of classic members
-//! - `migration`: upgrade and downgrade of groups
+//! - `members`: requests from classic members
+//! - `migration`: group upgrades and downgrades
 //! - `embedded`: the embedded consumer protocol
 mod embedded;
 mod members;

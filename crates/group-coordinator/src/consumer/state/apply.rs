@@ -1,7 +1,8 @@
-//! Effect of each record on a consumer group.
+//! Applies records to a consumer group.
 //!
-//! The owner of a partition is kept by member, not by epoch: a compacted log has the records of the former and the
-//! present owner in any order, and the last one is right.
+//! Partition ownership is tracked by member rather than by epoch. A compacted log can hold the
+//! records of the previous and current owners in either order, and the last record to claim a
+//! partition wins.
 
 use std::sync::Arc;
 
@@ -14,7 +15,7 @@ use super::group::{ConsumerGroup, Counts, Resolved};
 use super::member::{Assignment, LEAVE, Member, MemberState, Owned};
 use crate::record::ConsumerRecord;
 
-/// Target epoch after its tombstone.
+/// The assignment epoch after the target assignment has been deleted.
 const NO_TARGET: i32 = -1;
 
 impl ConsumerGroup {
@@ -136,7 +137,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// Takes a member out, with its share in all counts. [`ConsumerGroup::insert`] puts it back.
+    /// Removes a member and subtracts it from all counters. [`ConsumerGroup::insert`] puts it back.
     fn take(&mut self, member_id: &str) -> Option<Member> {
         let member = Arc::unwrap_or_clone(self.members.remove(member_id)?);
         for topic in &member.topics {

@@ -1,7 +1,8 @@
-//! State of a consumer group: members, target assignment and current assignment.
+//! The state of a consumer group: its members, target assignment and current assignment.
 //!
-//! Hard state comes from records, and [`ConsumerGroup::apply`] alone changes it; [`SoftState`] may be lost in a
-//! restart. Everything lies in persistent maps, so that a decision can work on a cheap copy.
+//! Hard state comes from records and is changed only by [`ConsumerGroup::apply`]. [`SoftState`] may
+//! be lost on restart. Everything is held in persistent maps, so a decision can work on a cheap
+//! copy.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,7 +28,7 @@ pub enum State {
 }
 
 impl State {
-    /// Name in responses.
+    /// Returns the state name used in responses.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -43,12 +44,12 @@ impl State {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Resolved {
     pub(crate) topics: BTreeSet<String>,
-    /// Version of the metadata that was matched.
+    /// The metadata version that the expression was resolved against.
     pub(crate) version: i64,
     pub(crate) resolved_at: Millis,
 }
 
-/// Number of members by a common property.
+/// Number of members that share each value of a property.
 pub(in crate::consumer) type Counts = OrdMap<String, usize>;
 
 /// A consumer group with its hard and soft state.
@@ -60,13 +61,14 @@ pub(crate) struct ConsumerGroup {
     /// Hash of the subscribed topics at the last group epoch.
     pub(in crate::consumer) metadata_hash: i64,
     pub(in crate::consumer) target_epoch: i32,
-    /// Wall time at which the target assignment was computed; zero if unknown or never.
+    /// Wall-clock time at which the target assignment was computed, or zero if it is unknown or
+    /// there is none.
     pub(in crate::consumer) target_since: Millis,
     pub(in crate::consumer) target: OrdMap<String, Arc<Assignment>>,
     pub(in crate::consumer) members: OrdMap<String, Arc<Member>>,
     /// Member ids by group instance id.
     pub(in crate::consumer) static_members: OrdMap<String, String>,
-    /// Owner of each partition, also while it has yet to revoke it.
+    /// Owner of each partition, including partitions pending revocation.
     pub(in crate::consumer) owners: OrdMap<(Uuid, i32), Arc<str>>,
     pub(in crate::consumer) resolved: OrdMap<String, Arc<Resolved>>,
     /// Subscriptions by topic name.
@@ -77,7 +79,7 @@ pub(crate) struct ConsumerGroup {
     /// Assignment protocols of classic members.
     pub(in crate::consumer) classic_protocols: Counts,
     pub(in crate::consumer) classic_members: usize,
-    /// Set if Kafka before 4.1 has left a record that must be deleted.
+    /// Whether the log holds an obsolete record, written by Kafka before 4.1, that must be deleted.
     pub(in crate::consumer) has_partition_metadata: bool,
     pub(in crate::consumer) soft: SoftState,
 }
@@ -137,7 +139,7 @@ impl ConsumerGroup {
         self.member(self.static_members.get(instance_id)?)
     }
 
-    /// Target assignment of a member.
+    /// Returns a member's target assignment.
     pub(in crate::consumer) fn target_of(&self, member_id: &str) -> Arc<Assignment> {
         self.target.get(member_id).cloned().unwrap_or_default()
     }
@@ -158,20 +160,20 @@ impl ConsumerGroup {
             || self.resolved.values().any(|resolved| resolved.topics.contains(topic))
     }
 
-    /// Topics that the group subscribes to, by name or by expression.
+    /// Returns the topics that the group subscribes to, by name or by regular expression.
     pub(in crate::consumer) fn subscribed_topics(&self) -> BTreeSet<&str> {
         let matched = self.resolved.values().flat_map(|resolved| &resolved.topics);
         self.topics.keys().chain(matched).map(String::as_str).collect()
     }
 
-    /// Topics that a member subscribes to, by name or by expression.
+    /// Returns the topics that a member subscribes to, by name or by regular expression.
     pub(in crate::consumer) fn topics_of<'a>(&'a self, member: &'a Member) -> BTreeSet<&'a str> {
         let resolved = member.regex().and_then(|regex| self.resolved.get(regex));
         let matched = resolved.into_iter().flat_map(|resolved| &resolved.topics);
         member.topics.iter().chain(matched).map(String::as_str).collect()
     }
 
-    /// Number of members that subscribe by this expression.
+    /// Counts the members that subscribe with this regular expression.
     pub(in crate::consumer) fn regex_subscribers(&self, regex: &str) -> usize {
         self.regexes.get(regex).copied().unwrap_or(0)
     }
@@ -185,14 +187,14 @@ impl ConsumerGroup {
         }
     }
 
-    /// Assignor that most members ask for; the first by name wins a tie.
+    /// Returns the assignor requested by the most members. Ties are broken alphabetically.
     pub(in crate::consumer) fn preferred_assignor(&self) -> Option<&str> {
         let most = self.assignors.values().copied().max()?;
         let winner = self.assignors.iter().find(|(_, count)| **count == most)?;
         Some(winner.0)
     }
 
-    /// Returns true if the member waits for a partition that another member still owns.
+    /// Returns true if the member is waiting for a partition that another member still owns.
     pub(in crate::consumer) fn is_waiting(&self, member: &Member) -> bool {
         let target = self.target_of(&member.id);
         target.iter().any(|(topic, partitions)| {
@@ -204,7 +206,7 @@ impl ConsumerGroup {
         })
     }
 
-    /// Returns true if a classic member with these protocols can join the other classic ones.
+    /// Returns true if all classic members support at least one of these protocols in common.
     pub(in crate::consumer) fn supports_classic<'a>(
         &self,
         mut names: impl Iterator<Item = &'a str>,
@@ -221,7 +223,7 @@ impl ConsumerGroup {
         self.classic_members == self.members.len()
     }
 
-    /// Partitions of each member, without their topics.
+    /// Returns the partition numbers that each member owns, ignoring topics.
     #[cfg(test)]
     pub(crate) fn owners(&self) -> std::collections::BTreeMap<&str, BTreeSet<i32>> {
         let owned = |member: &Member| member.owned().map(|(_, partition)| partition).collect();
@@ -238,7 +240,7 @@ impl ConsumerGroup {
         self.epoch
     }
 
-    /// The group without its soft state.
+    /// Returns a copy of the group without its soft state.
     #[cfg(test)]
     pub(crate) fn hard_state(&self) -> Self {
         Self { soft: SoftState::default(), ..self.clone() }

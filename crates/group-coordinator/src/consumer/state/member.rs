@@ -1,6 +1,8 @@
-//! State of a member: identity, subscription, current assignment and partitions to revoke.
+//! The state of a member: its identity, subscription, current assignment and partitions pending
+//! revocation.
 //!
-//! All of it is hard state, in two records: [`Member::subscription_record`] and [`Member::assignment_record`].
+//! All of it is hard state, stored in two records: [`Member::subscription_record`] and
+//! [`Member::assignment_record`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,15 +13,16 @@ use ottla_wire::messages::{
     ConsumerGroupCurrentMemberAssignmentValue, ConsumerGroupMemberMetadataValue,
 };
 
-/// Assigned partitions by topic, without empty topics.
+/// Assigned partitions by topic. Topics with no partitions are omitted.
 pub(crate) type Assignment = BTreeMap<Uuid, BTreeSet<i32>>;
 
-/// Partitions of a member by topic, each with the epoch in which it was assigned. Without empty topics.
+/// A member's partitions by topic, each with the epoch in which it was assigned. Topics with no
+/// partitions are omitted.
 pub(crate) type Owned = BTreeMap<Uuid, BTreeMap<i32, i32>>;
 
-/// Member epoch of a heartbeat that leaves the group.
+/// The epoch that a member sends to leave the group.
 pub(crate) const LEAVE: i32 = -1;
-/// Member epoch of a heartbeat with which a static member leaves for a while.
+/// The epoch that a static member sends to leave temporarily.
 pub(crate) const LEAVE_STATIC: i32 = -2;
 
 /// State of a member's reconciliation.
@@ -29,7 +32,7 @@ pub(crate) enum MemberState {
     Stable,
     /// The member must revoke partitions first.
     Unrevoked,
-    /// The member waits for partitions that others have yet to revoke.
+    /// The member is waiting for partitions that other members have not yet revoked.
     Unreleased,
     /// Written by a newer version.
     Unknown(i8),
@@ -63,7 +66,8 @@ pub(crate) struct Member {
     pub(crate) client_id: String,
     pub(crate) client_host: String,
     pub(crate) topics: BTreeSet<String>,
-    /// Empty for none. Clients without support for expressions leave it empty; old records have null.
+    /// Empty if there is no regular expression, including for clients that do not support them.
+    /// Null in old records.
     pub(crate) regex: Option<String>,
     pub(crate) rebalance_timeout_ms: i32,
     pub(crate) assignor: Option<String>,
@@ -73,12 +77,12 @@ pub(crate) struct Member {
     pub(crate) previous_epoch: i32,
     pub(crate) state: MemberState,
     pub(crate) assigned: Owned,
-    /// Partitions to revoke, still owned.
+    /// Partitions pending revocation, which the member still owns.
     pub(crate) revoking: Owned,
 }
 
 impl Member {
-    /// A member with nothing but its id.
+    /// Creates a member with only an ID.
     pub(crate) fn new(id: String) -> Self {
         Self {
             id,
@@ -99,7 +103,7 @@ impl Member {
         }
     }
 
-    /// Regular expression of the subscription.
+    /// Returns the subscribed regular expression, if any.
     pub(crate) fn regex(&self) -> Option<&str> {
         self.regex.as_deref().filter(|regex| !regex.is_empty())
     }
@@ -108,7 +112,7 @@ impl Member {
         self.classic.is_some()
     }
 
-    /// Assignment protocol of a classic member: its first one.
+    /// Returns a classic member's preferred assignment protocol.
     pub(crate) fn classic_protocol(&self) -> Option<&str> {
         let protocols = &self.classic.as_ref()?.supported_protocols;
         protocols.first().map(|protocol| protocol.name.as_str())
@@ -118,20 +122,21 @@ impl Member {
         self.state == MemberState::Stable && self.epoch == target_epoch
     }
 
-    /// Epoch in which a partition was assigned to the member; `None` if it is not the member's.
+    /// Returns the epoch in which a partition was assigned to the member, or `None` if the member
+    /// does not own it.
     pub(crate) fn assignment_epoch(&self, topic: Uuid, partition: i32) -> Option<i32> {
         let epoch_in = |owned: &Owned| owned.get(&topic)?.get(&partition).copied();
         epoch_in(&self.assigned).or_else(|| epoch_in(&self.revoking))
     }
 
-    /// All partitions of the member, including those to revoke.
+    /// Returns all of the member's partitions, including those pending revocation.
     pub(crate) fn owned(&self) -> impl Iterator<Item = (Uuid, i32)> {
         self.assigned.iter().chain(&self.revoking).flat_map(|(topic, partitions)| {
             partitions.keys().map(move |partition| (*topic, *partition))
         })
     }
 
-    /// As [`Member::owned`], by topic.
+    /// Like [`Member::owned`], but grouped by topic.
     pub(crate) fn owned_by_topic(&self) -> Assignment {
         let mut owned = Assignment::new();
         for (topic, partition) in self.owned() {
@@ -140,7 +145,7 @@ impl Member {
         owned
     }
 
-    /// Applies the record of identity and subscription.
+    /// Applies the member metadata record.
     pub(crate) fn read_subscription(&mut self, value: &ConsumerGroupMemberMetadataValue) {
         self.instance_id.clone_from(&value.instance_id);
         self.rack_id.clone_from(&value.rack_id);
@@ -153,7 +158,7 @@ impl Member {
         self.classic = value.classic_member_metadata.as_ref().map(detached);
     }
 
-    /// Applies the record of the current assignment.
+    /// Applies the current assignment record.
     pub(crate) fn read_assignment(&mut self, value: &ConsumerGroupCurrentMemberAssignmentValue) {
         self.epoch = value.member_epoch;
         self.previous_epoch = value.previous_member_epoch;
@@ -162,7 +167,7 @@ impl Member {
         self.revoking = read_owned(&value.partitions_pending_revocation, value.member_epoch);
     }
 
-    /// Record of identity and subscription.
+    /// Returns the member metadata record, which holds the identity and subscription.
     pub(crate) fn subscription_record(&self) -> ConsumerGroupMemberMetadataValue {
         ConsumerGroupMemberMetadataValue {
             instance_id: self.instance_id.clone(),
@@ -178,7 +183,7 @@ impl Member {
         }
     }
 
-    /// Record of the current assignment.
+    /// Returns the current assignment record.
     pub(crate) fn assignment_record(&self) -> ConsumerGroupCurrentMemberAssignmentValue {
         ConsumerGroupCurrentMemberAssignmentValue {
             member_epoch: self.epoch,
@@ -200,7 +205,8 @@ fn detached(classic: &ClassicMemberMetadata) -> ClassicMemberMetadata {
     classic
 }
 
-/// Records from before Kafka 4.3 have no assignment epochs: the member epoch stands in for them.
+/// Reads the partitions in a record. Records from before Kafka 4.3 have no assignment epochs, so
+/// the member epoch is used instead.
 fn read_owned(topics: &[TopicPartitions], member_epoch: i32) -> Owned {
     let topics = topics.iter().filter(|topic| !topic.partitions.is_empty()).map(|topic| {
         let epochs = topic.assignment_epochs.as_deref();

@@ -1,8 +1,8 @@
-//! State of a consumer group, and the effect of each record.
+//! Consumer group state and how records are applied to it.
 //!
 //! # Layout
-//! - [`group`], [`member`]: hard state, and `apply`, which alone changes it
-//! - [`soft_state`]: timers and other state that a restart may lose
+//! - [`group`], [`member`]: hard state, which only `apply` changes
+//! - [`soft_state`]: timers and other state that may be lost on restart
 mod apply;
 mod group;
 mod member;

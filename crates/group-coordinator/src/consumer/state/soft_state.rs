@@ -1,4 +1,4 @@
-//! Soft state of a consumer group: deadlines of its members, and work that is due.
+//! The soft state of a consumer group: member deadlines and scheduled work.
 
 use imbl::OrdMap;
 use ottla_machine::Millis;
@@ -8,13 +8,13 @@ use crate::request::VisibleTopics;
 /// Deadlines at which a member is removed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::consumer) struct Timers {
-    /// Session: renewed by each heartbeat.
+    /// The session deadline, which each heartbeat extends.
     pub(in crate::consumer) session: Option<Millis>,
-    /// Rebalance time-out, and the epoch that the member must leave by revoking partitions.
+    /// The deadline for revoking partitions, and the member epoch that it applies to.
     pub(in crate::consumer) revocation: Option<(Millis, i32)>,
-    /// Rebalance time-out of a classic member that must join again.
+    /// The deadline for a classic member to rejoin, set from its rebalance timeout.
     pub(in crate::consumer) join: Option<Millis>,
-    /// Rebalance time-out of a classic member that must sync.
+    /// The deadline for a classic member to sync, set from its rebalance timeout.
     pub(in crate::consumer) sync: Option<Millis>,
 }
 
@@ -29,13 +29,15 @@ impl Timers {
 #[cfg_attr(test, derive(PartialEq))]
 pub(crate) struct SoftState {
     timers: OrdMap<String, Timers>,
-    /// Lower bound of all deadlines. It is not raised when deadlines move, and is computed anew when it is due.
+    /// Lower bound on all deadlines. It is recomputed when it expires, not when a deadline is
+    /// extended.
     wake_at: Option<Millis>,
-    /// Version of the metadata that the topic hash was last compared with, and the group epoch then.
+    /// The metadata version and group epoch at which the topic hash was last checked.
     pub(in crate::consumer) compared: Option<(i64, i32)>,
-    /// Time to match regular expressions against the cluster's topics.
+    /// When to resolve regular expressions against the cluster's topics.
     pub(in crate::consumer) resolve_at: Option<Millis>,
-    /// The topics that they may match: those that the sender of the last heartbeat may describe.
+    /// The topics that the sender of the last heartbeat is authorized to describe. Regular
+    /// expressions match only these topics.
     pub(in crate::consumer) visible_topics: VisibleTopics,
     /// Set if a member had not reached its target assignment when the group last changed.
     pub(in crate::consumer) is_rebalancing: bool,
@@ -50,7 +52,7 @@ impl SoftState {
         self.timers.get(member_id).copied().unwrap_or_default()
     }
 
-    /// Members with a passed deadline.
+    /// Returns the members with an expired deadline.
     pub(in crate::consumer) fn due(&self, now: Millis) -> impl Iterator<Item = (&String, &Timers)> {
         self.timers.iter().filter(move |(_, timers)| timers.first().is_some_and(|at| at <= now))
     }

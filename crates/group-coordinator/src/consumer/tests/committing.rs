@@ -64,7 +64,7 @@ fn commits_and_fetches_are_checked_by_member_epoch() {
     }
 }
 
-/// KIP-1251: a member may commit partitions that it still has with an older epoch.
+/// KIP-1251: a member can use an older epoch to commit offsets for partitions that it still owns.
 #[test]
 fn older_epoch_is_valid_for_partitions_of_that_epoch() {
     let mut harness = harness();

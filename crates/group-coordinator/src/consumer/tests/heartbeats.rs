@@ -10,7 +10,7 @@ fn join(member_id: &str) -> ConsumerGroupHeartbeatRequest {
     Consumer::new(member_id, &["a"]).full()
 }
 
-/// Codes and messages of Apache Kafka 4.3.1.
+/// The error codes and messages match Apache Kafka 4.3.1.
 #[test]
 fn invalid_heartbeats_are_refused() {
     let request = join("m");
@@ -196,7 +196,7 @@ fn wrong_member_epochs_are_fenced() {
         response.error_message.as_deref(),
         Some("Member other is not a member of group group.")
     );
-    // The response with epoch 2 was lost: the member still has the epoch before.
+    // The response with epoch 2 was lost, so the member still has the previous epoch.
     let lost = ConsumerGroupHeartbeatRequest { member_epoch: 0, ..member.full() };
     let lost = ConsumerGroupHeartbeatRequest { topic_partitions: Some(Vec::new()), ..lost };
     assert_eq!(harness.consumer_heartbeat(lost).member_epoch, 2);
@@ -270,7 +270,7 @@ fn created_deleted_and_larger_topics_are_reassigned() {
     harness.set_topics(&[("b", 2), ("later", 1)]);
     harness.settle(&mut [&mut member]);
     assert_eq!((member.owns("a").len(), member.owns("later")), (0, vec![0]));
-    // A topic without subscribers changes no epoch.
+    // A topic without subscribers does not bump the epoch.
     let epoch = harness.describe().group_epoch;
     harness.set_topics(&[("b", 20), ("later", 1)]);
     harness.settle(&mut [&mut member]);
@@ -322,7 +322,7 @@ fn full_group_refuses_new_members() {
     assert_eq!(harness.consumer_heartbeat(join("one")).error_code, 0, "members may join again");
 }
 
-/// KAFKA-20434: static members may all return with another assignor, and nothing else has changed.
+/// KAFKA-20434: all static members may rejoin with a different assignor and no other change.
 #[test]
 fn changed_assignor_preference_causes_a_new_assignment() {
     let mut harness = harness();

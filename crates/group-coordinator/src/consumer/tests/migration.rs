@@ -83,7 +83,7 @@ fn classic_group_is_upgraded_and_downgraded_online() {
     assert_eq!((types.len(), types.iter().sum::<i8>()), (2, 1), "one of each protocol");
     assert_eq!(consumer.owns("a"), [0; 0]);
     harness.check_reload();
-    // The classic member must join again, revokes its half, and joins once more.
+    // The classic member is told to rejoin, revokes half of its partitions, and rejoins again.
     assert_eq!(harness.heartbeat(&classic, 1), ErrorCode::RebalanceInProgress);
     let joined = harness.join_as_classic(&classic, &["a"]);
     assert_eq!(code(joined.error_code), ErrorCode::None);
@@ -255,8 +255,8 @@ fn static_member_returns_with_the_classic_protocol() {
     harness.check_reload();
 }
 
-/// The other members have the epoch from before the downgrade: they must join again, and not consider themselves
-/// fenced.
+/// The other members still have the epoch from before the downgrade. They must be told to rejoin
+/// rather than fenced.
 #[test]
 fn changed_subscription_during_a_downgrade_fences_no_member() {
     let mut harness = harness();
@@ -276,7 +276,7 @@ fn changed_subscription_during_a_downgrade_fences_no_member() {
     assert_eq!(harness.joined(token).generation_id, epoch + 1);
 }
 
-/// Otherwise a member could get partitions that another one has yet to revoke.
+/// Without a rebalance, a member could receive partitions that another has not yet revoked.
 #[test]
 fn downgrade_of_an_unreconciled_group_causes_a_rebalance() {
     let mut harness = harness();

@@ -1,4 +1,4 @@
-//! Consumer groups, by their requests and responses.
+//! Tests consumer groups through their requests and responses.
 
 mod committing;
 mod heartbeats;
@@ -39,7 +39,7 @@ impl Consumer {
         Self { id: id.to_owned(), topics, ..Self::default() }
     }
 
-    /// Full heartbeat request.
+    /// Builds a full heartbeat request.
     pub(super) fn full(&self) -> ConsumerGroupHeartbeatRequest {
         let owned = self.owned.iter().map(|(topic, partitions)| TopicPartitions {
             topic_id: topic_id(topic),
@@ -57,7 +57,7 @@ impl Consumer {
         }
     }
 
-    /// Heartbeat request without changes.
+    /// Builds a heartbeat request that reports no changes.
     pub(super) fn short(&self) -> ConsumerGroupHeartbeatRequest {
         ConsumerGroupHeartbeatRequest {
             group_id: GROUP.to_owned(),
@@ -67,7 +67,7 @@ impl Consumer {
         }
     }
 
-    /// Takes over a response. Returns true if it has an assignment.
+    /// Applies a response. Returns true if it includes an assignment.
     pub(super) fn take(&mut self, response: &ConsumerGroupHeartbeatResponse) -> bool {
         assert_eq!(code(response.error_code), ErrorCode::None, "{:?}", response.error_message);
         self.epoch = response.member_epoch;
@@ -119,7 +119,7 @@ impl Harness {
         consumer.take(&response);
     }
 
-    /// Sends heartbeats of all members until the group is stable.
+    /// Sends heartbeats from all members until the group is stable.
     pub(super) fn settle(&mut self, consumers: &mut [&mut Consumer]) {
         for _ in 0..20 {
             self.pass(1_000);
@@ -144,7 +144,7 @@ impl Harness {
     }
 }
 
-/// Harness with topic `a` of six partitions and topic `b` of two.
+/// Creates a harness with topics `a` (six partitions) and `b` (two partitions).
 pub(super) fn harness() -> Harness {
     harness_with(Config::default())
 }

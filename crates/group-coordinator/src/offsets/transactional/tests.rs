@@ -201,7 +201,7 @@ fn pending_offsets_of_deleted_topics_are_deleted() {
             harness.call(10, Body::OffsetCommit(plain));
         }
         assert_eq!(commit(&mut harness, pending), ErrorCode::None);
-        // Pending offsets of another topic with the same name stay.
+        // Pending offsets of a different topic with the same name are kept.
         let deleted = DeletedTopic { name: "topic".to_owned(), id };
         harness.call(0, Body::TopicsDeleted(vec![deleted]));
         let is_kept = id == Uuid::ZERO;

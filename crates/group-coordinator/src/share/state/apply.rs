@@ -1,6 +1,7 @@
-//! Effect of each record on a share group.
+//! Applies records to a share group.
 //!
-//! Compaction may leave records in any order: each one with a value creates the member that it needs.
+//! After compaction, records can appear in any order, so a record with a value creates its member
+//! if necessary.
 
 use std::sync::Arc;
 
@@ -15,7 +16,7 @@ use super::state_partitions::StatePartitions;
 use crate::consumer::Assignment;
 use crate::record::ShareRecord;
 
-/// Target epoch after its tombstone.
+/// The assignment epoch after the target assignment has been deleted.
 const NO_TARGET: i32 = -1;
 
 impl ShareGroup {
@@ -91,7 +92,7 @@ impl ShareGroup {
         }
     }
 
-    /// Changes a member, which is created if need be.
+    /// Modifies a member, creating it if necessary.
     fn change(&mut self, member_id: &str, change: impl FnOnce(&mut Member)) {
         let known = self.members.remove(member_id).map(Arc::unwrap_or_clone);
         let mut member = known.unwrap_or_else(|| Member::new(member_id.to_owned()));

@@ -1,4 +1,4 @@
-//! State of a share group: members, target assignment, and the partitions that it may assign.
+//! The state of a share group: its members, target assignment and assignable partitions.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,12 +16,12 @@ use crate::consumer::Assignment;
 pub enum State {
     /// No members.
     Empty,
-    /// Members, which always have their target assignment.
+    /// The group has members. They always move directly to their target assignment.
     Stable,
 }
 
 impl State {
-    /// Name in responses.
+    /// Returns the state name used in responses.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -40,11 +40,12 @@ pub(crate) struct ShareGroup {
     /// Hash of the subscribed topics at the last group epoch.
     pub(in crate::share) metadata_hash: i64,
     pub(in crate::share) target_epoch: i32,
-    /// Wall time at which the target assignment was computed; zero if unknown or never.
+    /// Wall-clock time at which the target assignment was computed, or zero if it is unknown or
+    /// there is none.
     pub(in crate::share) target_since: Millis,
     pub(in crate::share) target: OrdMap<String, Arc<Assignment>>,
     pub(in crate::share) members: OrdMap<String, Arc<Member>>,
-    /// `None` for a group that never had any.
+    /// `None` if the group has never had share partition state.
     pub(in crate::share) state_partitions: Option<Arc<StatePartitions>>,
     pub(in crate::share) soft: SoftState,
 }
@@ -80,13 +81,13 @@ impl ShareGroup {
         self.soft = soft;
     }
 
-    /// The group without soft state.
+    /// Returns a copy of the group without its soft state.
     #[cfg(test)]
     pub(crate) fn hard_state(&self) -> Self {
         Self { soft: SoftState::default(), ..self.clone() }
     }
 
-    /// Names of the topics that a member subscribes to.
+    /// Returns the topics that at least one member subscribes to.
     pub(in crate::share) fn subscribed_topics(&self) -> BTreeSet<&str> {
         let topics = self.members.values().flat_map(|member| &member.topics);
         topics.map(String::as_str).collect()

@@ -1,4 +1,4 @@
-//! A member of a share group, and its records.
+//! A share group member and its records.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,11 +8,11 @@ use ottla_wire::messages::{ShareGroupCurrentMemberAssignmentValue, ShareGroupMem
 
 use crate::consumer::Assignment;
 
-/// Member epoch of a heartbeat that leaves the group.
+/// The epoch that a member sends to leave the group.
 pub(in crate::share) const LEAVE: i32 = -1;
 /// Member epoch before the first assignment.
 const NO_EPOCH: i32 = -1;
-/// Number of the only state that members have.
+/// The code of the only member state in a share group.
 const STABLE: i8 = 0;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -58,7 +58,7 @@ impl Member {
         self.assigned = Arc::new(assigned);
     }
 
-    /// Takes the assignment away, as its tombstone does.
+    /// Clears the current assignment when its tombstone is applied.
     pub(super) fn forget_assignment(&mut self) {
         (self.epoch, self.previous_epoch) = (LEAVE, LEAVE);
         self.assigned = Arc::default();

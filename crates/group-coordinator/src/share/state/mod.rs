@@ -1,9 +1,9 @@
-//! State of a share group, and the effect of each record.
+//! Share group state and how records are applied to it.
 //!
 //! # Layout
-//! - `group`, `member`: hard state, and `apply`, which alone changes it
-//! - `state_partitions`: partitions by the progress of their state
-//! - `soft_state`: timers and other state that a restart may lose
+//! - `group`, `member`: hard state, which only `apply` changes
+//! - `state_partitions`: which partitions are initializing, initialized or being deleted
+//! - `soft_state`: timers and other state that may be lost on restart
 mod apply;
 mod group;
 mod member;

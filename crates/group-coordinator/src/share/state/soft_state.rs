@@ -1,4 +1,4 @@
-//! Soft state of a share group: sessions of its members, and attempts to initialize partitions.
+//! The soft state of a share group: member sessions and partition initialization attempts.
 
 use imbl::OrdMap;
 use ottla_machine::Millis;
@@ -7,13 +7,14 @@ use ottla_wire::Uuid;
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(test, derive(PartialEq))]
 pub(crate) struct SoftState {
-    /// Ends of the members' sessions.
+    /// The session deadline of each member.
     sessions: OrdMap<String, Millis>,
-    /// Lower bound of all ends. It is not raised when they move, and is computed anew when it is due.
+    /// Lower bound on all deadlines. It is recomputed when it expires, not when a deadline is
+    /// extended.
     wake_at: Option<Millis>,
-    /// Version of the metadata that the topic hash was last compared with, and the group epoch then.
+    /// The metadata version and group epoch at which the topic hash was last checked.
     pub(in crate::share) compared: Option<(i64, i32)>,
-    /// Last attempt to initialize partitions of a topic.
+    /// Time of the last initialization attempt for each topic.
     pub(in crate::share) attempts: OrdMap<Uuid, Millis>,
 }
 
@@ -22,7 +23,7 @@ impl SoftState {
         self.wake_at
     }
 
-    /// Members whose session has ended.
+    /// Returns the members whose sessions have expired.
     pub(in crate::share) fn expired(&self, now: Millis) -> impl Iterator<Item = &String> {
         self.sessions.iter().filter(move |(_, end)| **end <= now).map(|(member_id, _)| member_id)
     }

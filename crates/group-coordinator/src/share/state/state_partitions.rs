@@ -1,7 +1,7 @@
-//! Partitions of a share group by the progress of their state, which the share coordinators keep.
+//! The lifecycle of a share group's partition state, which the share coordinators store.
 //!
-//! A partition is assigned to members only once its state is initialized. A topic is deleting until the share
-//! coordinators have deleted the state of all its partitions.
+//! A partition is assigned to members only after its state is initialized. A topic stays in
+//! `deleting` until the share coordinators have deleted the state of all its partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -52,13 +52,13 @@ impl StatePartitions {
         }
     }
 
-    /// Marks partitions as initializing. Their topic is no longer deleting.
+    /// Marks partitions as initializing and removes their topic from `deleting`.
     pub(in crate::share) fn begin(&mut self, topic_id: Uuid, added: TopicState) {
         self.deleting.remove(&topic_id);
         add(&mut self.initializing, topic_id, added);
     }
 
-    /// Takes partitions out of those that are initializing, and returns the ones that were among them.
+    /// Removes partitions from `initializing` and returns those that were present.
     pub(in crate::share) fn end(&mut self, topic_id: Uuid, ended: &BTreeSet<i32>) -> TopicState {
         let Some(topic) = self.initializing.get_mut(&topic_id) else {
             return TopicState::default();
@@ -78,7 +78,7 @@ impl StatePartitions {
         }
     }
 
-    /// Forgets a topic. Returns true if it was known.
+    /// Removes a topic. Returns true if it was present.
     pub(in crate::share) fn forget(&mut self, topic_id: Uuid) -> bool {
         let is_known = [
             self.initializing.remove(&topic_id).is_some(),
@@ -88,7 +88,7 @@ impl StatePartitions {
         is_known.contains(&true)
     }
 
-    /// All topics whose state exists, or may exist.
+    /// Returns all topics that have or may have state.
     pub(in crate::share) fn topics(&self) -> BTreeSet<Uuid> {
         let topics = self.initializing.keys().chain(self.initialized.keys());
         topics.chain(self.deleting.keys()).copied().collect()

@@ -1,4 +1,4 @@
-//! Producers, coordinators and logs of the simulation, and their faults.
+//! The simulated producers, coordinators and logs, and the faults injected into them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +22,8 @@ pub(super) const PARTITIONS: usize = 3;
 pub(super) const TARGETS: usize = GROUPS + PARTITIONS;
 pub(super) const IDS: u64 = 2;
 
-/// The simulated cluster. Targets of transactions are numbered: groups first, then partitions.
+/// The simulated cluster. The targets that transactions write to are numbered with groups first,
+/// then partitions.
 pub(in crate::simulation) struct Cluster {
     pub(super) dice: Dice,
     /// `transaction.version` of all clients and brokers.
@@ -37,15 +38,17 @@ pub(in crate::simulation) struct Cluster {
     pub(super) batches: Vec<InFlightBatch>,
     /// Markers in flight, one for each target.
     pub(super) markers: Vec<InFlightMarker>,
-    /// Sent messages, by their number.
+    /// Sent messages, indexed by message number.
     pub(super) messages: Vec<Message>,
     pub(super) outcomes: Vec<Outcome>,
     /// Groups whose offset commits were acknowledged, by transaction.
     pub(super) written_groups: BTreeMap<Tag, BTreeSet<usize>>,
-    /// Transaction of each producer id and epoch, for producers that take over a prepared one.
+    /// The transaction for each producer ID and epoch, used when a producer resumes a prepared
+    /// transaction.
     pub(super) tags: BTreeMap<ProducerEpoch, Tag>,
     pub(super) lives: u64,
-    /// Producer lives whose transactional id belongs to another producer: none of their writes may be accepted.
+    /// Producer incarnations whose transactional ID now belongs to another producer. All their
+    /// writes must be rejected.
     pub(super) superseded: BTreeSet<u64>,
     pub(super) lives_of: BTreeMap<u64, BTreeSet<u64>>,
     pub(in crate::simulation) commits: usize,
@@ -104,7 +107,7 @@ impl Cluster {
         world
     }
 
-    /// Number of leader changes.
+    /// Returns the number of leader changes.
     pub(in crate::simulation) fn crashes(&self) -> usize {
         let of_groups = self.groups.iter().map(|group| group.harness.crashes).sum::<usize>();
         self.coordinator.crashes + of_groups + self.leaders
@@ -114,7 +117,7 @@ impl Cluster {
         self.groups.iter_mut().map(|group| &mut group.harness)
     }
 
-    /// Log of all coordinators as keys and values, and the messages in the partitions.
+    /// Returns the encoded logs of all coordinators, followed by the messages in the partitions.
     pub(in crate::simulation) fn log(&self) -> Vec<(Bytes, Option<Bytes>)> {
         let groups = self.groups.iter().flat_map(|group| group.harness.log_bytes());
         let found = self.partitions.iter().map(|partition| format!("{:?}", partition.all()));
@@ -146,18 +149,18 @@ impl Cluster {
                 _ => self.act(index, true),
             }
         }
-        // Loading and reading whole logs takes too long for every step.
+        // Reloading and reading whole logs is too slow to do at every step.
         if self.dice.one_in(50) {
             self.check();
         }
     }
 
-    /// Ends all faults, and runs until every transaction is decided and complete.
+    /// Stops injecting faults and runs until every transaction has completed.
     pub(in crate::simulation) fn heal(&mut self) {
         self.coordinator.crash = None;
         self.groups.iter_mut().for_each(|group| group.harness.crash = None);
         for round in 0.. {
-            assert!(round < 500, "it never ends: {:?}", self.producers);
+            assert!(round < 500, "transactions never completed: {:?}", self.producers);
             self.pass(1_000);
             self.commit_all();
             while self.deliver_marker(false) {}
@@ -187,7 +190,7 @@ impl Cluster {
         self.partitions.iter_mut().for_each(|partition| partition.set_now(now));
     }
 
-    /// Crashes a broker at one of its next appends, or moves a leadership now.
+    /// Crashes a broker at an upcoming append, or moves a partition's leadership immediately.
     fn fail_somewhere(&mut self) {
         let crash =
             Crash { after: self.dice.below(4), kept: self.dice.pick(&[0, 1, 2, usize::MAX]) };
@@ -200,7 +203,7 @@ impl Cluster {
             target => {
                 self.leaders += 1;
                 let (kept, restarts) = (self.dice.below(4) as i64, self.dice.one_in(2));
-                // Verified batches that are not appended are lost with the broker.
+                // Batches that were verified but not yet appended are lost with the broker.
                 let partition = target - 1 - GROUPS;
                 self.batches.retain(|batch| {
                     !restarts || batch.partition != partition || batch.verification.is_none()
@@ -210,7 +213,7 @@ impl Cluster {
         }
     }
 
-    /// Has the replicas of one log fall behind, or catch up.
+    /// Makes the replicas of one log fall behind or catch up.
     fn lag_or_commit(&mut self) {
         let lags = self.dice.one_in(3);
         match self.dice.below(1 + TARGETS as u64) as usize {
@@ -278,7 +281,7 @@ pub(super) fn name(id: u64) -> String {
     format!("id-{id}")
 }
 
-/// Topic and partition of a target: groups are partitions of `__consumer_offsets`.
+/// Returns a target's topic and partition. A group maps to a `__consumer_offsets` partition.
 pub(super) fn partition(target: usize) -> Partitions {
     let topic = if target < GROUPS { "__consumer_offsets" } else { "topic" };
     Partitions::from([(topic.to_owned(), BTreeSet::from([target as i32]))])

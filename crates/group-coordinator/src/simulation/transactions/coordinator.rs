@@ -1,4 +1,4 @@
-//! Test harness of the transaction coordinator in this simulation.
+//! The test harness for the transaction coordinator in this simulation.
 
 use std::ops::{Deref, DerefMut};
 
@@ -31,7 +31,8 @@ impl Subject for Transactions {
 pub(super) struct CoordinatorHarness {
     harness: ottla_sim::Trial<Transactions>,
     next_producer_id: i64,
-    /// Markers of ends decided before this offset were handed out, in this leader epoch.
+    /// In this leader epoch, markers have been dispatched for all transactions prepared before this
+    /// offset.
     handed_out: i64,
     term: i32,
 }
@@ -60,7 +61,7 @@ impl CoordinatorHarness {
         self.log.iter().map(|record| record.encode().expect("records encode")).collect()
     }
 
-    /// Creates a transactional id whose producer has had this many epochs.
+    /// Creates a transactional ID whose producer is already at `producer_epoch`.
     pub(super) fn wear_out(&mut self, id: &str, producer_epoch: i16) {
         let value = TransactionLogValue {
             producer_id: self.fresh_producer_id(),
@@ -76,7 +77,7 @@ impl CoordinatorHarness {
         self.harness.reload();
     }
 
-    /// Leader epoch of the coordinator.
+    /// Returns the coordinator's leader epoch.
     pub(super) fn epoch(&self) -> i32 {
         self.crashes as i32
     }
@@ -86,7 +87,7 @@ impl CoordinatorHarness {
         self.next_producer_id
     }
 
-    /// Response to a request; `None` if the coordinator has crashed or waits for its replicas.
+    /// Sends a request. Returns `None` if the coordinator crashed or is waiting for replication.
     pub(super) fn request(&mut self, body: Body) -> Option<Response> {
         let answer = self.submit(Request::from(body.clone()))?;
         if answer != Response::NeedsProducerId {
@@ -101,7 +102,8 @@ impl CoordinatorHarness {
         self.harness.answer(token)
     }
 
-    /// Markers that may be written and were not handed out in this leader epoch.
+    /// Returns the markers that are ready to write and have not been dispatched in this leader
+    /// epoch.
     pub(super) fn take_markers(&mut self) -> Vec<Markers> {
         if self.term != self.epoch() {
             (self.term, self.handed_out) = (self.epoch(), 0);
@@ -134,7 +136,8 @@ impl CoordinatorHarness {
             .all(|state| matches!(state.name(), "Empty" | "CompleteCommit" | "CompleteAbort"))
     }
 
-    /// Checks that a coordinator loaded from the log decides what the running one does.
+    /// Checks that a coordinator loaded from the log makes the same decisions as the running
+    /// coordinator.
     pub(super) fn check_reload(&mut self, ids: u64) {
         let now = self.now;
         let (living, loaded) = self.beside_loaded();

@@ -1,4 +1,5 @@
-//! Forged requests, with ids and epochs that no producer has. They must be refused and change nothing.
+//! Forged requests with IDs and epochs that no producer has. They must be rejected and have no
+//! effect.
 
 use ottla_log::Verification;
 use ottla_transaction_coordinator::{Body, Response};
@@ -39,7 +40,7 @@ impl Cluster {
             None => return,
             Some(Response::Producer(Err(code)) | Response::Added(code)) => code,
             Some(Response::Verified(codes)) => single(&codes),
-            other => panic!("a forged request is answered {other:?}"),
+            other => panic!("unexpected response to a forged request: {other:?}"),
         };
         assert_ne!(code, ErrorCode::None, "{claimed:?} is accepted");
         let has_changed =

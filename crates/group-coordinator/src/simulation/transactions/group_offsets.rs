@@ -1,4 +1,5 @@
-//! Offsets of a group: its coordinator, and a broker's log of the same partition, which checks producers.
+//! Simulates a group's offsets with a coordinator and a real log of the same partition, which
+//! validates producers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,16 +19,17 @@ use crate::{Body, Config, Record, Response};
 /// Result of an offset commit.
 pub(super) enum Write {
     Done,
-    /// The broker is gone or waits for its replicas: the commit may be in the log or not.
+    /// The broker crashed or is waiting for replication, so the commit may or may not be in the
+    /// log.
     Unknown,
     Refused(ErrorCode),
 }
 
 pub(super) struct GroupOffsets {
     pub(super) harness: Harness,
-    /// A broker's log with the same records, which checks their producers.
+    /// A real partition log that mirrors the records and validates their producers.
     judge: PartitionLog,
-    /// Number of the coordinator's records that `judge` has.
+    /// Number of the coordinator's records that have been appended to `judge`.
     judged: usize,
     crashes: usize,
     /// Summary of these records.
@@ -63,12 +65,13 @@ impl GroupOffsets {
         self.judge_log();
     }
 
-    /// The broker's log.
+    /// Returns the mirrored partition log.
     pub(super) fn log(&self) -> &PartitionLog {
         &self.judge
     }
 
-    /// Guard for the verification with the transaction coordinator; `None` if the transaction has begun here.
+    /// Returns a guard for verification with the transaction coordinator, or `None` if the
+    /// transaction is already open on this partition.
     pub(super) fn verify(&mut self, producer: ProducerEpoch) -> Option<VerificationGuard> {
         self.judge.verify(&sent(producer), false)
     }
@@ -94,11 +97,11 @@ impl GroupOffsets {
                     code => Write::Refused(code),
                 }
             }
-            Some(other) => panic!("not an answer to a commit: {other:?}"),
+            Some(other) => panic!("expected a commit response: {other:?}"),
         }
     }
 
-    /// Writes a marker. Returns false if it may or may not be in the log.
+    /// Writes a marker. Returns false if the outcome is unknown.
     pub(super) fn mark(&mut self, ended: EndedTransaction) -> Result<bool, ErrorCode> {
         self.judge.would_mark(ended)?;
         let token = self.harness.ask(0, Body::EndTransaction(ended));
@@ -188,15 +191,16 @@ fn judge(judge: &mut PartitionLog, record: &Record) {
             judge.append_for_coordinator(&Sent { is_transactional: false, ..none })
         }
     };
-    judged.unwrap_or_else(|code| panic!("{record:?} is in the log, which says {code:?}"));
+    judged.unwrap_or_else(|code| panic!("the log rejected coordinator record {record:?} with {code:?}"));
 }
 
-/// A coordinator's batch for a producer.
+/// Describes a batch that the coordinator writes on behalf of a producer.
 fn sent(producer: ProducerEpoch) -> Sent {
     Sent { producer, sequence: -1, is_transactional: true, message: 0 }
 }
 
-/// The transaction's number is the offset, and the transactional id is the partition.
+/// Builds a commit that uses the transaction number as the offset and the transactional ID as the
+/// partition.
 fn commit(producer: ProducerEpoch, (id, tag): (u64, Tag)) -> TxnOffsetCommitRequest {
     let partition = TxnOffsetCommitRequestPartition {
         partition_index: id as i32,

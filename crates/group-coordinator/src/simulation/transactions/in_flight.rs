@@ -1,5 +1,5 @@
-//! Batches in flight: they are lost, delayed, repeated and reordered, and verified before they are appended, as brokers
-//! do it (KIP-890).
+//! In-flight batches, which can be lost, delayed, duplicated and reordered. As on a real broker,
+//! they are verified before they are appended (KIP-890).
 
 use ottla_log::Verification;
 use ottla_wire::ErrorCode;
@@ -9,7 +9,7 @@ use super::partition_log::Sent;
 use super::producer_steps::{named, single};
 use ottla_transaction_coordinator::{Body, Response};
 
-/// A batch that one life of a producer has sent.
+/// A batch sent by one incarnation of a producer.
 #[derive(Clone, Debug)]
 pub(super) struct InFlightBatch {
     pub(super) index: usize,
@@ -17,12 +17,12 @@ pub(super) struct InFlightBatch {
     pub(super) id: Option<u64>,
     pub(super) partition: usize,
     pub(super) sent: Sent,
-    /// Set once the transaction coordinator was asked.
+    /// Set once the batch has been verified with the transaction coordinator.
     pub(super) verification: Option<Verification>,
 }
 
 impl Cluster {
-    /// Moves one batch on. Returns false if there is none.
+    /// Advances one batch by a step. Returns false if no batch is in flight.
     pub(super) fn deliver(&mut self, faults: bool) -> bool {
         if self.batches.is_empty() {
             return false;
@@ -56,7 +56,7 @@ impl Cluster {
         true
     }
 
-    /// Verifies a batch with the transaction coordinator; `None` if that does not answer.
+    /// Verifies a batch with the transaction coordinator. Returns `None` if there is no response.
     fn verify(
         &mut self,
         batch: &InFlightBatch,
@@ -98,7 +98,7 @@ impl Cluster {
                 let message = &mut self.messages[batch.sent.message as usize];
                 if taken.is_duplicate {
                     self.duplicates += 1;
-                    assert_eq!(message.offset, Some(taken.offset), "{batch:?} was elsewhere");
+                    assert_eq!(message.offset, Some(taken.offset), "duplicate {batch:?} has a different offset");
                 }
                 message.offset = Some(taken.offset);
                 let is_fenced = self.superseded.contains(&batch.life);
@@ -127,7 +127,7 @@ impl Cluster {
         }
     }
 
-    /// Errors for a batch that was acknowledged already have no effect.
+    /// Handles a rejected batch. Errors for an already acknowledged batch are ignored.
     fn refused(&mut self, batch: &InFlightBatch, code: ErrorCode) {
         if !self.is_current(batch) {
             return;
@@ -140,10 +140,10 @@ impl Cluster {
         }
         if code == ErrorCode::OutOfOrderSequenceNumber {
             let is_next = sender.is_oldest(&batch.sent);
-            assert!(!is_next, "{batch:?} comes next, and is out of order");
+            assert!(!is_next, "{batch:?} is next but was rejected as out of order");
             return;
         }
-        assert!(batch.id.is_some(), "{batch:?} is refused with {code:?}");
+        assert!(batch.id.is_some(), "{batch:?} was rejected with {code:?}");
         self.failed(batch.index, code);
     }
 }

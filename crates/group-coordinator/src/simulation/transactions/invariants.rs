@@ -1,4 +1,4 @@
-//! Invariants of the simulation: at any time, and after everything has ended.
+//! The simulation's invariants, checked during the run and at its end.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use super::cluster::{Cluster, GROUPS, IDS};
 use super::partition_log::Found;
 use super::producer::Tag;
 
-/// End of a transaction, as its application knows it.
+/// The outcome of a transaction, as seen by the application.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     /// The application never asked to commit.
@@ -31,7 +31,7 @@ pub(super) struct Message {
 }
 
 impl Cluster {
-    /// Checks what must hold at any time.
+    /// Checks the invariants that must always hold.
     pub(super) fn check(&mut self) {
         self.coordinator.check_reload(IDS);
         self.groups().for_each(crate::simulation::reload_checks::check_reload);
@@ -47,7 +47,7 @@ impl Cluster {
         }
     }
 
-    /// Checks what must hold once everything has ended.
+    /// Checks the invariants that must hold at the end of the run.
     pub(super) fn check_end_state(&mut self) {
         self.groups.iter().for_each(super::group_offsets::GroupOffsets::check_rest);
         self.partitions.iter().for_each(super::partition_log::PartitionLog::check_rest);
@@ -69,7 +69,8 @@ impl Cluster {
         }
     }
 
-    /// Checks that a transaction is committed or aborted as a whole, in all groups and partitions.
+    /// Checks that a transaction was committed or aborted atomically across all groups and
+    /// partitions.
     fn check_outcome(
         &self,
         tag: Tag,
@@ -116,11 +117,12 @@ fn read(partition: &mut super::partition_log::PartitionLog) -> BTreeSet<u64> {
 
 fn numbers(found: &[Found]) -> BTreeSet<u64> {
     let numbers: BTreeSet<u64> = found.iter().map(|found| found.message).collect();
-    assert_eq!(numbers.len(), found.len(), "a message is there twice: {found:?}");
+    assert_eq!(numbers.len(), found.len(), "duplicate message: {found:?}");
     numbers
 }
 
-/// Checks that each producer's sequences begin at 0, without gaps and repetitions, and that its messages are in order.
+/// Checks that each producer's sequence numbers start at 0 with no gaps or duplicates, and that its
+/// messages are in order.
 fn check_sequences(found: &[Found]) {
     let mut last: BTreeMap<ProducerEpoch, Found> = BTreeMap::new();
     for found in found {

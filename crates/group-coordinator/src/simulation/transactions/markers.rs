@@ -1,4 +1,5 @@
-//! Transaction markers in flight: delayed, repeated, reordered, and from former coordinators.
+//! In-flight transaction markers, which can be delayed, duplicated, reordered or sent by a previous
+//! coordinator.
 
 use ottla_machine::Millis;
 use ottla_transaction_coordinator::{Markers, Partitions};
@@ -13,12 +14,13 @@ pub(super) struct InFlightMarker {
     target: usize,
     /// Epoch of the coordinator that sent the marker.
     coordinator_epoch: i32,
-    /// Set if the marker was delivered: the time at which it arrives once more.
+    /// When a marker that was already delivered will be delivered again.
     repeated_at: Option<Millis>,
 }
 
 impl Cluster {
-    /// Delivers one marker, now and then twice. Returns false if there is none.
+    /// Delivers one marker, occasionally scheduling a duplicate. Returns false if no marker is in
+    /// flight.
     pub(super) fn deliver_marker(&mut self, faults: bool) -> bool {
         let coordinator_epoch = self.coordinator.epoch();
         for markers in self.coordinator.take_markers() {
@@ -54,8 +56,9 @@ impl Cluster {
             false => self.markers.swap_remove(at),
         };
         let is_ours = marker.coordinator_epoch == coordinator_epoch;
-        // Before KIP-890 only a newer coordinator epoch tells a late marker from one of the next transaction. Targets
-        // without that knowledge would accept it, in Kafka too, so it is not delivered there.
+        // Before KIP-890, only a newer coordinator epoch distinguishes a late marker from the next
+        // transaction's marker. A target that has not seen that epoch would accept the marker, as
+        // it would in Kafka, so skip the delivery.
         let is_over =
             marker.markers.transaction_version < 2 && !self.coordinator.awaits(&marker.markers);
         if is_over && !self.knows_newer(&marker) {
@@ -65,7 +68,7 @@ impl Cluster {
             true if is_ours => self.coordinator.written(&marker.markers, partition(marker.target)),
             // The former coordinator does not wait for this result.
             true => {}
-            // The target's broker is gone or has not committed the marker: the writer retries.
+            // The target's broker crashed or has not committed the marker, so the writer retries.
             false if is_ours && !is_repeated => self.markers.push(marker),
             false => {}
         }

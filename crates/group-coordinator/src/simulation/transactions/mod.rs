@@ -1,14 +1,17 @@
-//! Simulation of transactions over several partitions and groups, with idempotent producers beside them.
+//! Simulates transactions across several partitions and groups, alongside idempotent producers.
 //!
-//! The transaction coordinator, group coordinators and partitions change their leaders. Batches and markers are
-//! delayed, repeated and reordered. Producers stall, retry and fence each other, and forged requests arrive. The logs
-//! are those of brokers, on a disk in memory.
+//! The transaction coordinator, group coordinators and partitions all change leaders. Batches and
+//! markers are delayed, duplicated and reordered. Producers stall, retry and fence each other, and
+//! forged requests arrive. The partitions use the real log implementation on an in-memory disk.
 //!
 //! # Layout
-//! - `coordinator`, `group_offsets`, `partition_log`: transaction coordinator, group coordinators, partitions
-//! - `producer`, `producer_steps`: state and steps of producers; `in_flight`, `markers`: batches and markers in flight
-//! - `forged_requests`: requests that must be refused; `invariants`: the checks
-//! - `cluster`: all of them, and their faults
+//! - `coordinator`, `group_offsets`, `partition_log`: the transaction coordinator, group
+//!   coordinators and partitions
+//! - `producer`, `producer_steps`: producer state and actions
+//! - `in_flight`, `markers`: in-flight batches and markers
+//! - `forged_requests`: requests that must be rejected
+//! - `invariants`: the checks
+//! - `cluster`: the whole simulated cluster and its faults
 mod cluster;
 mod coordinator;
 mod forged_requests;

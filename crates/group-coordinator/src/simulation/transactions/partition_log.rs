@@ -1,4 +1,5 @@
-//! A partition with a broker's log on a disk in memory. Its high watermark may lag, and its leader changes.
+//! A partition backed by a real log on an in-memory disk. Its high watermark can lag and its leader
+//! can change.
 
 use std::sync::Arc;
 
@@ -18,7 +19,7 @@ use ottla_world::memory::MemoryDisk;
 const DIRECTORY: &str = "/data/topic-0";
 const READ_BYTES: usize = 2_000;
 
-/// One batch of a producer, with one message, which is a number.
+/// A producer batch that holds a single numeric message.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Sent {
     pub(super) producer: ProducerEpoch,
@@ -109,7 +110,7 @@ impl PartitionLog {
         self.take(marker(ended, self.now), AppendOrigin::Coordinator, options)
     }
 
-    /// Epoch of the coordinator that wrote the last marker of a producer.
+    /// Returns the epoch of the coordinator that wrote a producer's last marker.
     pub(super) fn coordinator_epoch(&self, producer_id: i64) -> Option<i32> {
         let producers = self.log.active_producers();
         let known = producers.iter().find(|producer| producer.producer_id == producer_id);
@@ -171,8 +172,8 @@ impl PartitionLog {
         self.log.update_high_watermark(end).expect("the disk is sound");
     }
 
-    /// Changes the leader. The new one has the first `kept` of the uncommitted records. With `restarts` the log is
-    /// opened again from its files.
+    /// Elects a new leader that has only the first `kept` uncommitted records. If `restarts` is
+    /// set, the log is reopened from its files.
     pub(super) fn depose(&mut self, kept: i64, restarts: bool) {
         let committed = self.log.high_watermark();
         let end = self.log.log_end_offset().min(committed.saturating_add(kept));
@@ -185,17 +186,18 @@ impl PartitionLog {
         self.log.assign_epoch_start(self.leader_epoch).expect("the disk is sound");
     }
 
-    /// Truncates the log after a change of leaders.
+    /// Truncates the log after a leader change.
     pub(super) fn cut(&mut self, end: i64) {
         self.log.truncate_to(end, self.now).expect("the disk is sound");
     }
 
-    /// All messages in the log.
+    /// Returns all messages in the log.
     pub(super) fn all(&self) -> Vec<Found> {
         self.read(Isolation::LogEnd)
     }
 
-    /// Messages that a consumer with `read_committed` finds. Those found before must still be there.
+    /// Returns the messages visible to a `read_committed` consumer, and checks that previously read
+    /// messages are still present.
     pub(super) fn committed(&mut self) -> &[Found] {
         let found = self.read(Isolation::TransactionCommitted);
         assert!(found.starts_with(&self.seen), "{:?} became {found:?}", self.seen);
@@ -212,7 +214,7 @@ impl PartitionLog {
         );
     }
 
-    /// Reads as consumers do, without aborted messages.
+    /// Reads the log as a consumer does, skipping aborted messages.
     fn read(&self, isolation: Isolation) -> Vec<Found> {
         let end = match isolation {
             Isolation::LogEnd => self.log.log_end_offset(),
@@ -256,7 +258,7 @@ impl PartitionLog {
 fn refused(error: AppendError) -> ErrorCode {
     match error {
         AppendError::Refused(refusal) => refusal.code,
-        AppendError::Fault(fault) => panic!("the disk is sound: {fault}"),
+        AppendError::Fault(fault) => panic!("unexpected disk fault: {fault}"),
     }
 }
 
@@ -281,7 +283,7 @@ fn batch(sent: &Sent, now: Millis) -> Bytes {
 
 fn message(view: &ottla_wire::records::BatchView<'_>) -> Found {
     let contents = view.records(1 << 10).expect("records");
-    let record = contents.views().next().expect("one record").expect("a whole one");
+    let record = contents.views().next().expect("one record").expect("a complete record");
     let value = record.value.expect("a value").try_into().expect("eight bytes");
     Found {
         producer: ProducerEpoch {

@@ -10,16 +10,18 @@ use super::partition_log::Sent;
 /// Number of a transaction in this simulation.
 pub(super) type Tag = u64;
 
-/// Most batches that a producer sends beyond the oldest unacknowledged one: as many as a log remembers.
+/// Maximum number of in-flight batches, which equals the number of batches that a log retains per
+/// producer for deduplication.
 const IN_FLIGHT_MAX: i32 = 5;
 
 /// Open transaction of a producer.
 #[derive(Clone, Debug)]
 pub(super) struct Open {
     pub(super) tag: Tag,
-    /// Targets that the transaction has written to, all of them added with the transaction coordinator.
+    /// Targets that the transaction has written to. All of them are registered with the transaction
+    /// coordinator.
     pub(super) added: BTreeSet<usize>,
-    /// Requested end, until it is acknowledged.
+    /// The requested outcome (true for commit), until it is acknowledged.
     pub(super) ending: Option<bool>,
 }
 
@@ -32,8 +34,8 @@ pub(super) struct Sender {
 
 impl Sender {
     pub(super) fn has_room(&self) -> bool {
-        // A log without state of the producer accepts any first sequence, as in Kafka: no other batch may arrive before
-        // the first.
+        // As in Kafka, a log with no state for the producer accepts any initial sequence number, so
+        // no batch may overtake the first.
         let follows = |oldest: &Sent| {
             oldest.sequence > 0 && self.next_sequence - oldest.sequence < IN_FLIGHT_MAX
         };
@@ -69,18 +71,19 @@ impl Sender {
 pub(super) struct Producer {
     /// Transactional id; `None` for a producer that is idempotent only.
     pub(super) id: Option<u64>,
-    /// Number of this start of the application, over all producers.
+    /// The incarnation number, which is unique across all producers.
     pub(super) life: u64,
     pub(super) producer: Option<ProducerEpoch>,
     /// Id and epoch before an error that the producer recovers from (KIP-360).
     pub(super) expected: Option<ProducerEpoch>,
-    /// Set if the producer continues though another one has its transactional id.
+    /// Set if the producer keeps running even though another producer owns its transactional ID.
     pub(super) is_fenced: bool,
     pub(super) open: Option<Open>,
     pub(super) senders: BTreeMap<usize, Sender>,
     pub(super) asleep_until: Millis,
-    /// Set after taking over a prepared transaction. The former producer can't be kept from writing to the
-    /// transaction's partitions before they have its marker (KIP-939): it is superseded from the next transaction on.
+    /// Set after resuming a prepared transaction. The previous producer can still write to the
+    /// transaction's partitions until they receive the marker (KIP-939), so it is considered fenced
+    /// only from the next transaction.
     pub(super) took_over: bool,
 }
 
@@ -104,7 +107,7 @@ impl Producer {
         *self = Self { asleep_until: self.asleep_until, ..Self::new(self.id, life) };
     }
 
-    /// Continues with another id or epoch, and with sequences from 0.
+    /// Switches to a new producer ID or epoch and resets the sequence numbers to 0.
     pub(super) fn begin(&mut self, producer: ProducerEpoch) {
         if self.producer != Some(producer) {
             self.senders.clear();
@@ -112,7 +115,7 @@ impl Producer {
         (self.producer, self.expected) = (Some(producer), None);
     }
 
-    /// A partition with an unacknowledged batch.
+    /// Returns a partition that has an unacknowledged batch, if any.
     pub(super) fn waits_for(&self) -> Option<usize> {
         let waits = |(_, sender): &(&usize, &Sender)| !sender.unacknowledged.is_empty();
         self.senders.iter().find(waits).map(|(partition, _)| *partition)

@@ -1,4 +1,4 @@
-//! Steps of producers: begin, write, commit, abort, and restart.
+//! Producer actions: begin, write, commit, abort and restart.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -53,7 +53,7 @@ impl Cluster {
         }
     }
 
-    /// Step of a producer that is idempotent but not transactional.
+    /// Runs one step of an idempotent, non-transactional producer.
     fn act_alone(&mut self, index: usize, faults: bool) {
         let Some(producer) = self.producers[index].producer else {
             let producer_id = self.coordinator.fresh_producer_id();
@@ -81,13 +81,14 @@ impl Cluster {
                 self.producers[index].took_over = true;
                 let life = self.producers[index].life;
                 self.superseded.remove(&life);
-                // The application has decided elsewhere how the transaction ends.
+                // The application has decided the transaction's outcome externally.
                 let ending = Some(self.dice.one_in(2));
                 let open = Open { tag: self.tags[&ongoing], added: BTreeSet::new(), ending };
                 self.producers[index].open = Some(open);
             }
             Some(Response::Producer(Ok(producer))) => {
-                // Once an expired id was removed, the coordinator can't know that the producer was fenced.
+                // Once an expired ID has been removed, the coordinator cannot know that the
+                // producer was fenced.
                 let is_fenced = self.producers[index].is_fenced && !self.forgets_ids;
                 assert!(!is_fenced, "a fenced producer recovers with {expected:?}");
                 self.supersede(index);
@@ -105,7 +106,8 @@ impl Cluster {
         let own = &self.producers[index];
         let Some(open) = &own.open else { return };
         self.tags.insert(producer, open.tag);
-        // Up to `transaction.version` 1 the client adds each partition once a transaction; later the broker does.
+        // Up to `transaction.version` 1, the client adds each partition once per transaction. In
+        // later versions, the broker adds it.
         if self.version < 2 && !open.added.contains(&target) && !self.add(index, target, faults) {
             return;
         }
@@ -118,7 +120,7 @@ impl Cluster {
         }
     }
 
-    /// Adds a partition to the transaction. Returns false if that has failed.
+    /// Adds a partition to the transaction. Returns false on failure.
     fn add(&mut self, index: usize, target: usize, faults: bool) -> bool {
         let own = &self.producers[index];
         let (Some(id), Some(producer)) = (own.id, own.producer) else { return false };
@@ -180,7 +182,7 @@ impl Cluster {
         }
     }
 
-    /// Sends a new message, or repeats one that is not acknowledged.
+    /// Sends a new message or retries an unacknowledged message.
     fn send(&mut self, index: usize, producer: ProducerEpoch, partition: usize, faults: bool) {
         let number = self.messages.len() as u64;
         let own = &mut self.producers[index];
@@ -226,7 +228,7 @@ impl Cluster {
                 if client_version >= 2 {
                     own.begin(next);
                 } else if own.waits_for().is_some() {
-                    // The last batches may or may not have arrived: the producer continues with another epoch
+                    // The last batches may or may not have arrived, so the producer bumps its epoch
                     // (KIP-360).
                     own.senders.clear();
                     (own.producer, own.expected) = (None, Some(producer));
@@ -237,7 +239,7 @@ impl Cluster {
         }
     }
 
-    /// Reaction to errors: retry, continue with a new epoch, or restart.
+    /// Handles an error by retrying, bumping the epoch or restarting.
     pub(super) fn failed(&mut self, index: usize, code: ErrorCode) {
         match code {
             ErrorCode::ConcurrentTransactions => {}
@@ -261,13 +263,13 @@ impl Cluster {
     }
 }
 
-/// The producer with its transactional id.
+/// Combines a producer ID and epoch with its transactional ID.
 pub(super) fn named(id: u64, producer: ProducerEpoch) -> Named {
     let ProducerEpoch { producer_id, producer_epoch } = producer;
     Named { transactional_id: name(id), producer_id, producer_epoch }
 }
 
-/// Code of the only partition in the request.
+/// Returns the error code of the request's only partition.
 pub(super) fn single(codes: &BTreeMap<String, BTreeMap<i32, ErrorCode>>) -> ErrorCode {
     let mut codes = codes.values().flat_map(BTreeMap::values);
     *codes.next().expect("a code for the one partition")

@@ -1,7 +1,8 @@
-//! Effect of each record on a streams group.
+//! Applies records to a streams group.
 //!
-//! Holders of a task are kept by member, not by process or epoch: a compacted log has the records of former and present
-//! holders in any order, and the last one is right.
+//! Task ownership is tracked by member rather than by process or epoch. A compacted log can hold
+//! the records of previous and current owners in any order, and the last record to claim a task
+//! wins.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,7 +19,7 @@ use crate::record::StreamsRecord;
 use crate::streams::tasks::{Owned, TaskId, Tasks, task_ids};
 use crate::streams::topology::Topology;
 
-/// Target epoch after its tombstone.
+/// The assignment epoch after the target assignment has been deleted.
 const NO_TARGET: i32 = -1;
 
 impl StreamsGroup {
@@ -118,7 +119,7 @@ impl StreamsGroup {
         }
     }
 
-    /// Takes a member out, with its tasks. [`StreamsGroup::insert`] puts it back.
+    /// Removes a member and releases its tasks. [`StreamsGroup::insert`] puts it back.
     fn take(&mut self, member_id: &str) -> Option<Member> {
         let member = Arc::unwrap_or_clone(self.members.remove(member_id)?);
         for owned in [&member.assigned, &member.revoking] {

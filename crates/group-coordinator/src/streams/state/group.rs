@@ -1,7 +1,8 @@
-//! State of a streams group: topology, members, target assignment and current assignment.
+//! The state of a streams group: its topology, members, target assignment and current assignment.
 //!
-//! Hard state comes from records, and [`StreamsGroup::apply`] alone changes it; [`SoftState`] may be lost in a restart.
-//! Everything lies in persistent maps, so that a decision can work on a cheap copy.
+//! Hard state comes from records and is changed only by [`StreamsGroup::apply`]. [`SoftState`] may
+//! be lost on restart. Everything is held in persistent maps, so a decision can work on a cheap
+//! copy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,7 +20,7 @@ use crate::streams::topology::Topology;
 pub enum State {
     /// No members; offsets may remain.
     Empty,
-    /// Topics of the topology are missing or not as they must be.
+    /// Some of the topology's topics are missing or incorrectly partitioned.
     NotReady,
     /// The group has a newer epoch than its target assignment.
     Assigning,
@@ -30,7 +31,7 @@ pub enum State {
 }
 
 impl State {
-    /// Name in responses.
+    /// Returns the state name used in responses.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -43,7 +44,7 @@ impl State {
     }
 }
 
-/// Members that have a task as a standby, or as a warm-up.
+/// The members that hold a standby or warm-up copy of each task.
 pub(super) type Holders = OrdMap<TaskId, BTreeSet<Arc<str>>>;
 
 /// A streams group with its hard and soft state.
@@ -54,21 +55,23 @@ pub(crate) struct StreamsGroup {
     pub(in crate::streams) epoch: i32,
     /// Hash of the topology's topics at the last group epoch.
     pub(in crate::streams) metadata_hash: i64,
-    /// Epoch of the topology whose topics were found in order; -1 for none.
+    /// The epoch of the topology whose topics were validated, or -1 if there is none.
     pub(in crate::streams) validated_topology: i32,
-    /// Configuration of the last group epoch.
+    /// The assignment settings at the last group epoch bump.
     pub(in crate::streams) assignment_configs: BTreeMap<String, String>,
-    /// Epochs of the topologies whose descriptions a plugin of other brokers has stored, or has refused; -1 for none.
+    /// The topology epochs whose descriptions another broker's plugin stored and rejected,
+    /// respectively, or -1 for none.
     pub(in crate::streams) described_topologies: (i32, i32),
     pub(in crate::streams) topology: Option<Arc<Topology>>,
     pub(in crate::streams) target_epoch: i32,
-    /// Wall time at which the target assignment was computed; zero if unknown or never.
+    /// Wall-clock time at which the target assignment was computed, or zero if it is unknown or
+    /// there is none.
     pub(in crate::streams) target_since: Millis,
     pub(in crate::streams) target: OrdMap<String, Arc<Tasks>>,
     pub(in crate::streams) members: OrdMap<String, Arc<Member>>,
     /// Member ids by group instance id.
     pub(in crate::streams) static_members: OrdMap<String, String>,
-    /// Member that has each active task, also while it has yet to give it up.
+    /// Owner of each active task, including tasks pending revocation.
     pub(super) owners: OrdMap<TaskId, Arc<str>>,
     pub(super) standbys: Holders,
     pub(super) warmups: Holders,
@@ -138,12 +141,12 @@ impl StreamsGroup {
         self.member(self.static_members.get(instance_id)?)
     }
 
-    /// Target assignment of a member.
+    /// Returns a member's target assignment.
     pub(in crate::streams) fn target_of(&self, member_id: &str) -> Arc<Tasks> {
         self.target.get(member_id).cloned().unwrap_or_default()
     }
 
-    /// Process that runs a task, or has yet to give it up.
+    /// Returns the process that owns an active task, even if the task is pending revocation.
     pub(in crate::streams) fn owner_process(&self, task: &TaskId) -> Option<&str> {
         Some(&self.member(self.owners.get(task)?)?.process_id)
     }
@@ -164,7 +167,7 @@ impl StreamsGroup {
         })
     }
 
-    /// Process and tasks of each member, including those that it has to give up.
+    /// Returns each member's process and tasks, including tasks pending revocation.
     #[cfg(test)]
     pub(crate) fn holdings(&self) -> BTreeMap<&str, Holding<'_>> {
         let names = |tasks: Vec<&TaskId>| {
@@ -182,7 +185,7 @@ impl StreamsGroup {
         members.collect()
     }
 
-    /// The group without its soft state.
+    /// Returns a copy of the group without its soft state.
     #[cfg(test)]
     pub(crate) fn hard_state(&self) -> Self {
         Self { soft: SoftState::default(), ..self.clone() }

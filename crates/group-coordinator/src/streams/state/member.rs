@@ -1,6 +1,7 @@
-//! State of a member: its process, and the tasks that it has or has to give up.
+//! The state of a member: its process, assigned tasks and tasks pending revocation.
 //!
-//! All of it is hard state, in two records: [`Member::metadata_record`] and [`Member::assignment_record`].
+//! All of it is hard state, stored in two records: [`Member::metadata_record`] and
+//! [`Member::assignment_record`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,9 +13,9 @@ use ottla_wire::messages::{
 
 use crate::streams::tasks::{Owned, TaskId, by_subtopology, task_ids};
 
-/// Member epoch of a heartbeat that leaves the group.
+/// The epoch that a member sends to leave the group.
 pub(in crate::streams) const LEAVE: i32 = -1;
-/// Member epoch of a heartbeat with which a static member leaves for a while.
+/// The epoch that a static member sends to leave temporarily.
 pub(in crate::streams) const LEAVE_STATIC: i32 = -2;
 
 /// State of a member's reconciliation.
@@ -22,9 +23,9 @@ pub(in crate::streams) const LEAVE_STATIC: i32 = -2;
 pub(in crate::streams) enum MemberState {
     /// The member has its target assignment.
     Stable,
-    /// The member must give tasks up first.
+    /// The member must revoke tasks first.
     Unrevoked,
-    /// The member waits for tasks that others have yet to give up.
+    /// The member is waiting for tasks that other members have not yet revoked.
     Unreleased,
     /// Written by a newer version.
     Unknown(i8),
@@ -60,21 +61,21 @@ pub(crate) struct Member {
     pub(in crate::streams) client_host: String,
     pub(in crate::streams) rebalance_timeout_ms: i32,
     pub(in crate::streams) topology_epoch: i32,
-    /// Process of the thread. Threads of a process share its disk.
+    /// The process that runs the thread. Its threads share a state directory.
     pub(in crate::streams) process_id: String,
-    /// Address at which the application answers queries of its state.
+    /// The endpoint at which the application serves interactive queries.
     pub(in crate::streams) endpoint: Option<Endpoint>,
     pub(in crate::streams) client_tags: BTreeMap<String, String>,
     pub(in crate::streams) epoch: i32,
     pub(in crate::streams) previous_epoch: i32,
     pub(in crate::streams) state: MemberState,
     pub(in crate::streams) assigned: Owned,
-    /// Tasks to give up, still the member's.
+    /// Tasks pending revocation, which the member still owns.
     pub(in crate::streams) revoking: Owned,
 }
 
 impl Member {
-    /// A member with nothing but its id.
+    /// Creates a member with only an ID.
     pub(in crate::streams) fn new(id: String) -> Self {
         Self {
             id,
@@ -99,12 +100,13 @@ impl Member {
         self.state == MemberState::Stable && self.epoch == target_epoch
     }
 
-    /// Epoch in which an active task was assigned to the member; `None` if it does not have it.
+    /// Returns the epoch in which an active task was assigned to the member, or `None` if the
+    /// member does not own it.
     pub(in crate::streams) fn assignment_epoch(&self, task: &TaskId) -> Option<i32> {
         self.assigned.active.get(task).or_else(|| self.revoking.active.get(task)).copied()
     }
 
-    /// Applies the record of the member's process.
+    /// Applies the member metadata record.
     pub(in crate::streams) fn read_metadata(&mut self, value: &StreamsGroupMemberMetadataValue) {
         self.instance_id.clone_from(&value.instance_id);
         self.rack_id.clone_from(&value.rack_id);
@@ -118,7 +120,7 @@ impl Member {
         self.client_tags = tags.collect();
     }
 
-    /// Applies the record of the current assignment.
+    /// Applies the current assignment record.
     pub(in crate::streams) fn read_assignment(
         &mut self,
         value: &StreamsGroupCurrentMemberAssignmentValue,
@@ -138,7 +140,7 @@ impl Member {
         };
     }
 
-    /// Record of the member's process.
+    /// Returns the member metadata record.
     pub(in crate::streams) fn metadata_record(&self) -> StreamsGroupMemberMetadataValue {
         let tags = self.client_tags.iter().map(|(key, value)| KeyValue {
             key: key.clone(),
@@ -159,7 +161,7 @@ impl Member {
         }
     }
 
-    /// Record of the current assignment.
+    /// Returns the current assignment record.
     pub(in crate::streams) fn assignment_record(&self) -> StreamsGroupCurrentMemberAssignmentValue {
         StreamsGroupCurrentMemberAssignmentValue {
             member_epoch: self.epoch,
@@ -176,7 +178,8 @@ impl Member {
     }
 }
 
-/// Records from before Kafka 4.3 have no assignment epochs: the member epoch stands in for them.
+/// Reads the active tasks in a record. Records from before Kafka 4.3 have no assignment epochs, so
+/// the member epoch is used instead.
 fn read_active(subtopologies: &[TaskIds], member_epoch: i32) -> BTreeMap<TaskId, i32> {
     let tasks = subtopologies.iter().flat_map(|ids| {
         let epochs = ids.assignment_epochs.as_deref();

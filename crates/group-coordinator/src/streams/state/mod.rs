@@ -1,4 +1,4 @@
-//! State of a streams group, and the effect of each record.
+//! Streams group state and how records are applied to it.
 mod apply;
 mod group;
 mod member;

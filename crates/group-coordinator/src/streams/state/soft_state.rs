@@ -1,4 +1,5 @@
-//! Soft state of a streams group: deadlines, the configured topology, and what members report but nobody records.
+//! The soft state of a streams group: deadlines, the configured topology, and member reports that
+//! are not persisted.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,9 +13,9 @@ use crate::streams::topology::Configured;
 /// Deadlines at which a member is removed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::streams) struct Timers {
-    /// Session: renewed by each heartbeat.
+    /// The session deadline, which each heartbeat extends.
     pub(in crate::streams) session: Option<Millis>,
-    /// Rebalance time-out, and the epoch that the member must leave by giving tasks up.
+    /// The deadline for revoking tasks, and the member epoch that it applies to.
     pub(in crate::streams) revocation: Option<(Millis, i32)>,
 }
 
@@ -25,7 +26,7 @@ impl Timers {
     }
 }
 
-/// Offsets of the state that a member has on its disk, and those that its changelogs end with.
+/// The offsets of a member's local state and the end offsets of its changelogs.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::streams) struct TaskOffsets {
     pub(in crate::streams) offsets: BTreeMap<TaskId, i64>,
@@ -36,19 +37,20 @@ pub(in crate::streams) struct TaskOffsets {
 #[cfg_attr(test, derive(PartialEq))]
 pub(crate) struct SoftState {
     timers: OrdMap<String, Timers>,
-    /// Lower bound of all deadlines. It is not raised when deadlines move, and is computed anew when it is due.
+    /// Lower bound on all deadlines. It is recomputed when it expires, not when a deadline is
+    /// extended.
     wake_at: Option<Millis>,
-    /// End of the wait for further members, before the first assignment of a group that was empty.
+    /// When the initial rebalance delay ends for a group that was empty.
     pub(in crate::streams) first_assignment_at: Option<Millis>,
-    /// Version of the metadata that the topology was last compared with.
+    /// The metadata version that the topology was last checked against.
     pub(in crate::streams) compared: Option<i64>,
     pub(in crate::streams) configured: Option<Arc<Configured>>,
-    /// Since when internal topics are missing.
+    /// When internal topics were first found to be missing.
     pub(in crate::streams) missing_since: Option<Millis>,
     pub(in crate::streams) task_offsets: OrdMap<String, Arc<TaskOffsets>>,
     /// Member that has asked all others to shut down.
     pub(in crate::streams) shutdown_by: Option<String>,
-    /// Number of changes of the endpoints' partitions.
+    /// Incremented whenever the mapping of endpoints to partitions changes.
     pub(in crate::streams) endpoint_epoch: i32,
 }
 
@@ -61,7 +63,7 @@ impl SoftState {
         self.timers.get(member_id).copied().unwrap_or_default()
     }
 
-    /// Members with a passed deadline.
+    /// Returns the members with an expired deadline.
     pub(in crate::streams) fn due(&self, now: Millis) -> impl Iterator<Item = (&String, &Timers)> {
         self.timers.iter().filter(move |(_, timers)| timers.first().is_some_and(|at| at <= now))
     }
@@ -78,7 +80,7 @@ impl SoftState {
         self.task_offsets.remove(member_id);
     }
 
-    /// Has the first assignment wait, unless it waits already.
+    /// Delays the first assignment, unless a delay is already running.
     pub(in crate::streams) fn delay_first_assignment(&mut self, until: Millis) {
         let at = *self.first_assignment_at.get_or_insert(until);
         self.wake_by(Some(at));

@@ -1,4 +1,4 @@
-//! Steps of the assignment: active tasks first, then their standbys.
+//! The assignment algorithm, which places active tasks first and then standby tasks.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,19 +14,19 @@ use crate::streams::tasks::{TaskId, Tasks};
 /// Input of the assignor.
 pub(in crate::streams) struct GroupSpec<'a> {
     pub(in crate::streams) members: Vec<MemberSpec<'a>>,
-    /// In the order of their ids.
+    /// Sorted by ID.
     pub(in crate::streams) subtopologies: Vec<SubtopologySpec<'a>>,
-    /// Number of standbys of each task with state.
+    /// Number of standby replicas for each stateful task.
     pub(in crate::streams) standby_replicas: usize,
 }
 
-/// A member with the tasks that it has.
+/// A member and its current tasks.
 pub(in crate::streams) struct MemberSpec<'a> {
     pub(in crate::streams) id: &'a str,
     pub(in crate::streams) process_id: &'a str,
     pub(in crate::streams) active: Vec<&'a TaskId>,
     pub(in crate::streams) standby: &'a BTreeSet<TaskId>,
-    /// Offsets of the state on its disk.
+    /// The offsets of the member's local state.
     pub(in crate::streams) offsets: &'a BTreeMap<TaskId, i64>,
 }
 
@@ -62,12 +62,12 @@ fn tasks_of(
 
 struct Sharing<'a> {
     members: Vec<Member<'a>>,
-    /// In the order of a `HashMap`.
+    /// In Java `HashMap` iteration order.
     processes: Vec<Process>,
     active_quota: Quota,
     total_quota: Quota,
     last_owners: BTreeMap<TaskId, usize>,
-    /// Members with state of a task, the best first.
+    /// The members that have state for each task, best candidate first.
     state_holders: BTreeMap<TaskId, Vec<usize>>,
 }
 
@@ -137,7 +137,7 @@ impl<'a> Sharing<'a> {
         }
     }
 
-    /// Assigns an active task to a member, unless that has its share.
+    /// Assigns an active task to a member, unless the member has reached its quota.
     fn keep_active(&mut self, member: usize, task: &TaskId) -> bool {
         let member = &mut self.members[member];
         if !self.active_quota.has_room(member.count) {
@@ -159,12 +159,12 @@ impl<'a> Sharing<'a> {
         rest.sort_by(|(one, _), (other, _)| other.cmp(one));
         let mut by_load = self.processes_by_load();
         for (task, missing) in rest {
-            // Without a process that does not have the task yet there are fewer standbys.
+            // The task gets fewer standbys if every process already has a copy.
             (0..missing).take_while(|_| self.add_standby(&mut by_load, &task)).for_each(drop);
         }
     }
 
-    /// Assigns a standby to the last owner of the task, or to a member with its state.
+    /// Assigns a standby to the task's previous owner, or to a member that has its state.
     fn keep_standby(&mut self, task: &TaskId) -> bool {
         let last_owner = self.last_owners.get(task).copied().filter(|owner| {
             !self.processes[self.members[*owner].process].has(task) && self.has_room(*owner)
@@ -198,8 +198,8 @@ impl<'a> Sharing<'a> {
         true
     }
 
-    /// Member with state of the task whose process and own load are the least. For a standby it must be on a process that
-    /// does not have the task.
+    /// Returns the member with state for the task that has the lowest process load and member load.
+    /// For a standby, its process must not already have the task.
     fn least_loaded_holder(&self, task: &TaskId, is_standby: bool) -> Option<usize> {
         let mut best: Option<(usize, f64, usize)> = None;
         for holder in self.state_holders.get(task)? {
@@ -225,7 +225,8 @@ impl<'a> Sharing<'a> {
     }
 }
 
-/// Members with state of each task: those that have it as a standby first, then those with the higher offset.
+/// Ranks the members that have state for each task: standby holders first, then by descending
+/// offset.
 fn state_holders(members: &[&MemberSpec<'_>]) -> BTreeMap<TaskId, Vec<usize>> {
     let mut holders: BTreeMap<TaskId, Vec<(usize, bool, i64)>> = BTreeMap::new();
     for (index, member) in members.iter().enumerate() {

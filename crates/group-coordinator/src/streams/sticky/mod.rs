@@ -1,12 +1,13 @@
-//! Assignor `sticky`: each task goes to the member that had it, or its state, while the shares stay equal.
+//! The `sticky` assignor. Each task goes to its previous owner or to a member that has its state,
+//! as long as the assignment stays balanced.
 //!
-//! Where loads are equal, the orders of Java's `HashMap` and `PriorityQueue` decide: brokers of Apache Kafka that take the
-//! group over assign the same.
+//! Ties are broken by the ordering of Java's `HashMap` and `PriorityQueue`, so an Apache Kafka
+//! broker that takes over the group computes the same assignment.
 //!
 //! # Layout
-//! - `assign`: the steps, active tasks first
-//! - `process`: load of the members that share a process, and with it the state on its disk
-//! - `quota`: fair share of a member
+//! - `assign`: the algorithm, which places active tasks first
+//! - `process`: the load of members that share a process and its local state
+//! - `quota`: a member's fair share of tasks
 mod assign;
 mod process;
 mod quota;

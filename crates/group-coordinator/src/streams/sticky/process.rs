@@ -1,4 +1,4 @@
-//! Members that share a process.
+//! Tracks the load of members that share a process.
 
 use std::collections::BTreeSet;
 
@@ -15,14 +15,14 @@ pub(super) struct Member<'a> {
     pub(super) tasks: Tasks,
 }
 
-/// A process with the tasks of all its members. No task is there twice.
+/// A process and the tasks of all its members. It never holds two copies of a task.
 #[derive(Debug, Default)]
 pub(super) struct Process {
-    /// Indexes of its members, in the order of a `HashMap`.
+    /// Indexes of the process's members, in Java `HashMap` iteration order.
     pub(super) members: Vec<usize>,
     tasks: BTreeSet<TaskId>,
     count: usize,
-    /// Members by their number of tasks. `None` after a task went to a certain member.
+    /// Members ordered by task count. Reset to `None` when a task is assigned to a specific member.
     by_load: Option<Heap<usize, usize>>,
 }
 
@@ -34,7 +34,7 @@ pub(super) enum Role {
 }
 
 impl Process {
-    /// Tasks for each member.
+    /// Returns the average number of tasks per member.
     pub(super) fn load(&self) -> f64 {
         self.count as f64 / self.members.len() as f64
     }
@@ -43,13 +43,13 @@ impl Process {
         self.tasks.contains(task)
     }
 
-    /// Assigns a task to a member of this process. Returns the number of tasks that it has then.
+    /// Assigns a task to a member of this process and returns the member's new task count.
     pub(super) fn add(&mut self, member: &mut Member<'_>, task: &TaskId, role: Role) -> usize {
         self.by_load = None;
         self.give(member, task, role)
     }
 
-    /// Assigns a task to the member with the fewest tasks. Returns the number of tasks that it has then.
+    /// Assigns a task to the member with the fewest tasks and returns the member's new task count.
     pub(super) fn add_to_least_loaded(
         &mut self,
         members: &mut [Member<'_>],

@@ -1,6 +1,7 @@
-//! Fair share of a member.
+//! Computes a member's fair share of tasks.
 
-/// Tasks and members that are left to each other. Members that have their share leave with their tasks.
+/// The remaining tasks and members. A member that reaches its quota is subtracted, along with its
+/// tasks.
 #[derive(Debug)]
 pub(super) struct Quota {
     tasks: usize,
@@ -13,12 +14,12 @@ impl Quota {
         Self { tasks, members, per_member: share(tasks, members) }
     }
 
-    /// Returns true if a member with so many tasks may have more.
+    /// Returns true if a member with this many tasks is below its quota.
     pub(super) fn has_room(&self, tasks: usize) -> bool {
         tasks < self.per_member
     }
 
-    /// Takes note of a member that has so many tasks now.
+    /// Updates the quota after a member's task count has reached `tasks`.
     pub(super) fn note(&mut self, tasks: usize) {
         if tasks == self.per_member {
             self.members = self.members.saturating_sub(1);

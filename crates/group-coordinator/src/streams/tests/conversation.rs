@@ -1,5 +1,6 @@
-//! Conversation of threads with a broker of Apache Kafka 4.4.0, from `tests/golden/streams-groups`; the program there has held
-//! it. The same requests have the same responses and records here.
+//! Replays an exchange between stream threads and an Apache Kafka 4.4.0 broker, recorded by the
+//! program in `tests/golden/streams-groups`. The same requests must produce the same responses and
+//! records.
 
 use bytes::Bytes;
 use ottla_wire::codec::Message;
@@ -13,7 +14,8 @@ fn bytes(hex: &str) -> Bytes {
     (0..hex.len()).step_by(2).map(byte).collect()
 }
 
-/// The response without what differs: the interval is shorter here during a rebalance, and Kafka lists in the order of a map.
+/// Normalizes the expected differences in a response: Ottla's interval is shorter during a
+/// rebalance, and Kafka lists entries in hash map order.
 fn comparable(mut response: StreamsGroupHeartbeatResponse) -> StreamsGroupHeartbeatResponse {
     response.heartbeat_interval_ms = 0;
     for tasks in [&mut response.active_tasks, &mut response.standby_tasks].into_iter().flatten() {
@@ -31,7 +33,8 @@ fn comparable(mut response: StreamsGroupHeartbeatResponse) -> StreamsGroupHeartb
     response
 }
 
-/// The records without times and ids of topics. Kafka writes targets of one assignment in the order of a map.
+/// Normalizes timestamps, topic IDs and record order. Kafka writes an assignment's target records
+/// in hash map order.
 fn comparable_records(mut records: Vec<Record>) -> Vec<Record> {
     for record in &mut records {
         match record {

@@ -1,4 +1,4 @@
-//! Members that join, stay, return and leave.
+//! Tests members that join, heartbeat, rejoin and leave.
 
 use super::*;
 
@@ -10,7 +10,7 @@ fn active_tasks_move_only_when_they_were_given_up() {
     assert_eq!(one.active.len(), 8);
     harness.beat(&mut two);
     assert_eq!(two.active.len(), 0, "the other thread still has all tasks");
-    // The thread is told, and goes on for a while.
+    // The thread is told to revoke tasks but keeps running them for a while.
     let told = harness.streams_heartbeat(one.full());
     harness.beat(&mut two);
     assert_eq!(two.active.len(), 0);

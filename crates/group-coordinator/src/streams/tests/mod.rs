@@ -1,4 +1,4 @@
-//! Streams groups, by their requests and responses.
+//! Tests streams groups through their requests and responses.
 
 mod conversation;
 mod membership;
@@ -23,7 +23,7 @@ const REBALANCE_MS: i32 = 60_000;
 const TOPICS: [(&str, i32); 3] =
     [("in", 4), ("app-by-key-repartition", 4), ("app-counts-changelog", 4)];
 
-/// Two subtopologies with a repartition topic between them; the second one has state.
+/// Builds two subtopologies connected by a repartition topic. The second is stateful.
 fn topology() -> Topology {
     let topic = |name: &str| TopicInfo { name: name.to_owned(), ..TopicInfo::default() };
     let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
@@ -82,7 +82,7 @@ impl Thread {
         }
     }
 
-    /// Heartbeat with the tasks that the thread has.
+    /// Builds a heartbeat that reports the thread's tasks.
     fn full(&self) -> StreamsGroupHeartbeatRequest {
         let tasks = |tasks: &BTreeSet<String>| -> Option<Vec<TaskIds>> {
             let ids = tasks.iter().map(|task| {
@@ -132,7 +132,7 @@ impl Harness {
         }
     }
 
-    /// Error of a heartbeat that is refused.
+    /// Sends a heartbeat that must be rejected, and returns the error.
     fn refused_heartbeat(&mut self, request: StreamsGroupHeartbeatRequest) -> (ErrorCode, String) {
         let written = self.log.len();
         let response = self.streams_heartbeat(request).response;
@@ -140,7 +140,7 @@ impl Harness {
         (code(response.error_code), response.error_message.unwrap_or_default())
     }
 
-    /// Status codes in a response.
+    /// Sends a heartbeat and returns the status codes in the response.
     fn beat(&mut self, thread: &mut Thread) -> Vec<i8> {
         let request = if thread.epoch <= 0 { thread.joining() } else { thread.full() };
         let heartbeat = self.streams_heartbeat(request);
@@ -160,7 +160,7 @@ impl Harness {
         }
     }
 
-    /// Sends heartbeats of all threads until the group is stable.
+    /// Sends heartbeats from all threads until the group is stable.
     fn settle_threads(&mut self, threads: &mut [&mut Thread]) {
         for _ in 0..20 {
             self.pass(1_000);
@@ -180,7 +180,7 @@ impl Harness {
     }
 }
 
-/// Harness with all topics, where nothing waits.
+/// Creates a harness with all topics and no assignment delays.
 fn harness() -> Harness {
     harness_with(StreamsConfig { assignment_interval_ms: 0, ..StreamsConfig::default() })
 }

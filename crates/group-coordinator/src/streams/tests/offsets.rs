@@ -1,4 +1,4 @@
-//! Offsets of streams groups.
+//! Tests offsets in streams groups.
 
 use super::*;
 use crate::harness::commit_request;

@@ -1,8 +1,8 @@
-//! Topologies and their topics.
+//! Tests topologies and their topics.
 
 use super::*;
 
-/// Statuses of a heartbeat, with their details.
+/// Returns the status codes and details in a heartbeat response.
 fn statuses(heartbeat: &StreamsHeartbeat) -> Vec<(i8, &str)> {
     let statuses = heartbeat.response.status.iter().flatten();
     statuses.map(|status| (status.status_code, status.status_detail.as_str())).collect()

@@ -1,4 +1,4 @@
-//! Tasks and internal topics of a topology, for the topics that the cluster has.
+//! Derives a topology's tasks and internal topics from the topics in the cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,19 +17,19 @@ use crate::consumer::Refusal;
 use crate::group::Metadata;
 use crate::streams::status::{MISSING_INTERNAL_TOPICS, MISSING_SOURCE_TOPICS, Problem, status};
 
-/// Most topics that a status names.
+/// Maximum number of topics listed in a status.
 const NAMED_MAX: usize = 3;
-/// Number of replicas that stands for the broker's default.
+/// The replication factor that selects the broker's default.
 const DEFAULT_REPLICAS: i16 = -1;
 
-/// A topology as the topics of the cluster allow it.
+/// A topology resolved against the topics in the cluster.
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::streams) struct Configured {
-    /// By id; empty while source topics are missing or have wrong numbers of partitions.
+    /// Keyed by ID. Empty while source topics are missing or incorrectly partitioned.
     pub(in crate::streams) subtopologies: BTreeMap<String, ConfiguredSubtopology>,
     /// Internal topics that have to be created.
     pub(in crate::streams) missing: Vec<CreatableTopic>,
-    /// Reason for which no task can run.
+    /// Why tasks cannot run, if they cannot.
     pub(in crate::streams) problem: Option<Status>,
 }
 
@@ -37,7 +37,7 @@ pub(in crate::streams) struct Configured {
 pub(in crate::streams) struct ConfiguredSubtopology {
     /// Number of tasks.
     pub(in crate::streams) tasks: i32,
-    /// Its topics, with their numbers of partitions.
+    /// The subtopology's topics and their partition counts.
     pub(in crate::streams) described: Described,
 }
 
@@ -46,7 +46,7 @@ impl ConfiguredSubtopology {
         !self.described.state_changelog_topics.is_empty()
     }
 
-    /// Topics that the subtopology reads.
+    /// Returns the topics that the subtopology reads.
     pub(in crate::streams) fn sources(&self) -> BTreeSet<&str> {
         let repartitioned =
             self.described.repartition_source_topics.iter().map(|topic| &topic.name);
@@ -61,10 +61,10 @@ impl Configured {
     }
 }
 
-/// Configures a topology.
+/// Resolves a topology against the topics in the cluster.
 ///
 /// # Errors
-/// For a topology that can't run with any topics.
+/// Fails if the topology is invalid regardless of which topics exist.
 pub(in crate::streams) fn configure(
     topology: &Topology,
     metadata: &Metadata,
@@ -122,7 +122,7 @@ fn summary(names: &[&str]) -> String {
     }
 }
 
-/// The subtopology as members and tools are told of it: lists are sorted by name.
+/// Describes the subtopology for members and tools, with lists sorted by name.
 fn described(
     subtopology: &Subtopology,
     counts: &PartitionCounts<'_>,
@@ -157,7 +157,7 @@ fn described_topic(
         given => given,
     };
     if partitions < 1 {
-        // Kafka fails on it.
+        // Kafka also fails in this case.
         let message = "Number of partitions must be at least 1.";
         return Err(Problem::Refused(Refusal::new(ErrorCode::UnknownServerError, message)));
     }
@@ -180,7 +180,8 @@ fn described_topic(
     })
 }
 
-/// Internal topics that the cluster does not have. The others must have the right number of partitions.
+/// Returns the missing internal topics, and checks the partition counts of the existing internal
+/// topics.
 fn missing_topics(
     subtopologies: &BTreeMap<String, ConfiguredSubtopology>,
     metadata: &Metadata,
@@ -204,7 +205,7 @@ fn missing_topics(
             }
         }
     }
-    // A status names the first ones of a map that has held all internal topics.
+    // Kafka's status lists the first entries of a hash map that was sized for all internal topics.
     let table = table_len(TABLE_MIN, internal.len());
     sort_as_sized_hash_map(&mut missing, table, |topic| &topic.name);
     Ok(missing)

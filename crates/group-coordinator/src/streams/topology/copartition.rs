@@ -1,4 +1,4 @@
-//! Topics that must have equally many partitions, since tasks join them.
+//! Enforces co-partitioning: topics that tasks join must have the same partition count.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use super::stored::Topology;
 use crate::consumer::Refusal;
 use crate::streams::status::Problem;
 
-/// Names of the topics in each group of copartitioned ones.
+/// Returns the topic names in each copartition group.
 pub(super) fn copartition_groups(topology: &Topology) -> Result<Vec<BTreeSet<&str>>, Problem> {
     let groups = topology.subtopologies.iter().flat_map(|subtopology| {
         subtopology.copartition_groups.iter().map(move |group| names(subtopology, group))
@@ -18,7 +18,7 @@ pub(super) fn copartition_groups(topology: &Topology) -> Result<Vec<BTreeSet<&st
     groups.collect()
 }
 
-/// A group lists its topics by their places in the subtopology.
+/// Resolves a copartition group's topics, which it lists by index into the subtopology.
 fn names<'a>(
     subtopology: &'a Subtopology,
     group: &CopartitionGroup,
@@ -37,12 +37,12 @@ fn names<'a>(
         let id = &subtopology.subtopology_id;
         let message =
             format!("A copartition group of subtopology {id} names a topic that it does not have.");
-        // Kafka fails on it.
+        // Kafka also fails in this case.
         Problem::Refused(Refusal::new(ErrorCode::UnknownServerError, message))
     })
 }
 
-/// Partitions of the repartition topics in a group of copartitioned topics.
+/// Returns the partition counts of the repartition topics in a copartition group.
 pub(super) fn enforce(
     group: &BTreeSet<&str>,
     topology: &Topology,
@@ -62,7 +62,8 @@ pub(super) fn enforce(
     let partitions = if !others.is_empty() {
         the_same(others.values(), &others)?
     } else if !fixed.is_empty() {
-        // Kafka compares all repartition topics with numbers of their own, also those outside the group.
+        // Kafka compares all repartition topics with a fixed partition count, even those outside
+        // the group.
         let numbers: Vec<i32> = fixed.iter().filter_map(|topic| counts.of(topic)).collect();
         the_same(numbers.iter(), &repartitioned)?
     } else {
@@ -86,7 +87,7 @@ pub(super) fn enforce(
     Ok(repartitioned.into_keys().map(|topic| (topic, partitions)).collect())
 }
 
-/// The number that all have, or the problem that they differ, which names `topics`.
+/// Returns the common partition count, or an error listing `topics` if the counts differ.
 fn the_same<'a>(
     mut numbers: impl Iterator<Item = &'a i32>,
     topics: &BTreeMap<String, i32>,

@@ -1,10 +1,10 @@
-//! Topology that the members of a streams group run: subtopologies with their topics.
+//! The topology that a streams group runs: its subtopologies and their topics.
 //!
 //! # Layout
-//! - `stored`: the topology as its first member has sent it
-//! - `configured`: its tasks and internal topics, for the topics that the cluster has
-//! - `partition_counts`: numbers of partitions of the internal topics
-//! - `copartition`: topics that must have equally many partitions
+//! - `stored`: the topology as sent by the first member
+//! - `configured`: its tasks and internal topics, derived from the topics in the cluster
+//! - `partition_counts`: the partition counts of internal topics
+//! - `copartition`: topics that must have the same partition count
 mod configured;
 mod copartition;
 mod partition_counts;

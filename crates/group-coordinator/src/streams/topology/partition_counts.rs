@@ -1,7 +1,8 @@
-//! Numbers of partitions of the internal topics.
+//! Computes the partition counts of internal topics.
 //!
-//! A repartition topic has those that the topology gives it, or as many as the largest topic that its writer reads. What is
-//! copartitioned with it can change that. A changelog has a partition for each task.
+//! A repartition topic uses the count specified in the topology, or else the largest count among
+//! the source topics of the subtopology that writes to it. Co-partitioning can change that count. A
+//! changelog topic has one partition per task.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,14 +15,14 @@ use crate::consumer::Refusal;
 use crate::group::Metadata;
 use crate::streams::status::Problem;
 
-/// Partitions of the topics that the cluster has, and of internal ones.
+/// The partition counts of existing topics and internal topics.
 pub(super) struct PartitionCounts<'a> {
     metadata: &'a Metadata,
     decided: BTreeMap<String, i32>,
 }
 
 impl<'a> PartitionCounts<'a> {
-    /// Decides the numbers of partitions of all internal topics.
+    /// Computes the partition counts of all internal topics.
     pub(super) fn decide(topology: &Topology, metadata: &'a Metadata) -> Result<Self, Problem> {
         let groups = copartition_groups(topology)?;
         let mut counts = Self { metadata, decided: BTreeMap::new() };
@@ -38,17 +39,18 @@ impl<'a> PartitionCounts<'a> {
         Ok(counts)
     }
 
-    /// Partitions of an existing topic, or as decided for a missing one.
+    /// Returns a topic's actual partition count, or the computed count if the topic does not exist.
     pub(super) fn of(&self, topic: &str) -> Option<i32> {
         self.metadata.partition_count_of(topic).or_else(|| self.decided.get(topic).copied())
     }
 
-    /// Partitions as decided for an internal topic.
+    /// Returns the computed partition count of an internal topic.
     pub(super) fn decided(&self, topic: &str) -> Option<i32> {
         self.decided.get(topic).copied()
     }
 
-    /// Number of tasks: partitions of the largest topic that the subtopology reads.
+    /// Returns the number of tasks, which is the largest partition count among the subtopology's
+    /// source topics.
     pub(super) fn tasks_of(&self, subtopology: &Subtopology) -> Result<i32, Problem> {
         let largest = sources(subtopology).filter_map(|topic| self.of(topic)).max();
         largest.ok_or_else(|| {
@@ -61,7 +63,8 @@ impl<'a> PartitionCounts<'a> {
         let given = topology.repartition_topics().filter(|topic| topic.partitions != 0);
         let mut counts: BTreeMap<String, i32> =
             given.map(|topic| (topic.name.clone(), topic.partitions)).collect();
-        // Some writers read repartition topics themselves, whose numbers come first.
+        // Iterate, because a subtopology may itself read repartition topics whose counts must be
+        // computed first.
         loop {
             let (mut has_progressed, mut is_complete) = (false, true);
             for subtopology in &topology.subtopologies {
@@ -111,12 +114,13 @@ impl<'a> PartitionCounts<'a> {
     }
 }
 
-/// Refusal of a topology that no topic can repair.
+/// Returns the error for a topology that is invalid regardless of which topics exist.
 pub(super) fn invalid(message: impl Into<String>) -> Problem {
     Problem::Refused(Refusal::new(ErrorCode::StreamsInvalidTopology, message))
 }
 
-/// Names of the repartition topics with, and without, a number of partitions of their own.
+/// Returns the repartition topics that have a fixed partition count or, if `is_fixed` is false,
+/// those that do not.
 pub(super) fn repartition_names(topology: &Topology, is_fixed: bool) -> BTreeSet<&str> {
     let topics = topology.repartition_topics().filter(|topic| (topic.partitions != 0) == is_fixed);
     topics.map(|topic| topic.name.as_str()).collect()

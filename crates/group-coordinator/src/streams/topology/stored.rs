@@ -1,4 +1,4 @@
-//! The topology as its first member has sent it.
+//! The topology as sent by the group's first member.
 
 use std::collections::BTreeSet;
 
@@ -11,11 +11,11 @@ use ottla_wire::messages::streams_group_topology_value::{
     CopartitionGroup, Subtopology, TopicConfig, TopicInfo,
 };
 
-/// Topology of a group. Members that join must have an equal one.
+/// A group's topology. Joining members must send an identical topology.
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::streams) struct Topology {
     pub(in crate::streams) epoch: i32,
-    /// In the order of a `HashMap`, on which some numbers of partitions depend.
+    /// In Java `HashMap` iteration order, which affects some partition counts.
     pub(in crate::streams) subtopologies: Vec<Subtopology>,
 }
 
@@ -26,7 +26,7 @@ impl Topology {
         Self { epoch: value.epoch, subtopologies }
     }
 
-    /// All topics that tasks read, and those of their state.
+    /// Returns all source, repartition and changelog topics.
     pub(in crate::streams) fn topics(&self) -> BTreeSet<&str> {
         let topics = self.subtopologies.iter().flat_map(|subtopology| {
             let changelogs = subtopology.state_changelog_topics.iter();
@@ -35,7 +35,7 @@ impl Topology {
         topics.collect()
     }
 
-    /// Subtopology that reads a topic. If there are several the last one counts.
+    /// Returns the subtopology that reads a topic. If several do, the last one wins.
     pub(in crate::streams) fn reader_of(&self, topic: &str) -> Option<&str> {
         let mut subtopologies = self.subtopologies.iter().rev();
         let reader =
@@ -43,19 +43,19 @@ impl Topology {
         Some(&reader.subtopology_id)
     }
 
-    /// Numbers of partitions that the topology itself gives its repartition topics.
+    /// Returns the repartition topics, with any partition counts that the topology specifies.
     pub(super) fn repartition_topics(&self) -> impl Iterator<Item = &TopicInfo> {
         self.subtopologies.iter().flat_map(|subtopology| &subtopology.repartition_source_topics)
     }
 }
 
-/// Topics that a subtopology reads: those of the application, then its repartition topics.
+/// Returns a subtopology's source topics, followed by its repartition source topics.
 pub(super) fn sources(subtopology: &Subtopology) -> impl Iterator<Item = &str> {
     let repartitioned = subtopology.repartition_source_topics.iter().map(|topic| &topic.name);
     subtopology.source_topics.iter().chain(repartitioned).map(String::as_str)
 }
 
-/// Record of a topology that a member has sent.
+/// Converts a topology sent by a member into its record.
 pub(in crate::streams) fn recorded(sent: &Sent) -> StreamsGroupTopologyValue {
     StreamsGroupTopologyValue {
         epoch: sent.epoch,

@@ -1,7 +1,7 @@
-//! Keys of Apache Kafka for parts that this version of Ottla lacks. A file that sets one still starts, with a
-//! warning that the key has no effect.
+//! Apache Kafka settings for features that this version of Ottla does not have. A node still starts
+//! if they are set, but warns that they have no effect.
 
-/// Keys that Kafka reads when it starts, sorted.
+/// Settings that Kafka reads only at startup, sorted by name.
 static READ_ONLY: &[&str] = &[
     "alter.config.policy.class.name",
     "alter.log.dirs.replication.quota.window.num",
@@ -59,7 +59,7 @@ static READ_ONLY: &[&str] = &[
     "unstable.feature.versions.enable",
 ];
 
-/// Keys that Kafka lets change while a cluster runs, sorted.
+/// Settings that are dynamic in Kafka, sorted by name.
 pub(super) static DYNAMIC: &[&str] = &[
     "group.consumer.assignor.offload.enable",
     "group.coordinator.cached.buffer.max.bytes",
@@ -75,12 +75,12 @@ pub(super) static DYNAMIC: &[&str] = &[
     "share.coordinator.cached.buffer.max.bytes",
 ];
 
-/// Every name.
+/// Returns the names of all unsupported settings.
 pub fn all() -> impl Iterator<Item = &'static str> {
     READ_ONLY.iter().chain(DYNAMIC).copied()
 }
 
-/// True when Apache Kafka has such a key, and Ottla has no part for it.
+/// Returns true if this is an Apache Kafka setting that Ottla does not support.
 #[must_use]
 pub fn contains(name: &str) -> bool {
     [READ_ONLY, DYNAMIC].iter().any(|names| names.binary_search(&name).is_ok())

@@ -1,4 +1,4 @@
-//! Principals, logins that fail, and secrets that are kept elsewhere.
+//! Settings for principals, failed authentication and externalized secrets.
 
 use ottla_settings::{Effect, Kind, Rule};
 
@@ -7,7 +7,7 @@ use super::{BrokerKey, Update, key};
 const BUILDERS: &[&str] =
     &["org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"];
 
-/// Every key of this part, by name.
+/// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[
     key(
         "config.providers",
@@ -15,8 +15,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some(""),
         (Rule::Any, Update::ClusterWide),
         Effect::Full,
-        "Where values such as ${file:/run/secrets/kafka:password} are looked up when the node starts, by \
-         config.providers.NAME.class.",
+        "The providers that resolve values such as ${file:/run/secrets/kafka:password} at \
+         startup, each defined by config.providers.NAME.class.",
     ),
     key(
         "connection.failed.authentication.delay.ms",
@@ -24,7 +24,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("100"),
         (Rule::AtLeast(0), Update::ReadOnly),
         Effect::Full,
-        "How long a client waits for the answer to a login that has failed.",
+        "How long the broker delays its response to a failed authentication.",
     ),
     key(
         "principal.builder.class",
@@ -32,6 +32,6 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"),
         (Rule::OneOf(BUILDERS), Update::PerBroker),
         Effect::Full,
-        "Kafka's class that names principals; there is no other here.",
+        "The class that builds principals; only Kafka's default class is supported.",
     ),
 ];

@@ -1,20 +1,20 @@
-//! Permissions: the authorizer, and the settings that it reads by itself.
+//! Authorization settings: the choice of authorizer and the authorizer's own settings.
 
 use ottla_settings::{Effect, Kind, Rule};
 
 use super::{BrokerKey, Update, key};
 
-/// Names the authorizer.
+/// The setting that selects the authorizer.
 pub const AUTHORIZER: &str = "authorizer.class.name";
-/// Principals that may do everything, with `;` between them.
+/// The setting that lists super users, separated by `;`.
 pub const SUPER_USERS: &str = "super.users";
-/// Decides about resources that no access control entry names.
+/// The setting that controls access to resources with no matching ACL.
 pub const ALLOW_WITHOUT_ACL: &str = "allow.everyone.if.no.acl.found";
 
-/// The authorizer that is built in, by its name in Apache Kafka.
+/// The Apache Kafka class name of the built-in authorizer.
 pub const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
-/// Every key of this part, by name.
+/// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[
     key(
         ALLOW_WITHOUT_ACL,
@@ -22,7 +22,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("false"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Whether everybody may use resources that no ACL names.",
+        "Whether everyone can access resources that have no matching ACL.",
     ),
     key(
         AUTHORIZER,
@@ -30,7 +30,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some(""),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The authorizer: org.apache.kafka.metadata.authorizer.StandardAuthorizer, or none, which allows everything.",
+        "The authorizer: org.apache.kafka.metadata.authorizer.StandardAuthorizer, or empty to \
+         allow all operations.",
     ),
     key(
         SUPER_USERS,
@@ -38,6 +39,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some(""),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The principals that may do everything, such as User:admin;User:CN=broker-1.",
+        "The principals that are allowed to perform all operations, such as \
+         User:admin;User:CN=broker-1.",
     ),
 ];

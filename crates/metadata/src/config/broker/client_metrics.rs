@@ -1,10 +1,10 @@
-//! Metrics that clients push (KIP-714).
+//! Settings for metrics pushed by clients (KIP-714).
 
 use ottla_settings::{Effect, Kind, Rule};
 
 use super::{BrokerKey, Update, key};
 
-/// Every key of this part, by name.
+/// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[
     key(
         "ottla.client.metrics.otlp.endpoint",
@@ -12,7 +12,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The URL of an OpenTelemetry collector that gets the metrics of clients by OTLP over HTTP; /v1/metrics unless it has a path.",
+        "The URL of an OpenTelemetry collector that receives client metrics over OTLP/HTTP; \
+         the path defaults to /v1/metrics.",
     ),
     key(
         "telemetry.max.bytes",
@@ -20,6 +21,6 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("1048576"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "The largest push of a client's metrics, both as it is sent and decompressed.",
+        "The maximum size of a client metrics push, both before and after decompression.",
     ),
 ];

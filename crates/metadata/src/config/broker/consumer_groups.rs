@@ -1,4 +1,4 @@
-//! Groups of the consumer protocol (KIP-848).
+//! Settings for the consumer group protocol (KIP-848).
 
 use ottla_settings::{Effect, Kind, Rule};
 
@@ -14,7 +14,7 @@ const fn number(
     key(name, Kind::Int, Some(default), terms, Effect::Full, doc)
 }
 
-/// Every key of this part, by name.
+/// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[
     key(
         "group.consumer.assignment.interval.ms",
@@ -22,7 +22,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("1000"),
         (Rule::AtLeast(0), Update::ClusterWide),
         Effect::Full,
-        "How long at least lies between two assignments of a consumer group.",
+        "The minimum time between assignment updates for a consumer group.",
     ),
     key(
         "group.consumer.assignors",
@@ -41,37 +41,37 @@ pub(super) static KEYS: &[BrokerKey] = &[
             Update::ReadOnly,
         ),
         Effect::Full,
-        "The assignors that members may ask for; the first one is for groups whose members ask for none.",
+        "The server-side assignors that members can request; the first is the default.",
     ),
     number(
         "group.consumer.heartbeat.interval.ms",
         "5000",
         1,
-        "Heartbeat interval of a consumer group's members.",
+        "The heartbeat interval for consumer group members.",
     ),
     number(
         "group.consumer.max.assignment.interval.ms",
         "15000",
         0,
-        "The longest time that a group may ask for between two assignments.",
+        "The maximum assignment interval that can be set for a consumer group.",
     ),
     number(
         "group.consumer.max.heartbeat.interval.ms",
         "15000",
         1,
-        "The longest heartbeat interval that a group may ask for.",
+        "The maximum heartbeat interval that can be set for a consumer group.",
     ),
     number(
         "group.consumer.max.session.timeout.ms",
         "60000",
         1,
-        "The longest session time-out that a group may ask for.",
+        "The maximum session timeout that can be set for a consumer group.",
     ),
     number(
         "group.consumer.max.size",
         "2147483647",
         1,
-        "How many members a consumer group may have.",
+        "The maximum number of members in a consumer group.",
     ),
     key(
         "group.consumer.migration.policy",
@@ -82,37 +82,40 @@ pub(super) static KEYS: &[BrokerKey] = &[
             Update::ReadOnly,
         ),
         Effect::Full,
-        "Between which protocols a group with members may move: upgrade is from classic to consumer, downgrade back.",
+        "The protocol migrations allowed for a non-empty group: upgrade converts classic to \
+         consumer, and downgrade does the reverse.",
     ),
     number(
         "group.consumer.min.assignment.interval.ms",
         "0",
         0,
-        "The shortest time that a group may ask for between two assignments.",
+        "The minimum assignment interval that can be set for a consumer group.",
     ),
     number(
         "group.consumer.min.heartbeat.interval.ms",
         "5000",
         1,
-        "The shortest heartbeat interval that a group may ask for.",
+        "The minimum heartbeat interval that can be set for a consumer group.",
     ),
     number(
         "group.consumer.min.session.timeout.ms",
         "45000",
         1,
-        "The shortest session time-out that a group may ask for.",
+        "The minimum session timeout that can be set for a consumer group.",
     ),
     number(
         "group.consumer.regex.refresh.interval.ms",
         "600000",
         10_000,
-        "How often the topics that match a group's regular expressions are looked for at least.",
+        "The maximum time between refreshes of the topics that match a group's regular \
+         expressions.",
     ),
     number(
         "group.consumer.session.timeout.ms",
         "45000",
         1,
-        "After how long without a heartbeat a member of a consumer group is out.",
+        "How long a consumer group member can go without sending a heartbeat before it is \
+         removed.",
     ),
     key(
         "group.coordinator.rebalance.protocols",
@@ -123,6 +126,6 @@ pub(super) static KEYS: &[BrokerKey] = &[
             Update::ReadOnly,
         ),
         Effect::Full,
-        "The protocols that groups may use; classic must be among them.",
+        "The enabled group protocols, which must include classic.",
     ),
 ];

@@ -1,10 +1,10 @@
-//! Delegation tokens: their secret key and their lives.
+//! Delegation token settings: the secret key and token lifetimes.
 
 use ottla_settings::{Effect, Kind, Rule};
 
 use super::{BrokerKey, Update, key};
 
-/// Every key of this part, by name.
+/// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[
     key(
         "delegation.token.expiry.check.interval.ms",
@@ -20,7 +20,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("86400000"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "How long a delegation token lives from its creation, or from its last renewal.",
+        "How long a delegation token is valid after it is created or renewed.",
     ),
     key(
         "delegation.token.max.lifetime.ms",
@@ -28,7 +28,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("604800000"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "How long a delegation token can live with all renewals.",
+        "The maximum lifetime of a delegation token, including renewals.",
     ),
     key(
         "delegation.token.secret.key",
@@ -36,6 +36,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The secret behind delegation tokens, the same on every node; without it there are none.",
+        "The secret used to generate and verify delegation tokens, which must be the same on \
+         every node; tokens are disabled if it is not set.",
     ),
 ];

@@ -1,10 +1,10 @@
-//! Consumer groups and their offsets.
+//! Settings for classic groups and committed offsets.
 
 use ottla_settings::{Effect, Kind, Rule};
 
 use super::{BrokerKey, Update, key};
 
-/// Every key of this part, by name.
+/// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[
     key(
         "group.coordinator.append.linger.ms",
@@ -12,7 +12,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("-1"),
         (Rule::AtLeast(-1), Update::ReadOnly),
         Effect::Full,
-        "How long decided records of groups wait for others before they are appended together; -1: until all is decided that was asked before.",
+        "How long the group coordinator accumulates records before appending them as a batch; \
+         -1 appends them once the queued requests have been processed.",
     ),
     key(
         "group.initial.rebalance.delay.ms",
@@ -28,7 +29,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("1800000"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The longest session time-out a member may ask for.",
+        "The maximum session timeout that a member can request.",
     ),
     key(
         "group.max.size",
@@ -36,7 +37,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("2147483647"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "How many members a group may have.",
+        "The maximum number of members in a classic group.",
     ),
     key(
         "group.min.session.timeout.ms",
@@ -44,7 +45,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("6000"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The shortest session time-out a member may ask for.",
+        "The minimum session timeout that a member can request.",
     ),
     key(
         "offset.metadata.max.bytes",
@@ -52,7 +53,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("4096"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "How long the text that goes with a committed offset may be.",
+        "The maximum size of the metadata string in an offset commit.",
     ),
     key(
         "offsets.commit.timeout.ms",
@@ -60,7 +61,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("5000"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "How long a commit may wait to be replicated.",
+        "How long an offset commit waits to be replicated.",
     ),
     key(
         "offsets.load.buffer.size",
@@ -76,7 +77,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("600000"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "How often the broker looks for expired offsets.",
+        "How often the broker checks for expired offsets.",
     ),
     key(
         "offsets.retention.minutes",
@@ -84,7 +85,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("10080"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "How long offsets are kept after their group became empty.",
+        "How long offsets are retained after their group becomes empty.",
     ),
     key(
         "offsets.topic.compression.codec",

@@ -1,4 +1,4 @@
-//! The type of a broker key's entry, and the look-ups in all tables.
+//! The type that defines a broker setting, and lookups across all the tables of settings.
 
 use ottla_settings::{Effect, Key, Kind, Rule};
 
@@ -9,7 +9,7 @@ use super::{
 };
 use crate::config::topic::{Synonym, Unit};
 
-/// Scope in which a broker key may change while the broker runs (KIP-226).
+/// The dynamic update mode of a broker setting (KIP-226).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Update {
     ReadOnly,
@@ -17,16 +17,16 @@ pub enum Update {
     ClusterWide,
 }
 
-/// A broker key.
+/// The definition of a broker setting.
 #[derive(Clone, Copy, Debug)]
 pub struct BrokerKey {
     pub key: Key,
     pub update: Update,
 }
 
-/// The reason for which thread and queue sizes have no effect.
-pub(super) const TASKS: &str = "every connection is a task of one scheduler that uses all cores";
-/// The reason for which listeners have no order of opening.
+/// Why thread counts and queue sizes have no effect.
+pub(super) const TASKS: &str = "all connections run as tasks on one scheduler that uses every core";
+/// Why listeners cannot be started early.
 pub(super) const AT_ONCE: &str = "a listener opens once the node has read its metadata log";
 
 pub(super) const fn key(
@@ -43,7 +43,7 @@ pub(super) const fn key(
     }
 }
 
-/// Every broker key.
+/// Returns all broker settings.
 pub fn all() -> impl Iterator<Item = &'static BrokerKey> {
     let groups = groups::KEYS.iter().chain(consumer_groups::KEYS).chain(transactions::KEYS);
     let groups = groups.chain(share_groups::KEYS).chain(share_coordinators::KEYS);
@@ -56,26 +56,26 @@ pub fn all() -> impl Iterator<Item = &'static BrokerKey> {
     network::KEYS.iter().chain(logs).chain(groups).chain(cluster).chain(security)
 }
 
-/// The protocols that groups may use.
+/// The setting that lists the enabled group protocols.
 pub(in crate::config) const PROTOCOLS: &str = "group.coordinator.rebalance.protocols";
 
-/// The broker key of that name.
+/// Looks up a broker setting by name.
 #[must_use]
 pub fn find(name: &str) -> Option<&'static BrokerKey> {
     all().find(|entry| entry.key.name == name)
 }
 
-/// Keys that Kafka lets change while a cluster runs, and that count from the next start on here.
+/// Settings that are dynamic in Kafka but require a restart in Ottla.
 const DYNAMIC_IN_KAFKA: [&str; 2] = ["listener.security.protocol.map", "listeners"];
 
-/// Keys that Kafka knows as quotas of brokers, and that no file can set.
+/// Kafka's broker quota settings, which cannot be set in a configuration file.
 pub const QUOTAS: [&str; 3] = [
     "follower.replication.throttled.rate",
     "leader.replication.throttled.rate",
     "replica.alter.log.dirs.io.max.bytes.per.second",
 ];
 
-/// The names of the keys that Kafka lets change while a cluster runs, sorted.
+/// Returns the sorted names of the settings that are dynamic in Kafka.
 #[must_use]
 pub fn dynamic() -> Vec<&'static str> {
     let own = all().filter(|entry| entry.update != Update::ReadOnly);
@@ -91,14 +91,15 @@ const fn same(name: &'static str) -> Synonym {
     Synonym { name, unit: Unit::Same }
 }
 
-/// True for keys of Kafka's authorizer, of which its table has no definition: they are described only where they are
-/// set, and without their values.
+/// Returns true for authorizer settings, which Kafka's broker configuration does not define.
+/// DescribeConfigs lists them only if they are set, and hides their values.
 #[must_use]
 pub fn is_of_plug_in(name: &str) -> bool {
     ["allow.everyone.if.no.acl.found", "super.users"].contains(&name)
 }
 
-/// The keys that stand in for a broker key when it is not set, nearest first.
+/// Returns the settings that a broker setting falls back to when it is not set, in order of
+/// precedence.
 #[must_use]
 pub fn synonyms(name: &str) -> &'static [Synonym] {
     match name {
@@ -129,7 +130,7 @@ mod tests {
         for entry in all() {
             assert!(entry.key.doc.ends_with('.'), "{}", entry.key.name);
             assert!(!absent::contains(entry.key.name), "{}", entry.key.name);
-            // Clients are told the type of a secret.
+            // Secrets must have the password type, because the type is reported to clients.
             assert_eq!(
                 entry.key.is_secret(),
                 entry.key.kind == Kind::Password,

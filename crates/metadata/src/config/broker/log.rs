@@ -1,10 +1,10 @@
-//! Logs: directories, retention, flushing, compaction.
+//! Log settings: directories, retention, flushing and compaction.
 
 use ottla_settings::{Effect, Kind, Rule};
 
 use super::{BrokerKey, Update, key};
 
-/// Every key of this part, by name.
+/// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[
     key(
         "auto.create.topics.enable",
@@ -39,7 +39,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
             Update::ClusterWide,
         ),
         Effect::Full,
-        "The codec that batches are stored with; producer keeps what the producer chose.",
+        "The compression codec for stored batches; producer retains the codec that the \
+         producer used.",
     ),
     key(
         "compression.zstd.level",
@@ -55,7 +56,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some(""),
         (Rule::Any, Update::PerBroker),
         Effect::Full,
-        "The directories of log.dirs that take no new logs; * for all of them.",
+        "The directories in log.dirs that do not accept new logs, or * for all of them.",
     ),
     key(
         "log.cleaner.backoff.ms",
@@ -63,7 +64,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("15000"),
         (Rule::AtLeast(0), Update::ClusterWide),
         Effect::Full,
-        "How long the cleaner rests when there is nothing to clean.",
+        "How long the log cleaner sleeps when there is nothing to clean.",
     ),
     key(
         "log.cleaner.dedupe.buffer.size",
@@ -71,7 +72,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("134217728"),
         (Rule::Any, Update::ClusterWide),
         Effect::Full,
-        "The memory for the cleaner's map of keys to offsets, all threads together.",
+        "The total memory for the log cleaner's deduplication buffers, across all threads.",
     ),
     key(
         "log.cleaner.delete.retention.ms",
@@ -79,7 +80,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("86400000"),
         (Rule::AtLeast(0), Update::ClusterWide),
         Effect::Full,
-        "How long a tombstone stays readable in a compacted topic after cleaning reached it.",
+        "How long a tombstone remains readable in a compacted topic after it is first cleaned.",
     ),
     key(
         "log.cleaner.enable",
@@ -95,7 +96,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("0.9"),
         (Rule::Any, Update::ClusterWide),
         Effect::Full,
-        "How full the cleaner's map may get.",
+        "The maximum load factor of the log cleaner's deduplication buffer.",
     ),
     key(
         "log.cleaner.io.buffer.size",
@@ -103,7 +104,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("524288"),
         (Rule::AtLeast(0), Update::ClusterWide),
         Effect::Full,
-        "The memory for the cleaner's read and write buffers, all threads together.",
+        "The total memory for the log cleaner's I/O buffers, across all threads.",
     ),
     key(
         "log.cleaner.io.max.bytes.per.second",
@@ -111,7 +112,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("1.7976931348623157E308"),
         (Rule::Any, Update::ClusterWide),
         Effect::Full,
-        "How fast the cleaner may read and write, in bytes a second.",
+        "The maximum I/O rate of the log cleaner, in bytes per second.",
     ),
     key(
         "log.cleaner.max.compaction.lag.ms",
@@ -119,7 +120,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("9223372036854775807"),
         (Rule::AtLeast(1), Update::ClusterWide),
         Effect::Full,
-        "The longest time a record may stay uncompacted.",
+        "The maximum time that a record can remain uncompacted.",
     ),
     key(
         "log.cleaner.min.cleanable.ratio",
@@ -127,7 +128,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("0.5"),
         (Rule::Between(0, 1), Update::ClusterWide),
         Effect::Full,
-        "The share of uncleaned bytes at which a compacted log is cleaned.",
+        "The fraction of a log that must be dirty before the log is compacted.",
     ),
     key(
         "log.cleaner.min.compaction.lag.ms",
@@ -135,7 +136,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("0"),
         (Rule::AtLeast(0), Update::ClusterWide),
         Effect::Full,
-        "The shortest time a record stays uncompacted.",
+        "The minimum time that a record remains uncompacted.",
     ),
     key(
         "log.cleaner.threads",
@@ -143,7 +144,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("1"),
         (Rule::AtLeast(0), Update::ClusterWide),
         Effect::Full,
-        "How many threads clean.",
+        "The number of log cleaner threads.",
     ),
     key(
         "log.cleanup.policy",
@@ -159,7 +160,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("/tmp/kafka-logs"),
         (Rule::NonEmpty, Update::ReadOnly),
         Effect::Full,
-        "The directory of the logs, when log.dirs is not set.",
+        "The log directory to use if log.dirs is not set.",
     ),
     key(
         "log.dir.failure.timeout.ms",
@@ -167,7 +168,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("30000"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "How long a broker tries to report a failed log directory to the controller before it stops.",
+        "How long a broker tries to report a failed log directory to the controller before it \
+         shuts down.",
     ),
     key(
         "log.dirs",
@@ -175,7 +177,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::NonEmpty, Update::ReadOnly),
         Effect::Full,
-        "The directories of the logs, separated by commas.",
+        "A comma-separated list of log directories.",
     ),
     key(
         "log.flush.interval.messages",
@@ -183,7 +185,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("9223372036854775807"),
         (Rule::AtLeast(1), Update::ClusterWide),
         Effect::Full,
-        "After how many records a log is forced to disk.",
+        "The number of records after which a log is flushed to disk.",
     ),
     key(
         "log.flush.interval.ms",
@@ -191,7 +193,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ClusterWide),
         Effect::Full,
-        "After how long an unflushed record is forced to disk.",
+        "The maximum time before a record is flushed to disk.",
     ),
     key(
         "log.flush.offset.checkpoint.interval.ms",
@@ -199,7 +201,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("60000"),
         (Rule::AtLeast(0), Update::ReadOnly),
         Effect::Full,
-        "How often the recovery points are written down.",
+        "How often log recovery points are checkpointed.",
     ),
     key(
         "log.flush.scheduler.interval.ms",
@@ -207,7 +209,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("9223372036854775807"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "How often the broker looks for logs that are due to be forced to disk.",
+        "How often the broker checks for logs that need to be flushed to disk.",
     ),
     key(
         "log.flush.start.offset.checkpoint.interval.ms",
@@ -215,7 +217,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("60000"),
         (Rule::AtLeast(0), Update::ReadOnly),
         Effect::Full,
-        "How often the log start offsets are written down.",
+        "How often log start offsets are checkpointed.",
     ),
     key(
         "log.index.interval.bytes",
@@ -223,7 +225,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("4096"),
         (Rule::AtLeast(0), Update::ClusterWide),
         Effect::Full,
-        "How many bytes of records lie between two entries of the offset index.",
+        "The number of log bytes between entries in the offset index.",
     ),
     key(
         "log.index.size.max.bytes",
@@ -231,7 +233,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("10485760"),
         (Rule::AtLeast(4), Update::ClusterWide),
         Effect::Full,
-        "The size to which a segment's offset index may grow.",
+        "The maximum size of a segment's offset index.",
     ),
     key(
         "log.initial.task.delay.ms",
@@ -239,7 +241,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("30000"),
         (Rule::AtLeast(0), Update::ReadOnly),
         Effect::Full,
-        "How long after the start the first retention, flush and checkpoint runs come.",
+        "The delay after startup before the retention, flush and checkpoint tasks first run.",
     ),
     key(
         "log.local.retention.bytes",
@@ -263,7 +265,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("3600000"),
         (Rule::AtLeast(0), Update::ClusterWide),
         Effect::Full,
-        "How far a record's timestamp may lie after the broker's clock.",
+        "How far a record's timestamp can be ahead of the broker's clock.",
     ),
     key(
         "log.message.timestamp.before.max.ms",
@@ -271,7 +273,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("9223372036854775807"),
         (Rule::AtLeast(0), Update::ClusterWide),
         Effect::Full,
-        "How far a record's timestamp may lie before the broker's clock.",
+        "How far a record's timestamp can be behind the broker's clock.",
     ),
     key(
         "log.message.timestamp.type",
@@ -279,7 +281,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("CreateTime"),
         (Rule::OneOf(&["CreateTime", "LogAppendTime"]), Update::ClusterWide),
         Effect::Full,
-        "Whether records carry the producer's time or the broker's time of append.",
+        "Whether record timestamps are the producer's create time or the broker's log append \
+         time.",
     ),
     key(
         "log.preallocate",
@@ -295,7 +298,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("-1"),
         (Rule::AtLeast(-1), Update::ClusterWide),
         Effect::Full,
-        "How many bytes of newer records a tiered segment waits for before it is copied.",
+        "How many bytes of newer records must accumulate before a segment is copied to remote \
+         storage.",
     ),
     key(
         "log.remote.copy.lag.ms",
@@ -303,7 +307,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("0"),
         (Rule::AtLeast(-1), Update::ClusterWide),
         Effect::Full,
-        "How long a tiered segment waits before it is copied.",
+        "How long to wait before a segment is copied to remote storage.",
     ),
     key(
         "log.retention.bytes",
@@ -335,7 +339,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "How many minutes a segment is kept; wins over hours.",
+        "How many minutes a segment is kept; overrides log.retention.hours.",
     ),
     key(
         "log.retention.ms",
@@ -343,7 +347,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ClusterWide),
         Effect::Full,
-        "How many milliseconds a segment is kept; wins over minutes and hours.",
+        "How many milliseconds a segment is kept; overrides log.retention.minutes and \
+         log.retention.hours.",
     ),
     key(
         "log.roll.hours",
@@ -351,7 +356,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("168"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "The age in hours at which a new segment is begun.",
+        "The maximum time before a new segment is rolled, in hours.",
     ),
     key(
         "log.roll.jitter.hours",
@@ -359,7 +364,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("0"),
         (Rule::AtLeast(0), Update::ReadOnly),
         Effect::Full,
-        "The most hours by which the roll age is shortened at random.",
+        "The maximum random jitter subtracted from the segment roll time, in hours.",
     ),
     key(
         "log.roll.jitter.ms",
@@ -367,7 +372,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ClusterWide),
         Effect::Full,
-        "The most milliseconds by which the roll age is shortened at random.",
+        "The maximum random jitter subtracted from the segment roll time, in milliseconds.",
     ),
     key(
         "log.roll.ms",
@@ -375,7 +380,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ClusterWide),
         Effect::Full,
-        "The age in milliseconds at which a new segment is begun; wins over hours.",
+        "The maximum time before a new segment is rolled, in milliseconds; overrides \
+         log.roll.hours.",
     ),
     key(
         "log.segment.bytes",
@@ -383,7 +389,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("1073741824"),
         (Rule::AtLeast(1048576), Update::ClusterWide),
         Effect::Full,
-        "The size at which a new segment is begun.",
+        "The size at which a new segment is rolled.",
     ),
     key(
         "log.segment.delete.delay.ms",
@@ -423,7 +429,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("1"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "The number of partitions of a topic that is created without one.",
+        "The default number of partitions for new topics.",
     ),
     key(
         "num.recovery.threads.per.data.dir",
@@ -431,7 +437,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("2"),
         (Rule::AtLeast(1), Update::ClusterWide),
         Effect::Full,
-        "How many threads a directory recover logs at the start and close them at the end.",
+        "The number of threads per log directory that recover logs at startup and close them \
+         at shutdown.",
     ),
     key(
         "num.replica.alter.log.dirs.threads",
@@ -439,7 +446,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "How many threads copy logs that move between directories; one a directory when not set.",
+        "The number of threads that move replicas between log directories; defaults to one per \
+         directory.",
     ),
     key(
         "producer.id.expiration.check.interval.ms",
@@ -447,7 +455,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("600000"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "How often the broker looks for producers to forget.",
+        "How often the broker checks for expired producer IDs.",
     ),
     key(
         "producer.id.expiration.ms",
@@ -455,6 +463,6 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("86400000"),
         (Rule::AtLeast(1), Update::ClusterWide),
         Effect::Full,
-        "How long a producer's sequence numbers are remembered after its last write.",
+        "How long a producer's sequence numbers are retained after its last write.",
     ),
 ];

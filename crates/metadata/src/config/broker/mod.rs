@@ -1,12 +1,12 @@
-//! The keys of a broker.
+//! The definitions of broker settings.
 //!
 //! # Layout
 //! - [`network`], [`log`], [`groups`], [`consumer_groups`], [`share_groups`], [`streams_groups`],
-//!   [`transactions`], [`replication`], [`remote_storage`], [`storage_credentials`],
-//!   [`server`], [`tls`], [`sasl`], [`access`], [`quotas`], [`delegation_tokens`],
-//!   [`authorizer`], [`share_coordinators`], [`client_metrics`]: the tables, by subject
-//! - `keys`: the type of an entry, and the look-ups in all tables
-//! - [`absent`]: keys of Apache Kafka that nothing here reads
+//!   [`transactions`], [`replication`], [`remote_storage`], [`storage_credentials`], [`server`],
+//!   [`tls`], [`sasl`], [`access`], [`quotas`], [`delegation_tokens`], [`authorizer`],
+//!   [`share_coordinators`], [`client_metrics`]: the tables of settings, by category
+//! - `keys`: the type of a table entry, and lookups across all tables
+//! - [`absent`]: Apache Kafka settings that Ottla ignores
 pub mod absent;
 mod access;
 pub mod authorizer;

@@ -1,10 +1,10 @@
-//! Listeners, connections and sockets.
+//! Settings for listeners, connections and sockets.
 
 use ottla_settings::{Effect, Kind, Rule};
 
 use super::{AT_ONCE, BrokerKey, TASKS, Update, key};
 
-/// Every key of this part, by name.
+/// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[
     key(
         "advertised.listeners",
@@ -20,7 +20,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("600000"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "How long a connection may stay silent before it is closed.",
+        "How long a connection can be idle before it is closed.",
     ),
     key(
         "controller.listener.names",
@@ -28,7 +28,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::NonEmpty, Update::ReadOnly),
         Effect::Full,
-        "The listeners, by name, that the controller serves.",
+        "The names of the listeners that the controller uses.",
     ),
     key(
         "early.start.listeners",
@@ -68,7 +68,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("2147483647"),
         (Rule::AtLeast(0), Update::ClusterWide),
         Effect::Full,
-        "How many connections the broker accepts in all.",
+        "The maximum total number of connections to the broker.",
     ),
     key(
         "max.connections.per.ip",
@@ -76,7 +76,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("2147483647"),
         (Rule::AtLeast(0), Update::ClusterWide),
         Effect::Full,
-        "How many connections the broker accepts from one address.",
+        "The maximum number of connections from each IP address.",
     ),
     key(
         "max.connections.per.ip.overrides",
@@ -84,7 +84,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some(""),
         (Rule::Any, Update::ClusterWide),
         Effect::Full,
-        "Limits for single addresses or host names, as host:count pairs.",
+        "Connection limits for individual IP addresses or hostnames, as host:count pairs.",
     ),
     key(
         "num.network.threads",
@@ -92,7 +92,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("3"),
         (Rule::AtLeast(1), Update::ClusterWide),
         Effect::None(TASKS),
-        "Kafka's number of network threads a listener.",
+        "Kafka's number of network threads per listener.",
     ),
     key(
         "num.io.threads",
@@ -116,7 +116,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("500"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::None(TASKS),
-        "Kafka's length of the queue between network and request threads.",
+        "The size of Kafka's queue between the network and request handler threads.",
     ),
     key(
         "security.inter.broker.protocol",
@@ -140,7 +140,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("102400"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The SO_RCVBUF of accepted sockets; -1, or no value given, leaves the size to the system.",
+        "The SO_RCVBUF size of accepted sockets; the OS default is used if this is -1 or not set.",
     ),
     key(
         "socket.request.max.bytes",
@@ -148,7 +148,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("104857600"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "The largest request that is read.",
+        "The maximum size of a request.",
     ),
     key(
         "socket.send.buffer.bytes",
@@ -156,6 +156,6 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("102400"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The SO_SNDBUF of accepted sockets; -1, or no value given, leaves the size to the system.",
+        "The SO_SNDBUF size of accepted sockets; the OS default is used if this is -1 or not set.",
     ),
 ];

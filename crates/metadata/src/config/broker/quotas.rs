@@ -1,10 +1,10 @@
-//! Quotas: the windows that rates of clients are taken over, and the rate of new connections.
+//! Quota settings: the sampling windows for client rates, and the connection creation rate.
 
 use ottla_settings::{Effect, Kind, Rule};
 
 use super::{BrokerKey, Update, key};
 
-/// Every key of this part, by name.
+/// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[
     key(
         "controller.quota.window.num",
@@ -12,7 +12,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("11"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "How many windows' worth of partitions a client may create or delete at once under its quota.",
+        "The number of windows for controller mutation quotas, which determines how many \
+         partitions a client can create or delete in a burst.",
     ),
     key(
         "controller.quota.window.size.seconds",
@@ -20,7 +21,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("1"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "The length of each window of controller.quota.window.num.",
+        "The length of each window for controller mutation quotas.",
     ),
     key(
         "max.connection.creation.rate",
@@ -28,7 +29,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("2147483647"),
         (Rule::AtLeast(0), Update::ClusterWide),
         Effect::Full,
-        "How many connections a second the broker accepts.",
+        "The maximum number of new connections that the broker accepts per second.",
     ),
     key(
         "quota.window.num",
@@ -36,7 +37,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("11"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "How many windows the rates of clients with a quota are taken over.",
+        "The number of windows over which rates are measured for client quotas.",
     ),
     key(
         "quota.window.size.seconds",
@@ -44,6 +45,6 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("1"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "The length of each window of quota.window.num.",
+        "The length of each window for client quotas.",
     ),
 ];

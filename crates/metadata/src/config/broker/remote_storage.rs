@@ -1,13 +1,13 @@
-//! Keys of object storage: tiered and diskless topics, snapshots, and tables.
+//! Object storage settings for tiered topics, diskless topics, snapshots and tables.
 
 use ottla_settings::{Effect, Kind, Rule};
 
 use super::{BrokerKey, Update, key};
 
 const MAX: &str = "9223372036854775807";
-const IN_MEMORY: &str = "followers find that offset in memory";
-const NO_PLUG_IN: &str = "the node itself reaches the store that ottla.remote.storage.url names";
-const ONE_TOPIC: &str = "remote segments are always listed in __remote_log_metadata";
+const IN_MEMORY: &str = "followers look up that offset in memory";
+const NO_PLUG_IN: &str = "the node accesses the object storage at ottla.remote.storage.url directly";
+const ONE_TOPIC: &str = "remote segment metadata is always stored in __remote_log_metadata";
 
 pub(super) static KEYS: &[BrokerKey] = &[
     key(
@@ -16,7 +16,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("false"),
         (Rule::Any, Update::ClusterWide),
         Effect::Full,
-        "Whether an empty follower of a tiered partition copies only what is not remote yet, instead of all that the leader has on disk.",
+        "Whether an empty follower of a tiered partition replicates only the records that are \
+         not yet in remote storage, instead of the leader's entire local log.",
     ),
     key(
         "ottla.diskless.upload.interval.ms",
@@ -24,7 +25,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("10"),
         (Rule::Between(0, 10_000), Update::ClusterWide),
         Effect::Full,
-        "The least time between the beginnings of two uploads of a broker's diskless records; a longer one costs fewer requests, and acknowledgements wait longer.",
+        "The minimum time between the starts of a broker's diskless uploads; a longer interval \
+         makes fewer requests but increases produce latency.",
     ),
     key(
         "ottla.iceberg.config",
@@ -32,7 +34,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "A file with further settings of the Iceberg tables beside the broker: their login for Kafka, their schema registry, another catalog.",
+        "A file with additional settings for the Iceberg table service that runs alongside the \
+         broker, such as its Kafka credentials, schema registry or an external catalog.",
     ),
     key(
         "ottla.iceberg.listener",
@@ -40,7 +43,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Where the Iceberg REST catalog of the topics' tables is served, as host:port or https://host:port; not served when not set.",
+        "The address of the Iceberg REST catalog for topic tables, as host:port or \
+         https://host:port; the catalog is disabled if this is not set.",
     ),
     key(
         "ottla.remote.snapshot.interval.ms",
@@ -48,7 +52,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("60000"),
         (Rule::BetweenOr(1, 2_147_483_647, -1), Update::ClusterWide),
         Effect::Full,
-        "The greatest age of anything that the object store lacks of the metadata and of the topics that get snapshots; with -1 only diskless topics get any.",
+        "How far the snapshots of metadata and topics in object storage can lag behind the \
+         cluster; -1 disables snapshots except for diskless topics.",
     ),
     key(
         "ottla.remote.storage.endpoint",
@@ -56,7 +61,9 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The address of a compatible server, an emulator or a private endpoint, such as http://127.0.0.1:9000; for S3 else AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, or Amazon's.",
+        "The URL of a compatible server, emulator or private endpoint, such as \
+         http://127.0.0.1:9000; for S3, defaults to AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL or \
+         Amazon's endpoint.",
     ),
     key(
         "ottla.remote.storage.id",
@@ -64,7 +71,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ClusterWide),
         Effect::Full,
-        "The id in identity.json of the cluster's bucket, which every node checks; the active controller records it, and a value in a file is not used.",
+        "The ID in the bucket's identity.json, which every node verifies; the active \
+         controller sets it, and a value in a configuration file is ignored.",
     ),
     key(
         "ottla.remote.storage.region",
@@ -72,7 +80,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The region of the bucket; else AWS_REGION, AWS_DEFAULT_REGION, or us-east-1.",
+        "The bucket's region; defaults to AWS_REGION, AWS_DEFAULT_REGION or us-east-1.",
     ),
     key(
         "ottla.remote.storage.replace.id",
@@ -104,7 +112,10 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Where tiered segments, diskless records, snapshots and tables go, as s3://bucket/prefix, gs://bucket/prefix, abfss://container@account.dfs.core.windows.net/prefix or file:///folder; the same on every node of a cluster.",
+        "Where tiered segments, diskless records, snapshots and tables are stored, as \
+         s3://bucket/prefix, gs://bucket/prefix, \
+         abfss://container@account.dfs.core.windows.net/prefix or file:///directory; must be \
+         the same on every node.",
     ),
     key(
         "remote.fetch.max.wait.ms",
@@ -112,7 +123,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("500"),
         (Rule::AtLeast(1), Update::ClusterWide),
         Effect::Full,
-        "How long a fetch waits for remote records; a slower read goes on, and serves the next fetch.",
+        "How long a fetch waits for remote records; a slower read continues in the background \
+         and serves the next fetch.",
     ),
     key(
         "remote.list.offsets.request.timeout.ms",
@@ -120,7 +132,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("30000"),
         (Rule::AtLeast(1), Update::ClusterWide),
         Effect::Full,
-        "How long a search by time in remote segments may take, where the request names no limit.",
+        "The timeout for a timestamp lookup in remote segments, if the request does not \
+         specify one.",
     ),
     key(
         "remote.log.index.file.cache.total.size.bytes",
@@ -128,7 +141,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("1073741824"),
         (Rule::AtLeast(1), Update::ClusterWide),
         Effect::Full,
-        "How many bytes of the indexes of remote segments are cached at most.",
+        "The maximum size of the cache for remote segment indexes.",
     ),
     key(
         "remote.log.manager.copier.thread.pool.size",
@@ -144,7 +157,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some(MAX),
         (Rule::AtLeast(1), Update::ClusterWide),
         Effect::Full,
-        "How fast a broker copies segments to remote storage at most.",
+        "The maximum rate at which a broker copies segments to remote storage.",
     ),
     key(
         "remote.log.manager.copy.quota.window.num",
@@ -152,7 +165,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("11"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "Over how many windows the rate of copying is measured.",
+        "The number of windows over which the remote copy rate is measured.",
     ),
     key(
         "remote.log.manager.copy.quota.window.size.seconds",
@@ -160,7 +173,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("1"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "The length of each window in which the rate of copying is measured.",
+        "The length of each window for the remote copy quota.",
     ),
     key(
         "remote.log.manager.expiration.thread.pool.size",
@@ -176,7 +189,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some(MAX),
         (Rule::AtLeast(1), Update::ClusterWide),
         Effect::Full,
-        "How fast a broker reads remote segments at most.",
+        "The maximum rate at which a broker reads from remote storage.",
     ),
     key(
         "remote.log.manager.fetch.quota.window.num",
@@ -184,7 +197,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("11"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "Over how many windows the rate of remote reads is measured.",
+        "The number of windows over which the remote fetch rate is measured.",
     ),
     key(
         "remote.log.manager.fetch.quota.window.size.seconds",
@@ -192,7 +205,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("1"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "The length of each window in which the rate of remote reads is measured.",
+        "The length of each window for the remote fetch quota.",
     ),
     key(
         "remote.log.manager.follower.thread.pool.size",
@@ -224,7 +237,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("128"),
         (Rule::AtLeast(0), Update::ReadOnly),
         Effect::None(NO_PLUG_IN),
-        "How many bytes of its own a plug-in may keep with each remote segment.",
+        "The maximum size of the custom metadata that a plugin can store with each remote \
+         segment.",
     ),
     key(
         "remote.log.metadata.manager.class.name",
@@ -234,7 +248,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         ),
         (Rule::NonEmpty, Update::ReadOnly),
         Effect::None(ONE_TOPIC),
-        "The Java class that lists remote segments; with tiering on, a broker does not start with another one.",
+        "The Java class that manages remote segment metadata; with tiered storage enabled, the \
+         broker does not start if this is changed from the default.",
     ),
     key(
         "remote.log.metadata.manager.class.path",
@@ -242,7 +257,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::None(ONE_TOPIC),
-        "Where the Java class that lists remote segments is found.",
+        "The class path of the Java class that manages remote segment metadata.",
     ),
     key(
         "remote.log.metadata.manager.impl.prefix",
@@ -250,14 +265,14 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("rlmm.config."),
         (Rule::NonEmpty, Update::ReadOnly),
         Effect::Full,
-        "The beginning of the keys that shape the topic __remote_log_metadata.",
+        "The prefix of the settings that configure the __remote_log_metadata topic.",
     ),
     key(
         "remote.log.metadata.manager.listener.name",
         Kind::String,
         None,
         (Rule::NonEmpty, Update::ReadOnly),
-        Effect::None("brokers reach __remote_log_metadata on the listener that they replicate on"),
+        Effect::None("brokers access __remote_log_metadata through the inter-broker listener"),
         "The listener on which a broker reads and writes __remote_log_metadata.",
     ),
     key(
@@ -266,7 +281,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("100"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "How many remote reads may wait for their turn.",
+        "The maximum number of queued remote reads.",
     ),
     key(
         "remote.log.reader.threads",
@@ -282,7 +297,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::NonEmpty, Update::ReadOnly),
         Effect::None(NO_PLUG_IN),
-        "The Java class that reaches remote storage.",
+        "The Java class that accesses remote storage.",
     ),
     key(
         "remote.log.storage.manager.class.path",
@@ -290,7 +305,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::None(NO_PLUG_IN),
-        "Where the Java class that reaches remote storage is found.",
+        "The class path of the Java class that accesses remote storage.",
     ),
     key(
         "remote.log.storage.manager.impl.prefix",
@@ -298,7 +313,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("rsm.config."),
         (Rule::NonEmpty, Update::ReadOnly),
         Effect::Full,
-        "The beginning of the keys of Aiven's plug-in, which may name the store in place of ottla.remote.storage.url.",
+        "The prefix of the settings for Aiven's plugin, which can configure object storage \
+         instead of ottla.remote.storage.url.",
     ),
     key(
         "remote.log.storage.system.enable",
@@ -306,6 +322,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("false"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Whether topics may keep old segments in remote storage; set on brokers and controllers alike.",
+        "Whether topics can keep old segments in remote storage; set it on both brokers and \
+         controllers.",
     ),
 ];

@@ -1,10 +1,10 @@
-//! Copies of other brokers' records, and the quorum of the controllers.
+//! Settings for replication and the controller quorum.
 
 use ottla_settings::{Effect, Kind, Rule};
 
 use super::{BrokerKey, Update, key};
 
-/// A key that counts from the start on.
+/// Defines an integer setting that is read only at startup.
 const fn fixed(
     name: &'static str,
     default: &'static str,
@@ -14,23 +14,24 @@ const fn fixed(
     key(name, Kind::Int, Some(default), (rule, Update::ReadOnly), Effect::Full, doc)
 }
 
-/// Kafka's choices of a replica for consumers.
+/// Kafka's built-in replica selectors for consumer fetches.
 const LEADER_SELECTOR: &str = "org.apache.kafka.common.replica.LeaderSelector";
 const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 
-/// A rate that is set while replicas move.
+/// Defines a replication throttle, which is set during reassignments.
 const fn rate(name: &'static str, doc: &'static str) -> BrokerKey {
     let rule = (Rule::AtLeast(0), Update::ClusterWide);
     key(name, Kind::Long, Some("9223372036854775807"), rule, Effect::Full, doc)
 }
 
-/// Every key of this part, by name.
+/// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[
     fixed(
         "controller.quorum.append.linger.ms",
         "25",
         Rule::Any,
-        "How long the active controller waits for further changes before it writes them together. Unless it is set, only changes that come while others are written wait.",
+        "How long the active controller accumulates changes before writing them as a batch. If \
+         not set, changes wait only while a previous write is in progress.",
     ),
     key(
         "controller.quorum.auto.join.enable",
@@ -38,13 +39,14 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("false"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Whether a controller that is no voter makes itself one.",
+        "Whether a controller that is not a voter automatically joins the quorum.",
     ),
     fixed(
         "controller.quorum.election.backoff.max.ms",
         "1000",
         Rule::Any,
-        "The longest time that a controller waits before it stands for election after the active one has resigned.",
+        "The maximum time that a controller waits before starting an election after the active \
+         controller resigns.",
     ),
     fixed(
         "controller.quorum.election.timeout.ms",
@@ -56,39 +58,44 @@ pub(super) static KEYS: &[BrokerKey] = &[
         "controller.quorum.fetch.max.bytes",
         "1048576",
         Rule::AtLeast(0),
-        "The most bytes of metadata that a node fetches at once.",
+        "The maximum number of bytes in one fetch from the metadata log.",
     ),
     fixed(
         "controller.quorum.fetch.snapshot.max.bytes",
         "1048576",
         Rule::AtLeast(0),
-        "The most bytes of a metadata snapshot that a node fetches at once.",
+        "The maximum number of bytes in one fetch of a metadata snapshot.",
     ),
     fixed(
         "controller.quorum.fetch.timeout.ms",
         "2000",
         Rule::Any,
-        "How long a node fetches no metadata from the active controller before it looks for another; controllers then hold an election. Unless it is set, they do so after 1500 ms, and at once when the active one's process is gone.",
+        "How long a node can go without a successful fetch from the active controller before \
+         it looks for a new leader and controllers start an election. If not set, the election \
+         starts after 1500 ms, or immediately if the active controller's process has exited.",
     ),
     fixed(
         "controller.quorum.request.timeout.ms",
         "2000",
         Rule::Any,
-        "How long a request for metadata waits for its response.",
+        "The timeout for requests to the controller quorum.",
     ),
     fixed(
         "controller.quorum.retry.backoff.ms",
         "20",
         Rule::Any,
-        "The pause before a failed request for metadata is sent again.",
+        "The backoff before retrying a failed request to the controller quorum.",
     ),
     rate(
         "follower.replication.throttled.rate",
-        "How many bytes a second this broker copies of the replicas in follower.replication.throttled.replicas. Replicas in sync are never held back.",
+        "The maximum rate, in bytes per second, at which this broker fetches the replicas in \
+         follower.replication.throttled.replicas. In-sync replicas are never throttled.",
     ),
     rate(
         "leader.replication.throttled.rate",
-        "How many bytes a second this broker sends to followers of the replicas in leader.replication.throttled.replicas. Followers in sync are never held back.",
+        "The maximum rate, in bytes per second, at which this broker sends the replicas in \
+         leader.replication.throttled.replicas to followers. In-sync followers are never \
+         throttled.",
     ),
     key(
         "num.replica.fetchers",
@@ -96,19 +103,20 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("1"),
         (Rule::AtLeast(1), Update::ClusterWide),
         Effect::Full,
-        "How many connections copy the records of each other broker that leads partitions.",
+        "The number of connections used to replicate from each source broker.",
     ),
     fixed(
         "replica.fetch.backoff.ms",
         "1000",
         Rule::AtLeast(0),
-        "The pause before a partition is fetched again from a leader that refused or could not be reached. Unless it is set, 50 ms.",
+        "The backoff before refetching a partition whose leader returned an error or was \
+         unreachable. If not set, the backoff is 50 ms.",
     ),
     fixed(
         "replica.fetch.max.bytes",
         "1048576",
         Rule::AtLeast(0),
-        "The most bytes of one partition that a follower fetches at once.",
+        "The maximum number of bytes per partition in a follower fetch.",
     ),
     fixed(
         "replica.fetch.min.bytes",
@@ -120,13 +128,14 @@ pub(super) static KEYS: &[BrokerKey] = &[
         "replica.fetch.response.max.bytes",
         "10485760",
         Rule::AtLeast(0),
-        "The most bytes that a follower fetches at once.",
+        "The maximum total number of bytes in a follower fetch.",
     ),
     fixed(
         "replica.fetch.wait.max.ms",
         "500",
         Rule::Any,
-        "The longest time for which a leader holds a follower's fetch back while there is nothing new.",
+        "The maximum time that a leader waits for new records before responding to a follower \
+         fetch.",
     ),
     key(
         "replica.selector.class",
@@ -134,12 +143,13 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::OneOf(&[LEADER_SELECTOR, RACK_AWARE_SELECTOR]), Update::ReadOnly),
         Effect::Full,
-        "Which replica consumers are told to read from: the leader, or with RackAwareReplicaSelector one in the rack that client.rack names.",
+        "Which replica consumers read from: the leader or, with RackAwareReplicaSelector, a \
+         replica in the consumer's client.rack.",
     ),
     fixed(
         "replica.socket.timeout.ms",
         "30000",
         Rule::Any,
-        "How long a follower waits for a response of its leader.",
+        "How long a follower waits for a response from its leader.",
     ),
 ];

@@ -1,13 +1,13 @@
-//! Logins by SASL: those of clients, and this node's own at other nodes.
+//! SASL settings, both for authenticating clients and for authenticating this node to other nodes.
 //!
-//! With the prefix `listener.name.NAME.` a key counts for one listener, with `listener.name.NAME.MECHANISM.` for one of
-//! its mechanisms.
+//! A setting prefixed with `listener.name.NAME.` applies to one listener. With
+//! `listener.name.NAME.MECHANISM.`, it applies to one mechanism on that listener.
 
 use ottla_settings::{Effect, Kind, Rule};
 
 use super::{BrokerKey, Update, key};
 
-/// The reason for which there is nothing to tune about the renewal of tokens.
+/// Why the token refresh settings have no effect.
 const LOGIN: &str = "a token is renewed when a connection needs it";
 
 const CLIENT_HANDLERS: &[&str] = &[
@@ -47,7 +47,7 @@ const SERVER_HANDLERS: &[&str] = &[
     "org.apache.kafka.common.security.oauthbearer.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler",
 ];
 
-/// Every key of this part, by name.
+/// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[
     key(
         "connections.max.reauth.ms",
@@ -55,7 +55,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("0"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "After how long a client must log in again on an open connection; 0 means never.",
+        "The time after which a client must reauthenticate on an open connection; 0 means never.",
     ),
     key(
         "sasl.client.callback.handler.class",
@@ -63,7 +63,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::OneOf(CLIENT_HANDLERS), Update::ReadOnly),
         Effect::Full,
-        "Kafka's class that answers for this node when it logs in at others; there is no other here.",
+        "The SASL client callback handler used to authenticate to other nodes; only Kafka's \
+         built-in classes are supported.",
     ),
     key(
         "sasl.enabled.mechanisms",
@@ -71,7 +72,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("GSSAPI"),
         (Rule::Any, Update::PerBroker),
         Effect::Full,
-        "The mechanisms by which clients log in: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER. Kerberos is not served.",
+        "The SASL mechanisms that clients can use: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, \
+         OAUTHBEARER. Kerberos is not supported.",
     ),
     key(
         "sasl.jaas.config",
@@ -79,7 +81,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::PerBroker),
         Effect::Full,
-        "The login module of a mechanism with its users, as listener.name.NAME.MECHANISM.sasl.jaas.config.",
+        "The JAAS login module and users for a mechanism, set as \
+         listener.name.NAME.MECHANISM.sasl.jaas.config.",
     ),
     key(
         "sasl.login.callback.handler.class",
@@ -87,7 +90,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::OneOf(LOGIN_HANDLERS), Update::ReadOnly),
         Effect::Full,
-        "The way to the token by which this node logs in at others.",
+        "The callback handler that obtains the token this node uses to authenticate to other \
+         nodes.",
     ),
     key(
         "sasl.login.class",
@@ -95,7 +99,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::OneOf(LOGINS), Update::ReadOnly),
         Effect::Full,
-        "Kafka's class that keeps a login; there is no other here.",
+        "The SASL login class; only Kafka's built-in classes are supported.",
     ),
     key(
         "sasl.login.connect.timeout.ms",
@@ -103,7 +107,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "How long the issuer of tokens may take to accept a connection.",
+        "The timeout for connecting to the token issuer.",
     ),
     key(
         "sasl.login.read.timeout.ms",
@@ -111,7 +115,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "How long the issuer of tokens may take to answer.",
+        "The timeout for a response from the token issuer.",
     ),
     key(
         "sasl.login.refresh.buffer.seconds",
@@ -119,7 +123,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("300"),
         (Rule::Any, Update::PerBroker),
         Effect::None(LOGIN),
-        "How long before its end a token is renewed at the latest.",
+        "The minimum time before expiration at which a token is refreshed.",
     ),
     key(
         "sasl.login.refresh.min.period.seconds",
@@ -127,7 +131,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("60"),
         (Rule::Any, Update::PerBroker),
         Effect::None(LOGIN),
-        "How long a token is kept at least.",
+        "The minimum time to wait before refreshing a token.",
     ),
     key(
         "sasl.login.refresh.window.factor",
@@ -135,7 +139,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("0.8"),
         (Rule::Any, Update::PerBroker),
         Effect::None(LOGIN),
-        "The part of a token's life after which it is renewed.",
+        "The fraction of a token's lifetime after which it is refreshed.",
     ),
     key(
         "sasl.login.refresh.window.jitter",
@@ -143,7 +147,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("0.05"),
         (Rule::Any, Update::PerBroker),
         Effect::None(LOGIN),
-        "The largest random part of a token's life that is added to sasl.login.refresh.window.factor.",
+        "The maximum random jitter added to sasl.login.refresh.window.factor, as a fraction of \
+         the token's lifetime.",
     ),
     key(
         "sasl.login.retry.backoff.max.ms",
@@ -151,7 +156,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("10000"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The longest pause before the issuer of tokens is asked again.",
+        "The maximum backoff before retrying a request to the token issuer.",
     ),
     key(
         "sasl.login.retry.backoff.ms",
@@ -159,7 +164,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("100"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The first pause before the issuer of tokens is asked again.",
+        "The initial backoff before retrying a request to the token issuer.",
     ),
     key(
         "sasl.mechanism.controller.protocol",
@@ -167,7 +172,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("GSSAPI"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The mechanism by which this node logs in at controllers.",
+        "The SASL mechanism that this node uses to authenticate to controllers.",
     ),
     key(
         "sasl.mechanism.inter.broker.protocol",
@@ -175,7 +180,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("GSSAPI"),
         (Rule::Any, Update::PerBroker),
         Effect::Full,
-        "The mechanism by which this node logs in at other brokers.",
+        "The SASL mechanism that this node uses to authenticate to other brokers.",
     ),
     key(
         "sasl.oauthbearer.allow.unverified.audience",
@@ -183,7 +188,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("false"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Whether tokens for any audience are taken.",
+        "Whether tokens for any audience are accepted.",
     ),
     key(
         "sasl.oauthbearer.allow.unverified.issuer",
@@ -191,7 +196,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("false"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Whether tokens of any issuer are taken.",
+        "Whether tokens from any issuer are accepted.",
     ),
     key(
         "sasl.oauthbearer.client.credentials.client.id",
@@ -199,7 +204,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The id by which this node asks for a token of its own.",
+        "The OAuth client ID that this node uses to request a token.",
     ),
     key(
         "sasl.oauthbearer.client.credentials.client.secret",
@@ -207,7 +212,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The secret by which this node asks for a token of its own.",
+        "The OAuth client secret that this node uses to request a token.",
     ),
     key(
         "sasl.oauthbearer.clock.skew.seconds",
@@ -215,7 +220,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("30"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "How far the clocks of the issuer and this node may be apart.",
+        "The allowed clock skew between the token issuer and this node.",
     ),
     key(
         "sasl.oauthbearer.expected.audience",
@@ -223,7 +228,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some(""),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The audiences that a token may be for.",
+        "The accepted token audiences.",
     ),
     key(
         "sasl.oauthbearer.expected.issuer",
@@ -247,7 +252,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("10000"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The longest pause before the keys are fetched again after a failure.",
+        "The maximum backoff before retrying a failed JWKS request.",
     ),
     key(
         "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms",
@@ -255,7 +260,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("100"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The first pause before the keys are fetched again after a failure.",
+        "The initial backoff before retrying a failed JWKS request.",
     ),
     key(
         "sasl.oauthbearer.jwks.endpoint.url",
@@ -263,7 +268,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Where the issuer's keys are: http, https, or a file.",
+        "The http, https or file URL of the issuer's JSON Web Key Set (JWKS).",
     ),
     key(
         "sasl.oauthbearer.jwt.retriever.class",
@@ -271,7 +276,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever"),
         (Rule::OneOf(RETRIEVERS), Update::ReadOnly),
         Effect::Full,
-        "The way to this node's own tokens.",
+        "The class that retrieves this node's tokens.",
     ),
     key(
         "sasl.oauthbearer.jwt.validator.class",
@@ -279,7 +284,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator"),
         (Rule::OneOf(VALIDATORS), Update::ReadOnly),
         Effect::Full,
-        "Kafka's class that checks tokens; there is no other here.",
+        "The class that validates tokens; only Kafka's built-in classes are supported.",
     ),
     key(
         "sasl.oauthbearer.scope",
@@ -287,7 +292,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The scope that this node asks for with a token.",
+        "The scope that this node requests for its token.",
     ),
     key(
         "sasl.oauthbearer.scope.claim.name",
@@ -295,7 +300,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("scope"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The claim that has a token's scopes.",
+        "The claim that contains a token's scopes.",
     ),
     key(
         "sasl.oauthbearer.sub.claim.name",
@@ -303,7 +308,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("sub"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The claim that has the name of a token's principal.",
+        "The claim that contains a token's principal name.",
     ),
     key(
         "sasl.oauthbearer.token.endpoint.url",
@@ -311,7 +316,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Where this node gets its own tokens: http, https, or a file.",
+        "The http, https or file URL from which this node obtains its tokens.",
     ),
     key(
         "sasl.server.callback.handler.class",
@@ -319,7 +324,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::OneOf(SERVER_HANDLERS), Update::ReadOnly),
         Effect::Full,
-        "How logins are checked; OAuthBearerValidatorCallbackHandler takes signed tokens only.",
+        "The callback handler that verifies credentials; OAuthBearerValidatorCallbackHandler \
+         accepts only signed tokens.",
     ),
     key(
         "sasl.server.max.receive.size",
@@ -327,6 +333,6 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("524288"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The largest request before a login.",
+        "The maximum size of a request before authentication completes.",
     ),
 ];

@@ -1,10 +1,10 @@
-//! The node, its place in the cluster, and limits on requests.
+//! Settings for the node, its role in the cluster and request limits.
 
 use ottla_settings::{Effect, Kind, Rule};
 
 use super::{BrokerKey, TASKS, Update, key};
 
-/// Every key of this part, by name.
+/// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[
     key(
         "auto.leader.rebalance.enable",
@@ -12,7 +12,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("true"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Whether leadership moves back to preferred replicas by itself.",
+        "Whether leadership automatically moves back to preferred replicas.",
     ),
     key(
         "background.threads",
@@ -28,7 +28,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("2000"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The interval of a broker's heartbeats to the controller. Unless it is set, they come each 500 ms in a cluster.",
+        "The interval between a broker's heartbeats to the controller. If not set, brokers in \
+         a cluster send a heartbeat every 500 ms.",
     ),
     key(
         "broker.id",
@@ -36,7 +37,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("-1"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The node's id, by its old name; node.id wins.",
+        "The old name of node.id, which takes precedence.",
     ),
     key(
         "broker.rack",
@@ -52,7 +53,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("9000"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "After how long without a heartbeat the controller fences a broker. Unless it is set, brokers whose heartbeats come each 500 ms are fenced after 2 s.",
+        "How long a broker can go without sending a heartbeat before the controller fences it. \
+         If not set, brokers that send a heartbeat every 500 ms are fenced after 2 s.",
     ),
     key(
         "controlled.shutdown.enable",
@@ -60,7 +62,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("true"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Whether a stopping broker first hands over its leaderships.",
+        "Whether a broker transfers partition leadership before it shuts down.",
     ),
     key(
         "controller.quorum.bootstrap.servers",
@@ -68,7 +70,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some(""),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Endpoints by which the metadata quorum is found.",
+        "The endpoints used to discover the metadata quorum.",
     ),
     key(
         "controller.quorum.voters",
@@ -84,7 +86,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("1"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The replication factor of a topic that is created without one.",
+        "The default replication factor for new topics.",
     ),
     key(
         "delete.topic.enable",
@@ -100,7 +102,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("57671680"),
         (Rule::AtLeast(1024), Update::ReadOnly),
         Effect::Full,
-        "The most bytes that one fetch response may hold.",
+        "The maximum number of bytes in a fetch response.",
     ),
     key(
         "initial.broker.registration.timeout.ms",
@@ -116,7 +118,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("300"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "How often the controller looks for leaderships to move back.",
+        "How often the controller checks for partitions to move back to their preferred leader.",
     ),
     key(
         "max.incremental.fetch.session.cache.slots",
@@ -148,7 +150,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("20971520"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "After how many bytes of new records a metadata snapshot is written.",
+        "The number of bytes of new metadata records that triggers a snapshot.",
     ),
     key(
         "metadata.log.max.snapshot.interval.ms",
@@ -156,7 +158,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("3600000"),
         (Rule::AtLeast(0), Update::ReadOnly),
         Effect::Full,
-        "After how long a metadata snapshot is written though little has changed; 0 means never.",
+        "The maximum time between metadata snapshots when little has changed; 0 disables \
+         time-based snapshots.",
     ),
     key(
         "metadata.log.segment.bytes",
@@ -172,7 +175,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("604800000"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The age at which the metadata log begins a new segment.",
+        "The maximum time before a new metadata log segment is rolled.",
     ),
     key(
         "metadata.max.idle.interval.ms",
@@ -212,7 +215,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("http://localhost:8083"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Addresses of the workers of Kafka Connect that the console shows, separated by commas; none when empty.",
+        "A comma-separated list of URLs of the Kafka Connect workers that the console shows; \
+         empty for none.",
     ),
     key(
         "ottla.console.export.enable",
@@ -220,7 +224,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("true"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Lets users of the console save records as files.",
+        "Whether console users can export records to files.",
     ),
     key(
         "ottla.console.listener",
@@ -228,7 +232,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Where the web console is served beside the broker, as host:port or https://host:port; not served when not set.",
+        "The address of the web console that runs alongside the broker, as host:port or \
+         https://host:port; the console is disabled if this is not set.",
     ),
     key(
         "ottla.console.masks",
@@ -236,7 +241,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Fields of values, keys and headers that the console hides, as TOPIC:FIELD separated by commas; a topic may end in *.",
+        "The fields that the console masks in values, keys and headers, as a comma-separated \
+         list of TOPIC:FIELD; a topic can end in *.",
     ),
     key(
         "ottla.console.openid.client.id",
@@ -244,7 +250,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Id under which the provider of OpenID Connect knows the console.",
+        "The console's OpenID Connect client ID.",
     ),
     key(
         "ottla.console.openid.client.secret",
@@ -252,7 +258,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Secret of the console at the provider of OpenID Connect; not set for a public client.",
+        "The console's OpenID Connect client secret; leave it unset for a public client.",
     ),
     key(
         "ottla.console.openid.scope",
@@ -260,7 +266,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Scopes that the console asks the provider of OpenID Connect for, separated by spaces; openid when not set.",
+        "A space-separated list of the OpenID Connect scopes that the console requests; \
+         defaults to openid.",
     ),
     key(
         "ottla.console.openid.url",
@@ -268,7 +275,9 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Issuer at which users of the console log in by OpenID Connect, such as https://login.example.org/realms/shop; its tokens go to a listener with OAUTHBEARER.",
+        "The OpenID Connect issuer that console users log in with, such as \
+         https://login.example.org/realms/shop; its tokens are passed to an OAUTHBEARER \
+         listener.",
     ),
     key(
         "ottla.console.registry.url",
@@ -276,7 +285,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Address of the schema registry that the console asks; that of this node when not set.",
+        "The URL of the schema registry that the console uses; defaults to this node's registry.",
     ),
     key(
         "ottla.console.sql.url",
@@ -284,7 +293,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Address of the SQL server that the console asks; that of this node when not set.",
+        "The URL of the SQL server that the console uses; defaults to this node's SQL server.",
     ),
     key(
         "ottla.console.trusted.proxies",
@@ -300,7 +309,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Address under which a proxy offers the console, such as https://tools.example.org/kafka: its links begin with that path, and changes may come from that site.",
+        "The console's public URL behind a proxy, such as https://tools.example.org/kafka; \
+         links are prefixed with its path, and changes are accepted from its origin.",
     ),
     key(
         "ottla.durability",
@@ -308,7 +318,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("os"),
         (Rule::OneOf(&["os", "fsync"]), Update::ClusterWide),
         Effect::Full,
-        "The guarantee of an acknowledgement: os, the page cache has the records, as in Kafka; fsync, the disk has them.",
+        "When records are acknowledged: with os, once they are in the page cache, as in Kafka; \
+         with fsync, once they are on disk.",
     ),
     key(
         "ottla.http.listener",
@@ -316,7 +327,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Where metrics and health are served over HTTP, as host:port or https://host:port; not served when not set.",
+        "The address of the HTTP metrics and health endpoints, as host:port or \
+         https://host:port; they are disabled if this is not set.",
     ),
     key(
         "ottla.log.dir.placement",
@@ -324,7 +336,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("partitions"),
         (Rule::OneOf(&["partitions", "bytes"]), Update::ReadOnly),
         Effect::Full,
-        "Which directory takes a new log: partitions, the one with the fewest; bytes, the one with the most room.",
+        "How the directory for a new log is chosen: partitions picks the directory with the \
+         fewest partitions, and bytes picks the directory with the most free space.",
     ),
     key(
         "ottla.journal.file.bytes",
@@ -332,7 +345,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("67108864"),
         (Rule::Between(1 << 20, 1 << 31), Update::ReadOnly),
         Effect::Full,
-        "The size of each file of a log directory's journal, which ottla.durability=fsync writes first.",
+        "The size of each file in a log directory's write-ahead log (WAL), which is used with \
+         ottla.durability=fsync.",
     ),
     key(
         "ottla.journal.files",
@@ -340,7 +354,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("4"),
         (Rule::Between(2, 1024), Update::ReadOnly),
         Effect::Full,
-        "How many files a log directory's journal has; each is used again once its records are in segments on disk.",
+        "The number of files in a log directory's write-ahead log (WAL); a file is reused once \
+         its records have been flushed to segments.",
     ),
     key(
         "ottla.log.open.files.max",
@@ -348,7 +363,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("-1"),
         (Rule::AtLeast(-1), Update::ReadOnly),
         Effect::Full,
-        "How many files of logs may be open at once; -1: half of what the process may open. Others are opened when needed.",
+        "The maximum number of open log files; -1 means half of the process's open file limit. \
+         Other files are opened on demand.",
     ),
     key(
         "ottla.registry.config",
@@ -356,7 +372,9 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "A file with further settings of the schema registry beside the broker, as ottla registry takes it: its login for Kafka and that of its callers among them.",
+        "A file with additional settings for the schema registry that runs alongside the \
+         broker, in the format used by ottla registry, including its Kafka credentials and \
+         client authentication.",
     ),
     key(
         "ottla.registry.listener",
@@ -364,7 +382,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Where a schema registry is served beside the broker, as host:port or https://host:port; not served when not set.",
+        "The address of the schema registry that runs alongside the broker, as host:port or \
+         https://host:port; the registry is disabled if this is not set.",
     ),
     key(
         "ottla.sql.config",
@@ -372,7 +391,9 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "A file with further settings of SQL beside the broker, as ottla sql-server takes it: its login for Kafka and that of its callers among them.",
+        "A file with additional settings for the SQL server that runs alongside the broker, in \
+         the format used by ottla sql-server, including its Kafka credentials and client \
+         authentication.",
     ),
     key(
         "ottla.sql.listener",
@@ -380,7 +401,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Where streams and tables in SQL are served beside the broker, as host:port or https://host:port; not served when not set.",
+        "The address of the SQL server that runs alongside the broker, as host:port or \
+         https://host:port; the server is disabled if this is not set.",
     ),
     key(
         "process.roles",
@@ -396,7 +418,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("9223372036854775807"),
         (Rule::AtLeast(0), Update::ClusterWide),
         Effect::Full,
-        "How many bytes a second logs that move between directories are copied with, all together.",
+        "The maximum total rate at which replicas are moved between log directories, in bytes \
+         per second.",
     ),
     key(
         "replica.high.watermark.checkpoint.interval.ms",
@@ -404,7 +427,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("5000"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "How often the high watermarks are written down.",
+        "How often high watermarks are checkpointed.",
     ),
     key(
         "replica.lag.time.max.ms",
@@ -412,7 +435,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("30000"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "How long a follower may lag before it leaves the in-sync set.",
+        "How long a follower can lag before it is removed from the ISR.",
     ),
     key(
         "request.timeout.ms",
@@ -420,7 +443,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("30000"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "How long the broker waits for an answer from another node, and a change of a transaction for other replicas.",
+        "How long the broker waits for a response from another node, or for a transaction \
+         state change to be replicated.",
     ),
     key(
         "unclean.leader.election.enable",
@@ -428,7 +452,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("false"),
         (Rule::Any, Update::ClusterWide),
         Effect::Full,
-        "Whether a replica that is not in sync may become leader when no other can, losing records.",
+        "Whether an out-of-sync replica can be elected leader as a last resort, which may lose \
+         records.",
     ),
     key(
         "unclean.leader.election.interval.ms",
@@ -436,6 +461,6 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("300000"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "How often the controller looks for partitions that wait for an unclean election.",
+        "How often the controller checks for partitions that need an unclean leader election.",
     ),
 ];

@@ -1,10 +1,10 @@
-//! Share coordinators and the topic in which they keep their state.
+//! Settings for share coordinators and the share group state topic.
 
 use ottla_settings::{Effect, Kind, Rule};
 
 use super::{BrokerKey, Update, key};
 
-/// Every key of this part, by name.
+/// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[
     key(
         "share.coordinator.append.linger.ms",
@@ -12,7 +12,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("-1"),
         (Rule::AtLeast(-1), Update::ReadOnly),
         Effect::Full,
-        "How long decided records of share partitions wait for others before they are appended together; -1: until all is decided that was asked before.",
+        "How long the share coordinator accumulates records before appending them as a batch; \
+         -1 appends them once the queued requests have been processed.",
     ),
     key(
         "share.coordinator.cold.partition.snapshot.interval.ms",
@@ -20,7 +21,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("300000"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "After how long without a snapshot the state of a share partition is written anew, so that older records can go.",
+        "How long a share partition can go without a snapshot before a new snapshot is written \
+         so that older records can be pruned.",
     ),
     key(
         "share.coordinator.load.buffer.size",
@@ -36,7 +38,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("500"),
         (Rule::Between(0, 500), Update::ReadOnly),
         Effect::Full,
-        "How many changes of a share partition are written before its whole state is.",
+        "The number of update records written for a share partition between snapshots.",
     ),
     key(
         "share.coordinator.state.topic.compression.codec",
@@ -44,7 +46,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("0"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The codec of the topic with the state of share partitions: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd.",
+        "The codec of the share group state topic: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd.",
     ),
     key(
         "share.coordinator.state.topic.min.isr",
@@ -52,7 +54,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("2"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "The min.insync.replicas of the topic with the state of share partitions.",
+        "The min.insync.replicas of the share group state topic.",
     ),
     key(
         "share.coordinator.state.topic.num.partitions",
@@ -60,7 +62,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("50"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "How many partitions the topic with the state of share partitions is created with.",
+        "How many partitions the share group state topic is created with.",
     ),
     key(
         "share.coordinator.state.topic.prune.interval.ms",
@@ -68,7 +70,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("300000"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "How often records that no share partition needs any more are deleted.",
+        "How often obsolete records are pruned from the share group state topic.",
     ),
     key(
         "share.coordinator.state.topic.replication.factor",
@@ -76,7 +78,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("3"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "How many replicas the topic with the state of share partitions is created with.",
+        "How many replicas the share group state topic is created with.",
     ),
     key(
         "share.coordinator.state.topic.segment.bytes",
@@ -84,7 +86,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("104857600"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "The segment size of the topic with the state of share partitions.",
+        "The segment size of the share group state topic.",
     ),
     key(
         "share.coordinator.write.timeout.ms",
@@ -92,6 +94,6 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("5000"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "How long a write of the state of share partitions may wait to be replicated.",
+        "How long a write to the share group state topic waits to be replicated.",
     ),
 ];

@@ -1,10 +1,10 @@
-//! Share groups (KIP-932).
+//! Share group settings (KIP-932).
 
 use ottla_settings::{Effect, Kind, Rule};
 
 use super::{BrokerKey, Update, key};
 
-/// Every key of this part, by name.
+/// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[
     key(
         "errors.deadletterqueue.auto.create.topics.enable",
@@ -12,7 +12,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("false"),
         (Rule::Any, Update::ClusterWide),
         Effect::Full,
-        "Whether the dead letter topic of a share group is created with its first record.",
+        "Whether a share group's dead-letter queue topic is created automatically on first use.",
     ),
     key(
         "errors.deadletterqueue.topic.name.prefix",
@@ -20,7 +20,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("dlq."),
         (Rule::Any, Update::ClusterWide),
         Effect::Full,
-        "The beginning that names of dead letter topics must have; empty: any.",
+        "The required prefix for dead-letter queue topic names; empty allows any name.",
     ),
     key(
         "group.share.assignment.interval.ms",
@@ -28,7 +28,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("1000"),
         (Rule::AtLeast(0), Update::ClusterWide),
         Effect::Full,
-        "How long at least lies between two assignments of a share group.",
+        "The minimum time between assignment updates for a share group.",
     ),
     key(
         "group.share.assignors",
@@ -42,7 +42,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
             Update::ReadOnly,
         ),
         Effect::Full,
-        "The assignor of share groups. There is one.",
+        "The share group assignor. Only simple is supported.",
     ),
     key(
         "group.share.delivery.count.limit",
@@ -50,7 +50,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("5"),
         (Rule::Between(2, 10), Update::ReadOnly),
         Effect::Full,
-        "How often a record is delivered to a share group before it is given up.",
+        "The maximum number of delivery attempts for a record in a share group.",
     ),
     key(
         "group.share.heartbeat.interval.ms",
@@ -58,7 +58,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("5000"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "Heartbeat interval of a share group's members.",
+        "The heartbeat interval for share group members.",
     ),
     key(
         "group.share.initialize.retry.interval.ms",
@@ -66,7 +66,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("30000"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "After how long the state of share partitions is initialized again, if no result has come.",
+        "How long to wait for a result before retrying the initialization of share partition \
+         state.",
     ),
     key(
         "group.share.max.assignment.interval.ms",
@@ -74,7 +75,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("15000"),
         (Rule::AtLeast(0), Update::ReadOnly),
         Effect::Full,
-        "The longest time that a share group may ask for between two assignments.",
+        "The maximum assignment interval that can be set for a share group.",
     ),
     key(
         "group.share.max.delivery.count.limit",
@@ -82,7 +83,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("10"),
         (Rule::Between(5, 25), Update::ReadOnly),
         Effect::Full,
-        "The most deliveries of a record that a share group may ask for.",
+        "The maximum delivery count limit that can be set for a share group.",
     ),
     key(
         "group.share.max.heartbeat.interval.ms",
@@ -90,7 +91,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("15000"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "The longest heartbeat interval that a share group may ask for.",
+        "The maximum heartbeat interval that can be set for a share group.",
     ),
     key(
         "group.share.max.partition.max.record.locks",
@@ -98,7 +99,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("4000"),
         (Rule::Between(2000, 10000), Update::ReadOnly),
         Effect::Full,
-        "The most records of a partition that a share group may ask to hold at a time.",
+        "The maximum per-partition record lock limit that can be set for a share group.",
     ),
     key(
         "group.share.max.record.lock.duration.ms",
@@ -106,7 +107,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("60000"),
         (Rule::Between(30000, 3600000), Update::ReadOnly),
         Effect::Full,
-        "The longest time that a share group may ask for to hold a record.",
+        "The maximum record lock duration that can be set for a share group.",
     ),
     key(
         "group.share.max.session.timeout.ms",
@@ -114,7 +115,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("60000"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "The longest session time-out that a share group may ask for.",
+        "The maximum session timeout that can be set for a share group.",
     ),
     key(
         "group.share.max.share.sessions",
@@ -122,7 +123,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("2000"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "How many members of share groups may read from a broker at a time.",
+        "The maximum number of share sessions per broker, which limits how many share group \
+         members can fetch from it.",
     ),
     key(
         "group.share.max.size",
@@ -130,7 +132,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("200"),
         (Rule::Between(1, 1000), Update::ReadOnly),
         Effect::Full,
-        "How many members a share group may have.",
+        "The maximum number of members in a share group.",
     ),
     key(
         "group.share.min.assignment.interval.ms",
@@ -138,7 +140,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("0"),
         (Rule::AtLeast(0), Update::ReadOnly),
         Effect::Full,
-        "The shortest time that a share group may ask for between two assignments.",
+        "The minimum assignment interval that can be set for a share group.",
     ),
     key(
         "group.share.min.delivery.count.limit",
@@ -146,7 +148,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("2"),
         (Rule::Between(2, 5), Update::ReadOnly),
         Effect::Full,
-        "The fewest deliveries of a record that a share group may ask for.",
+        "The minimum delivery count limit that can be set for a share group.",
     ),
     key(
         "group.share.min.heartbeat.interval.ms",
@@ -154,7 +156,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("5000"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "The shortest heartbeat interval that a share group may ask for.",
+        "The minimum heartbeat interval that can be set for a share group.",
     ),
     key(
         "group.share.min.partition.max.record.locks",
@@ -162,7 +164,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("100"),
         (Rule::Between(100, 2000), Update::ReadOnly),
         Effect::Full,
-        "The fewest records of a partition that a share group may ask to hold at a time.",
+        "The minimum per-partition record lock limit that can be set for a share group.",
     ),
     key(
         "group.share.min.record.lock.duration.ms",
@@ -170,7 +172,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("15000"),
         (Rule::Between(1000, 30000), Update::ReadOnly),
         Effect::Full,
-        "The shortest time that a share group may ask for to hold a record.",
+        "The minimum record lock duration that can be set for a share group.",
     ),
     key(
         "group.share.min.session.timeout.ms",
@@ -178,7 +180,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("45000"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "The shortest session time-out that a share group may ask for.",
+        "The minimum session timeout that can be set for a share group.",
     ),
     key(
         "group.share.partition.max.record.locks",
@@ -186,7 +188,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("2000"),
         (Rule::Between(100, 10000), Update::ReadOnly),
         Effect::Full,
-        "How many records of a partition a share group may hold at a time.",
+        "The maximum number of in-flight records per partition in a share group.",
     ),
     key(
         "group.share.record.lock.duration.ms",
@@ -194,7 +196,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("30000"),
         (Rule::Between(1000, 3600000), Update::ReadOnly),
         Effect::Full,
-        "How long a member of a share group may hold a record before others get it.",
+        "How long a share group member can hold a record's acquisition lock before the record \
+         is released to other members.",
     ),
     key(
         "group.share.session.timeout.ms",
@@ -202,6 +205,6 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("45000"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "After how long without a heartbeat a member of a share group is out.",
+        "How long a share group member can go without sending a heartbeat before it is removed.",
     ),
 ];

@@ -1,4 +1,4 @@
-//! Keys with the credentials for Azure Blob Storage and Google Cloud Storage.
+//! Credential settings for Azure Blob Storage and Google Cloud Storage.
 
 use ottla_settings::{Effect, Kind, Rule};
 

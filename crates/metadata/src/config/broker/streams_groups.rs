@@ -1,4 +1,4 @@
-//! Groups of Kafka Streams (KIP-1071).
+//! Streams group settings (KIP-1071).
 
 use ottla_settings::{Effect, Kind, Rule};
 
@@ -14,7 +14,7 @@ const fn number(
     key(name, Kind::Int, Some(default), terms, Effect::Full, doc)
 }
 
-/// Every key of this part, by name.
+/// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[
     key(
         "group.streams.assignment.interval.ms",
@@ -22,7 +22,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("1000"),
         (Rule::AtLeast(0), Update::ClusterWide),
         Effect::Full,
-        "How long at least lies between two assignments of a streams group.",
+        "The minimum time between assignment updates for a streams group.",
     ),
     key(
         "group.streams.assignors",
@@ -30,13 +30,13 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("sticky"),
         (Rule::ListOf { items: &["sticky"], empty: false }, Update::ReadOnly),
         Effect::Full,
-        "The assignors of tasks that streams groups may ask for.",
+        "The task assignors that streams groups can use.",
     ),
     number(
         "group.streams.heartbeat.interval.ms",
         "5000",
         1,
-        "Heartbeat interval of a streams group's members.",
+        "The heartbeat interval for streams group members.",
     ),
     number(
         "group.streams.initial.rebalance.delay.ms",
@@ -48,50 +48,50 @@ pub(super) static KEYS: &[BrokerKey] = &[
         "group.streams.max.assignment.interval.ms",
         "15000",
         0,
-        "The longest time that a streams group may ask for between two assignments.",
+        "The maximum assignment interval that can be set for a streams group.",
     ),
     number(
         "group.streams.max.heartbeat.interval.ms",
         "15000",
         1,
-        "The longest heartbeat interval that a streams group may ask for.",
+        "The maximum heartbeat interval that can be set for a streams group.",
     ),
     number(
         "group.streams.max.session.timeout.ms",
         "60000",
         1,
-        "The longest session time-out that a streams group may ask for.",
+        "The maximum session timeout that can be set for a streams group.",
     ),
-    number("group.streams.max.size", "2147483647", 1, "How many members a streams group may have."),
+    number("group.streams.max.size", "2147483647", 1, "The maximum number of members in a streams group."),
     number(
         "group.streams.max.standby.replicas",
         "2",
         0,
-        "The most standby copies of a task that a streams group may ask for.",
+        "The maximum number of standby replicas that can be set for a streams group.",
     ),
     number(
         "group.streams.min.assignment.interval.ms",
         "0",
         0,
-        "The shortest time that a streams group may ask for between two assignments.",
+        "The minimum assignment interval that can be set for a streams group.",
     ),
     number(
         "group.streams.min.heartbeat.interval.ms",
         "5000",
         1,
-        "The shortest heartbeat interval that a streams group may ask for.",
+        "The minimum heartbeat interval that can be set for a streams group.",
     ),
     number(
         "group.streams.min.session.timeout.ms",
         "45000",
         1,
-        "The shortest session time-out that a streams group may ask for.",
+        "The minimum session timeout that can be set for a streams group.",
     ),
     number(
         "group.streams.num.standby.replicas",
         "0",
         0,
-        "How many standby copies each task of a streams group has.",
+        "The number of standby replicas for each task in a streams group.",
     ),
     key(
         "group.streams.rack.aware.assignment.tags",
@@ -99,12 +99,13 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some(""),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "The tags that members of a streams group must have; those that lack one are told.",
+        "The client tags that streams group members must have; members are notified of missing \
+         tags.",
     ),
     number(
         "group.streams.session.timeout.ms",
         "45000",
         1,
-        "After how long without a heartbeat a member of a streams group is out.",
+        "How long a streams group member can go without sending a heartbeat before it is removed.",
     ),
 ];

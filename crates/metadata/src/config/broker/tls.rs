@@ -1,15 +1,16 @@
-//! TLS: stores, versions, ciphers, certificates of clients.
+//! TLS settings: key stores, trust stores, protocol versions, cipher suites and client
+//! certificates.
 //!
-//! With the prefix `listener.name.NAME.` a key counts for one listener.
+//! A setting prefixed with `listener.name.NAME.` applies to one listener.
 
 use ottla_settings::{Effect, Kind, Rule};
 
 use super::{BrokerKey, Update, key};
 
-/// The reason for which keys of Java's TLS have no effect.
-const JAVA: &str = "it chooses among implementations in Java";
+/// Why Java-specific TLS settings have no effect.
+const JAVA: &str = "it selects a Java implementation";
 
-/// Every key of this part, by name.
+/// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[
     key(
         "ssl.allow.dn.changes",
@@ -17,7 +18,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("false"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Whether a new key store may hold a certificate with another subject while the node runs.",
+        "Whether a dynamic key store update can change the certificate's distinguished name.",
     ),
     key(
         "ssl.allow.san.changes",
@@ -25,7 +26,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("false"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Whether a new key store may hold a certificate that lacks names of the old one while the node runs.",
+        "Whether a dynamic key store update can remove subject alternative names from the \
+         certificate.",
     ),
     key(
         "ssl.cipher.suites",
@@ -33,7 +35,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some(""),
         (Rule::Any, Update::PerBroker),
         Effect::Full,
-        "The cipher suites of TLS, by their names in Java; empty: all that are safe.",
+        "The enabled TLS cipher suites, by their Java names; empty enables all secure suites.",
     ),
     key(
         "ssl.client.auth",
@@ -41,7 +43,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("none"),
         (Rule::OneOf(&["required", "requested", "none"]), Update::PerBroker),
         Effect::Full,
-        "Whether clients show a certificate. Without the prefix of a listener it counts for SSL, not for SASL_SSL.",
+        "Whether clients must present a certificate. Without a listener prefix, this applies \
+         to SSL listeners but not to SASL_SSL listeners.",
     ),
     key(
         "ssl.enabled.protocols",
@@ -49,7 +52,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("TLSv1.2,TLSv1.3"),
         (Rule::Any, Update::PerBroker),
         Effect::Full,
-        "The versions of TLS that are served.",
+        "The enabled TLS versions.",
     ),
     key(
         "ssl.endpoint.identification.algorithm",
@@ -68,7 +71,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
             Update::PerBroker,
         ),
         Effect::Full,
-        "Kafka's class that makes connections with TLS; there is no other here.",
+        "The SSL engine factory class; only Kafka's default class is supported.",
     ),
     key(
         "ssl.key.password",
@@ -84,7 +87,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("SunX509"),
         (Rule::Any, Update::PerBroker),
         Effect::None(JAVA),
-        "Java's algorithm for keys.",
+        "The Java key manager algorithm.",
     ),
     key(
         "ssl.keystore.certificate.chain",
@@ -92,7 +95,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::PerBroker),
         Effect::Full,
-        "The node's certificate and those above it, as PEM.",
+        "The node's certificate chain, in PEM format.",
     ),
     key(
         "ssl.keystore.key",
@@ -100,7 +103,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::PerBroker),
         Effect::Full,
-        "The node's private key, as PEM.",
+        "The node's private key, in PEM format.",
     ),
     key(
         "ssl.keystore.location",
@@ -116,7 +119,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::PerBroker),
         Effect::Full,
-        "The password of the key store; PEM has none.",
+        "The key store password, which is not used with PEM.",
     ),
     key(
         "ssl.keystore.type",
@@ -140,7 +143,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("TLSv1.3"),
         (Rule::Any, Update::PerBroker),
         Effect::Full,
-        "The newest version of TLS that is served.",
+        "The highest TLS version to use.",
     ),
     key(
         "ssl.provider",
@@ -148,7 +151,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::PerBroker),
         Effect::None(JAVA),
-        "Java's provider of TLS.",
+        "The Java security provider for TLS.",
     ),
     key(
         "ssl.secure.random.implementation",
@@ -164,7 +167,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("PKIX"),
         (Rule::Any, Update::PerBroker),
         Effect::None(JAVA),
-        "Java's algorithm for trust.",
+        "The Java trust manager algorithm.",
     ),
     key(
         "ssl.truststore.certificates",
@@ -172,7 +175,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::PerBroker),
         Effect::Full,
-        "The certificates that others' are checked by, as PEM.",
+        "The trusted certificates, in PEM format.",
     ),
     key(
         "ssl.truststore.location",
@@ -180,7 +183,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::PerBroker),
         Effect::Full,
-        "The file with the certificates that others' are checked by.",
+        "The file that contains the trusted certificates.",
     ),
     key(
         "ssl.truststore.password",
@@ -188,7 +191,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         None,
         (Rule::Any, Update::PerBroker),
         Effect::Full,
-        "The password of the trust store; PEM has none.",
+        "The trust store password, which is not used with PEM.",
     ),
     key(
         "ssl.truststore.type",

@@ -1,10 +1,10 @@
-//! Transactions, and versions of the protocol that may still change.
+//! Settings for transactions and unstable API versions.
 
 use ottla_settings::{Effect, Kind, Rule};
 
 use super::{BrokerKey, Update, key};
 
-/// Every key of this part, by name.
+/// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[
     key(
         "add.partitions.to.txn.retry.backoff.max.ms",
@@ -12,7 +12,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("100"),
         (Rule::AtLeast(0), Update::ReadOnly),
         Effect::Full,
-        "How long a broker tries to add a partition to a transaction whose predecessor has not ended.",
+        "How long a broker retries adding a partition to a transaction while the previous \
+         transaction is completing.",
     ),
     key(
         "add.partitions.to.txn.retry.backoff.ms",
@@ -28,7 +29,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("10000"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "How often the broker looks for transactions that took too long, to abort them.",
+        "How often the broker checks for and aborts transactions that have timed out.",
     ),
     key(
         "transaction.max.timeout.ms",
@@ -36,7 +37,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("900000"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "The longest transaction time-out a producer may ask for.",
+        "The maximum transaction timeout that a producer can request.",
     ),
     key(
         "transaction.partition.verification.enable",
@@ -44,7 +45,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("true"),
         (Rule::Any, Update::ClusterWide),
         Effect::Full,
-        "Whether a broker asks the transaction coordinator before a transaction begins in a partition.",
+        "Whether a broker verifies with the transaction coordinator that a partition is part \
+         of a transaction before the first write to it.",
     ),
     key(
         "transaction.remove.expired.transaction.cleanup.interval.ms",
@@ -52,7 +54,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("3600000"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "How often the broker looks for transactional ids that expired.",
+        "How often the broker checks for expired transactional IDs.",
     ),
     key(
         "transaction.state.log.load.buffer.size",
@@ -100,7 +102,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("false"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Whether producers may ask for transactions of two phases, which have no time-out.",
+        "Whether producers can use two-phase commit transactions, which have no timeout.",
     ),
     key(
         "transactional.id.expiration.ms",
@@ -108,7 +110,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("604800000"),
         (Rule::AtLeast(1), Update::ReadOnly),
         Effect::Full,
-        "How long a transactional id is remembered after its last transaction.",
+        "How long a transactional ID is retained after its last transaction.",
     ),
     key(
         "unstable.api.versions.enable",
@@ -116,6 +118,6 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Some("false"),
         (Rule::Any, Update::ReadOnly),
         Effect::Full,
-        "Whether versions of the protocol are served that may still change.",
+        "Whether unstable API versions are enabled.",
     ),
 ];
