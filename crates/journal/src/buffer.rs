@@ -1,4 +1,4 @@
-//! Entries that wait for the next commit. Pure.
+//! Buffers entries until the next commit. This module performs no I/O.
 use std::collections::{HashMap, VecDeque};
 
 use super::Committed;
@@ -7,31 +7,31 @@ use super::layout::{
     padded, seal_commit,
 };
 
-/// A commit takes no further entry once it is this large, unless a single one is larger.
+/// Maximum size of a commit, unless it consists of a single larger entry.
 const COMMIT_BYTES_MAX: usize = 4 << 20;
-/// Buffers that are kept for reuse, and the largest of them.
+/// Maximum number of buffers kept for reuse.
 const SPARES_MAX: usize = 2;
-/// Room for larger entries is made as large as they are; for smaller ones it doubles.
+/// For entries of at least this size, the buffer grows by the exact amount instead of doubling.
 const LARGE_BYTES: usize = 256 << 10;
 
 /// Batches that a log wrote.
 #[derive(Clone, Copy, Debug)]
 pub struct Append<'a> {
-    /// Log end before the append.
+    /// Log end offset before the append.
     pub follows: i64,
     /// Offset of the first record.
     pub base_offset: i64,
     /// Offset of the last record.
     pub last_offset: i64,
-    /// Of the last batch.
+    /// Leader epoch of the last batch.
     pub leader_epoch: i32,
-    /// Of the log, so far.
+    /// Number of times the log has been truncated so far.
     pub truncations: u64,
     /// The batches, in two pieces.
     pub records: [&'a [u8]; 2],
 }
 
-/// Event of a log other than an append.
+/// A change to a log other than an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Event {
     /// The log was truncated to the offset.
@@ -40,14 +40,14 @@ pub enum Event {
     StartMoved(i64),
     /// The log was emptied and continues at the offset.
     StartedOver(i64),
-    /// The directory gives the log up.
+    /// The log was removed from the directory.
     Forgotten,
 }
 
 /// Entries of one commit, and the logs that it makes durable.
 #[derive(Debug, Default)]
 pub(crate) struct Unwritten {
-    /// Room for the commit's header, then entries.
+    /// Space for the commit header, followed by the entries.
     bytes: Vec<u8>,
     pub(crate) entries: u64,
     /// Bytes of records in the entries.
@@ -62,19 +62,19 @@ impl Unwritten {
         Unwritten { bytes, ..Unwritten::default() }
     }
 
-    /// Bytes that it takes in the file.
+    /// Returns the size on disk, including padding.
     pub(crate) fn len(&self) -> u64 {
         padded(self.bytes.len() as u64)
     }
 
-    /// The bytes as they are written.
+    /// Fills in the header and returns the bytes to write.
     pub(crate) fn seal(&mut self, id: CommitId) -> &[u8] {
         seal_commit(&mut self.bytes, id);
         &self.bytes
     }
 
     fn push(&mut self, header: EntryHeader, records: &[&[u8]]) {
-        // Room for the padding, too: what is large would be copied for it.
+        // Reserve space for the padding too, so that adding it does not copy a large buffer.
         let len = self.bytes.len() + ENTRY_HEADER_BYTES + header.bytes as usize;
         let more = padded(len as u64) as usize - self.bytes.len();
         if more > self.bytes.capacity() - self.bytes.len() && header.bytes as usize >= LARGE_BYTES {
@@ -89,17 +89,17 @@ impl Unwritten {
     }
 }
 
-/// Commits that wait to be written, in order.
+/// The queue of commits waiting to be written.
 #[derive(Debug)]
 pub(crate) struct Gathered {
     waiting: VecDeque<Unwritten>,
     spares: Vec<Vec<u8>>,
-    /// The largest commit that a file takes.
+    /// Size of the largest commit that fits in a file.
     commit_bytes_max: u64,
 }
 
 impl Gathered {
-    /// An empty buffer for files of this size.
+    /// Creates an empty buffer for files of `file_bytes` bytes.
     pub(crate) fn new(file_bytes: u64) -> Gathered {
         let commit_bytes_max = file_bytes.saturating_sub(BLOCK_BYTES);
         Gathered { waiting: VecDeque::new(), spares: Vec::new(), commit_bytes_max }
@@ -109,7 +109,7 @@ impl Gathered {
         self.waiting.is_empty()
     }
 
-    /// Takes batches. False when no file could hold them.
+    /// Buffers an append. Returns false if it is too large for a file.
     pub(crate) fn append(&mut self, key: LogKey, append: &Append<'_>) -> bool {
         let bytes: usize = append.records.iter().map(|slice| slice.len()).sum();
         let alone = padded((COMMIT_HEADER_BYTES + ENTRY_HEADER_BYTES + bytes) as u64);
@@ -131,7 +131,7 @@ impl Gathered {
         true
     }
 
-    /// Takes what happened to a log.
+    /// Buffers a log event.
     pub(crate) fn event(&mut self, key: LogKey, event: Event) {
         let kind = match event {
             Event::Truncated(offset) => EntryKind::Truncated { offset },
@@ -142,7 +142,8 @@ impl Gathered {
         self.room_for(0).push(EntryHeader { key, kind, bytes: 0 }, &[]);
     }
 
-    /// Notes that a log was cut off at `offset`: entries that were handed in before, and lie after it, are not needed.
+    /// Records that a log was truncated to `offset`, so its buffered entries beyond that offset are
+    /// no longer needed.
     pub(crate) fn truncated(&mut self, key: LogKey, offset: i64) {
         for commit in &mut self.waiting {
             if let Some(log) = commit.logs.get_mut(&key) {
@@ -151,7 +152,7 @@ impl Gathered {
         }
     }
 
-    /// Drops the entries of a log.
+    /// Stops tracking a log's buffered entries.
     pub(crate) fn released(&mut self, key: LogKey) {
         for commit in &mut self.waiting {
             commit.logs.remove(&key);
@@ -168,8 +169,8 @@ impl Gathered {
         self.waiting.back_mut().expect("one was there or was made")
     }
 
-    /// Takes the next commits that fit into `room` bytes together. The first one is taken even if it does not
-    /// fit: the caller begins another file for it.
+    /// Dequeues as many commits as fit in `room` bytes. The first commit is returned even if it
+    /// does not fit, in which case the caller starts the next file.
     pub(crate) fn take(&mut self, room: u64) -> Vec<Unwritten> {
         let mut taken: Vec<Unwritten> = self.waiting.pop_front().into_iter().collect();
         let mut len: u64 = taken.iter().map(Unwritten::len).sum();
@@ -182,19 +183,19 @@ impl Gathered {
         taken
     }
 
-    /// Takes everything, for nothing of it is going to be written.
+    /// Dequeues all commits so that they can be discarded.
     pub(crate) fn take_all(&mut self) -> impl Iterator<Item = Unwritten> {
         std::mem::take(&mut self.waiting).into_iter()
     }
 
-    /// Puts back what could not be written yet.
+    /// Requeues commits that could not be written yet.
     pub(crate) fn put_back(&mut self, taken: Vec<Unwritten>) {
         for commit in taken.into_iter().rev() {
             self.waiting.push_front(commit);
         }
     }
 
-    /// Keeps a written commit's buffer for the next ones.
+    /// Keeps a written commit's buffer for reuse.
     pub(crate) fn reuse(&mut self, written: Unwritten) {
         if self.spares.len() < SPARES_MAX && written.bytes.capacity() <= COMMIT_BYTES_MAX {
             self.spares.push(written.bytes);

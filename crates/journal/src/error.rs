@@ -1,13 +1,14 @@
-//! Errors of the journal.
+//! Errors of the write-ahead log (WAL).
 use std::io;
 use std::path::{Path, PathBuf};
 
 use ottla_world::disk::{describe_error, is_without_room};
 
-/// Result of an operation that fails only by a fault.
+/// The result of a WAL operation.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// A fault: of the disk, now or before. Exhaustive, since a log makes one of its own of each.
+/// A current or earlier disk failure. The enum is exhaustive because the log crate converts every
+/// variant to its own error.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// A file operation failed. The message includes the cause, so that no log line omits it.
@@ -17,14 +18,14 @@ pub enum Error {
         operation: &'static str,
         /// File or directory.
         path: PathBuf,
-        /// Error of the operating system.
+        /// The operating system error.
         cause: io::Error,
     },
-    /// The journal takes nothing, or is still needed: an earlier write or flush failed, or a log did not
-    /// close in order.
-    #[error("{} is offline since a write or flush failed", path.display())]
+    /// The WAL rejects appends because an earlier write or flush failed, or cannot be emptied
+    /// because a log was not closed cleanly.
+    #[error("{} is offline because a write or flush failed", path.display())]
     Offline {
-        /// Its directory.
+        /// The log directory.
         path: PathBuf,
     },
 }
@@ -38,7 +39,7 @@ impl Error {
         move |cause| Error::Io { operation, path: path.to_owned(), cause }
     }
 
-    /// True when a file has no room to grow.
+    /// Returns true if there was no space for a file to grow.
     pub(crate) fn is_without_room(&self) -> bool {
         matches!(self, Error::Io { cause, .. } if is_without_room(cause))
     }

@@ -1,4 +1,4 @@
-//! A journal file that is being written.
+//! A write-ahead log (WAL) file that is open for writing.
 use std::io::IoSlice;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -9,23 +9,23 @@ use ottla_world::{Disk, File, OpenMode};
 
 use crate::error::{Error, Result};
 
-/// Names of journal files, before their number.
+/// File name prefix, followed by the slot number.
 const PREFIX: &str = "ottla-journal-";
 
-/// The path of a journal's file.
+/// Returns the path of the WAL file in `slot`.
 pub(crate) fn path(directory: &Path, slot: usize) -> PathBuf {
     directory.join(format!("{PREFIX}{slot}"))
 }
 
-/// Number of a journal file, from its name.
+/// Parses the slot number from a WAL file name.
 pub(crate) fn slot_of(name: &str) -> Option<usize> {
     let digits = name.strip_prefix(PREFIX)?;
     let slot = digits.parse().ok()?;
-    // One name for each number: no leading zeros, no sign.
+    // Accept only the canonical form, without leading zeros or a sign.
     (format!("{slot}") == digits).then_some(slot)
 }
 
-/// An open journal file.
+/// An open WAL file.
 #[derive(Debug)]
 pub(crate) struct JournalFile {
     file: Arc<dyn File>,
@@ -33,13 +33,13 @@ pub(crate) struct JournalFile {
 }
 
 impl JournalFile {
-    /// Opens or makes the file, with room for `bytes` and its name on disk. One that is new and gets no
-    /// room leaves nothing behind.
+    /// Opens or durably creates the file and preallocates `bytes`. A new file is removed again if
+    /// preallocation fails.
     pub(crate) fn open(disk: &dyn Disk, directory: &Path, slot: usize, bytes: u64) -> Result<Self> {
         let path = path(directory, slot);
-        let is_new = !disk.exists(&path).map_err(Error::io("look at", &path))?;
+        let is_new = !disk.exists(&path).map_err(Error::io("stat", &path))?;
         let file = disk.open(&path, OpenMode::Create).map_err(Error::io("open", &path))?;
-        if file.len().map_err(Error::io("look at", &path))? > bytes {
+        if file.len().map_err(Error::io("stat", &path))? > bytes {
             file.set_len(bytes).map_err(Error::io("resize", &path))?;
         }
         let reserved = file.allocate(bytes).map_err(Error::io("preallocate", &path));

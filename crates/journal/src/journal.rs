@@ -1,7 +1,8 @@
-//! The journal as logs and the committing thread share it.
+//! The write-ahead log (WAL) state that the logs and the commit thread share.
 //!
-//! Logs add entries under their own locks, which takes a copy and no wait. One thread at a time commits. A
-//! thread that holds one of the locks here never takes a log's lock.
+//! Logs add entries while holding their own locks, which copies the data but never waits for the
+//! disk. Only one thread commits at a time. To avoid deadlock, a thread that holds any lock in this
+//! module never acquires a log's lock.
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::io::IoSlice;
@@ -23,21 +24,21 @@ use super::ring::Ring;
 use super::{Committed, JournalSize};
 use crate::error::{Error, Result};
 
-/// A new file is filled with zeros so far ahead of what is written.
+/// A new file is zero-filled ahead of the write position in steps of this size.
 const ZERO_STEP_BYTES: u64 = 1 << 20;
 /// Backlog above which producers with acks=0 have to wait.
 const BACKLOG_BYTES: u64 = 32 << 20;
 /// Interval at which logs are asked to flush while every file is in use.
 const PRESS_AGAIN: Duration = Duration::from_millis(50);
 
-/// Journal of one directory.
+/// The write-ahead log of one log directory.
 #[derive(Debug)]
 pub struct Journal {
     disk: Arc<dyn Disk>,
     directory: PathBuf,
     size: JournalSize,
     shared: Mutex<Shared>,
-    /// Signalled when entries arrive, a file becomes free, or the journal stops.
+    /// Signaled when entries arrive, a file becomes free, or the WAL stops.
     changed: Condvar,
     ring: Mutex<Ring>,
     /// Held while a commit is written.
@@ -51,18 +52,18 @@ pub struct Journal {
 #[derive(Debug)]
 struct Shared {
     gathered: Gathered,
-    /// True once the entries of the last process are discarded, and commits may begin.
+    /// True once the previous process's entries have been discarded and commits can begin.
     is_ready: bool,
     /// True while every file is in use and nothing can be written.
     is_full: bool,
-    /// True while the disk has no room for a journal, which takes nothing then.
+    /// True while the disk has no space for the WAL, which then accepts no entries.
     is_without_room: bool,
     is_stopped: bool,
 }
 
 #[derive(Debug, Default)]
 struct Writer {
-    /// By number, as far as they were used.
+    /// The files opened so far, by slot.
     files: BTreeMap<usize, JournalFile>,
     has_begun: bool,
 }
@@ -79,26 +80,26 @@ struct Counters {
 struct Next {
     slot: usize,
     start: u64,
-    /// The file begins with it.
+    /// The file header, if this write starts a file.
     header: Option<FileHeader>,
-    /// The range to fill ahead.
+    /// The range to zero-fill ahead of the write.
     zeros: Option<Range<u64>>,
     commits: Vec<(Unwritten, CommitId)>,
     pressed: Vec<LogKey>,
 }
 
-/// Counters since the journal was opened.
+/// Statistics since the WAL was opened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct JournalStats {
-    /// Commits, each of which waited for the disk once.
+    /// Number of commits, each of which is one sync.
     pub commits: u64,
-    /// Entries in them.
+    /// Number of entries committed.
     pub entries: u64,
     /// Bytes written.
     pub bytes: u64,
-    /// Times that a commit had to wait because every file was in use.
+    /// Number of times that a commit had to wait because every file was in use.
     pub waits: u64,
-    /// Files that hold what some segment does not have on disk.
+    /// Number of files containing records that have not been flushed to their segments.
     pub files_needed: u64,
 }
 
@@ -107,17 +108,17 @@ pub struct JournalStats {
 pub struct Commit {
     /// Logs with new durable records.
     pub logs: BTreeMap<LogKey, Committed>,
-    /// Logs that should flush, so that files can be used again.
+    /// Logs that should flush so that WAL files can be reused.
     pub pressed: Vec<LogKey>,
-    /// Logs whose records found no room in the journal: they have to flush.
+    /// Logs that must flush because the WAL had no space for their records.
     pub refused: Vec<LogKey>,
     /// Entries written.
     pub entries: u64,
 }
 
 impl Journal {
-    /// The journal of `directory`, going on after what `replay` found. Nothing is written before
-    /// [`Journal::begin`].
+    /// Creates the WAL of `directory`, continuing the numbering after `replay`. Nothing is written
+    /// until [`Journal::begin`] is called.
     pub fn new(
         disk: Arc<dyn Disk>,
         directory: &Path,
@@ -148,10 +149,11 @@ impl Journal {
         }
     }
 
-    /// Discards all journal entries: every log has the records that `replay` found for it in its own files.
+    /// Discards all existing entries and enables commits. Every log must already have flushed the
+    /// records that `replay` found for it.
     ///
     /// # Errors
-    /// When the disk refuses; nothing may be gathered then.
+    /// Fails on an I/O error, after which nothing may be appended.
     pub fn begin(&self, replay: &Replay) -> Result<()> {
         if replay.has_files() {
             let mut writer = self.writer.lock();
@@ -167,10 +169,11 @@ impl Journal {
         Ok(())
     }
 
-    /// Adds batches. False when they are too large for the journal, or there is none.
+    /// Buffers batches for the next commit. Returns false if they are too large or the disk has no
+    /// space for the WAL.
     ///
     /// # Errors
-    /// When the journal has failed.
+    /// Fails if the WAL has failed.
     pub fn append(&self, key: LogKey, append: &Append<'_>) -> Result<bool> {
         self.require_working()?;
         let mut shared = self.shared.lock();
@@ -187,7 +190,7 @@ impl Journal {
         Ok(is_taken)
     }
 
-    /// Adds an event of a log.
+    /// Buffers a log event for the next commit.
     pub fn event(&self, key: LogKey, event: Event) {
         match event {
             Event::Truncated(offset) | Event::StartedOver(offset) => {
@@ -206,7 +209,7 @@ impl Journal {
         self.changed.notify_one();
     }
 
-    /// Releases all entries of a log: its records are on disk, or deleted.
+    /// Releases all entries of a log whose records have been flushed or deleted.
     pub fn release(&self, key: LogKey) {
         let mut shared = self.shared.lock();
         shared.gathered.released(key);
@@ -215,7 +218,7 @@ impl Journal {
         self.freed(is_freed);
     }
 
-    /// A log has everything before `offset` on disk itself.
+    /// Records that a log has flushed everything below `offset` to its segments.
     pub fn flushed(&self, key: LogKey, offset: i64) {
         let is_freed = self.ring.lock().flushed(key, offset);
         self.freed(is_freed);
@@ -228,20 +231,21 @@ impl Journal {
         }
     }
 
-    /// True when the backlog is too large to accept more. Producers that wait for responses limit themselves;
-    /// this is for acks=0.
+    /// Returns true if the backlog is too large to accept more. This provides backpressure for
+    /// acks=0; other producers are already limited by waiting for responses.
     pub fn is_behind(&self) -> bool {
         self.backlog_bytes.load(Ordering::Relaxed) > BACKLOG_BYTES
     }
 
-    /// Stops the journal after a log that relies on it has lost records.
+    /// Marks the WAL as failed after a log that relies on it has lost records.
     pub fn fail(&self) {
         self.has_failed.store(true, Ordering::Release);
         drop(self.shared.lock());
         self.changed.notify_one();
     }
 
-    /// True once a write or sync failed. What was acknowledged is in the files, for the next start.
+    /// Returns true once a write or sync has failed. Acknowledged records remain in the files for
+    /// the next startup.
     pub fn has_failed(&self) -> bool {
         self.has_failed.load(Ordering::Acquire)
     }
@@ -253,7 +257,8 @@ impl Journal {
         }
     }
 
-    /// Waits until there is something to commit. False once the journal has stopped and nothing is left.
+    /// Blocks until there is something to commit. Returns false once the WAL has been stopped and
+    /// drained.
     pub fn wait(&self) -> bool {
         let mut shared = self.shared.lock();
         loop {
@@ -273,16 +278,18 @@ impl Journal {
         }
     }
 
-    /// Lets [`Journal::wait`] end.
+    /// Makes [`Journal::wait`] return false once the WAL is drained.
     pub fn stop(&self) {
         self.shared.lock().is_stopped = true;
         self.changed.notify_all();
     }
 
-    /// Writes the waiting entries and syncs once. The logs in the result are durable then.
+    /// Writes the buffered entries with a single sync, and returns the logs whose records became
+    /// durable.
     ///
     /// # Errors
-    /// After an error the journal takes nothing. The next start finds out which commits are in the files.
+    /// After an error, the WAL rejects all appends. The next startup determines which commits
+    /// reached the disk.
     pub fn commit(&self) -> Result<Commit> {
         let mut writer = self.writer.lock();
         let outcome = self.require_working().and_then(|()| self.write_gathered(&mut writer));
@@ -326,10 +333,11 @@ impl Journal {
         Ok(self.written(commits, next.pressed))
     }
 
-    /// Takes the next commits and their position. While every file is in use, returns the logs that have to
-    /// flush.
+    /// Dequeues the next commits and assigns their position. If every file is in use, returns the
+    /// logs that must flush instead.
     fn take_gathered(&self) -> std::result::Result<Next, Vec<LogKey>> {
-        // Both are held together: a log that is forgotten meanwhile is in one of them.
+        // Hold both locks, so that a concurrent release finds the log in either the buffer or the
+        // ring.
         let mut shared = self.shared.lock();
         let mut ring = self.ring.lock();
         let room = ring.room();
@@ -380,8 +388,9 @@ impl Journal {
         outcome
     }
 
-    /// Creates the next file; in the beginning two, the least a journal needs. False when there is no room.
-    /// Without room for a further file the journal continues with those it has.
+    /// Creates the next file, or initially the minimum of two files. Returns false if there is no
+    /// space for that minimum. If there is no space for a later file, the WAL continues with the
+    /// files it has.
     fn has_room(&self, writer: &mut Writer) -> Result<bool> {
         let (next, count) = {
             let ring = self.ring.lock();
@@ -399,8 +408,9 @@ impl Journal {
                     tracing::warn!(
                         directory = %path,
                         error = &error as &dyn std::error::Error,
-                        "no room for a journal: with ottla.durability=fsync segments are flushed one by one, \
-                         which is slower, until there is room for two files of ottla.journal.file.bytes"
+                        "no disk space for the write-ahead log: with ottla.durability=fsync, \
+                         segments are flushed individually, which is slower, until there is \
+                         space for two files of ottla.journal.file.bytes"
                     );
                 }
                 return Ok(false);
@@ -409,24 +419,25 @@ impl Journal {
                 directory = %path,
                 files = slot,
                 error = &error as &dyn std::error::Error,
-                "no room for another journal file: continuing with fewer"
+                "no disk space for another write-ahead log file: continuing with fewer files"
             );
             self.ring.lock().shrink(slot);
         }
         Ok(true)
     }
 
-    /// Tries again after the disk had no room for the journal. True when the journal takes appends again.
+    /// Retries creating the WAL after the disk had no space for it. Returns true if this call
+    /// re-enabled appends.
     ///
     /// # Errors
-    /// Other errors of the disk. No log relies on the journal then, and nothing is lost.
+    /// Fails on any other I/O error. No log relies on the WAL at that point, so nothing is lost.
     pub fn look_for_room(&self) -> Result<bool> {
         if !self.shared.lock().is_without_room || self.has_failed() {
             return Ok(false);
         }
         let needed = self.size.file_bytes.saturating_mul(self.size.files.min(2) as u64);
         let space = self.disk.space(&self.directory);
-        if space.map_err(Error::io("look at", &self.directory))?.free_bytes < needed {
+        if space.map_err(Error::io("stat", &self.directory))?.free_bytes < needed {
             return Ok(false);
         }
         let mut writer = self.writer.lock();
@@ -437,11 +448,12 @@ impl Journal {
         }
         self.ring.lock().forget_zeros();
         self.shared.lock().is_without_room = false;
-        tracing::info!(directory = %self.directory.display(), "journal started: the disk has room now");
+        tracing::info!(directory = %self.directory.display(), "write-ahead log started: disk space is available again");
         Ok(true)
     }
 
-    /// Continues without a journal: every log has its records on disk itself.
+    /// Deletes the files and continues without a WAL. No log depends on their contents at this
+    /// point.
     fn give_up(&self, writer: &mut Writer, known: Vec<&Path>) -> Result<()> {
         self.shared.lock().is_without_room = true;
         let made = std::mem::take(&mut writer.files);
@@ -449,7 +461,7 @@ impl Journal {
         self.remove(known.iter().copied().chain(new))
     }
 
-    /// Drops the waiting entries, which have no room.
+    /// Discards the buffered entries because there is no space for them.
     fn refuse(&self) -> Commit {
         let mut refused = Vec::new();
         for commit in self.shared.lock().gathered.take_all() {
@@ -472,7 +484,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Begins a lap that nothing before counts for, and has its header on disk.
+    /// Starts a lap that invalidates all earlier laps, and syncs its header.
     fn begin_lap(&self, writer: &mut Writer) -> Result<()> {
         let mut ring = self.ring.lock();
         let Some(header) = ring.advance() else {
@@ -498,10 +510,10 @@ impl Journal {
         })
     }
 
-    /// Empties the journal at a clean shutdown, when every log is closed.
+    /// Empties the WAL during a clean shutdown, after every log has been closed.
     ///
     /// # Errors
-    /// When the disk refuses, or some log did not close in order: the journal is needed then.
+    /// Fails on an I/O error, or if the WAL is still needed because a log was not closed cleanly.
     pub fn close(&self) -> Result<()> {
         self.require_working()?;
         let mut writer = self.writer.lock();
@@ -512,7 +524,7 @@ impl Journal {
         if writer.has_begun { self.begin_lap(&mut writer) } else { Ok(()) }
     }
 
-    /// Counters since the journal was opened.
+    /// Returns the statistics since the WAL was opened.
     pub fn stats(&self) -> JournalStats {
         let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         JournalStats {

@@ -1,11 +1,12 @@
-//! The bytes of a journal file. Pure.
+//! The file format of the write-ahead log (WAL). This module performs no I/O.
 //!
-//! A file begins with a header in a block of its own. Commits follow, each from a block's start on, so
-//! that no block is written twice in a lap: what was acknowledged is never rewritten. A commit holds
-//! entries; its CRC covers all of it, so it is there as a whole or not at all. Numbers are big-endian.
+//! The first block of a file holds its header. Commits follow, each aligned to a block boundary, so
+//! no block is written twice in a lap (one use of a file) and acknowledged data is never rewritten.
+//! A commit contains entries and is covered by a single CRC, which makes it atomic. Integers are
+//! big-endian.
 //!
-//! Directory, lap and sequence stand in every commit: what an earlier lap left in the file, or another
-//! directory's journal, never passes for this one's.
+//! Every commit includes the directory ID, the lap and a sequence number, so data from an earlier
+//! lap or another directory is never mistaken for a valid commit.
 use ottla_wire::Uuid;
 use ottla_wire::records::crc32c;
 
@@ -20,32 +21,32 @@ const MAGIC: [u8; 8] = *b"ottlajnl";
 const VERSION: u32 = 1;
 const FILE_HEADER_BYTES: usize = 72;
 
-/// Names a log in the journal: its topic's id, so that a topic of the same name is another one.
+/// Identifies a log in the WAL. It uses the topic ID, so a recreated topic has a different key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct LogKey {
-    /// The topic.
+    /// The topic ID.
     pub topic_id: Uuid,
-    /// The partition's number.
+    /// The partition index.
     pub partition: i32,
 }
 
 /// Header of a file, in its first block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FileHeader {
-    /// `directory.id` of the directory the journal belongs to.
+    /// `directory.id` of the directory that owns the WAL.
     pub(crate) directory_id: Uuid,
-    /// Counts files begun; a file that is used again begins a new lap.
+    /// Incremented each time a file is started or reused.
     pub(crate) lap: u64,
-    /// First lap that a start has to read.
+    /// The first lap that recovery must read.
     pub(crate) oldest_lap: u64,
-    /// Number of the file's first commit.
+    /// Sequence number of the file's first commit.
     pub(crate) first_sequence: u64,
-    /// Every block of the file has been written before.
+    /// True if every block of the file has been written at least once.
     pub(crate) is_zeroed: bool,
 }
 
 impl FileHeader {
-    /// The file's first block.
+    /// Encodes the file's first block.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(BLOCK_BYTES as usize);
         bytes.extend(MAGIC);
@@ -63,7 +64,7 @@ impl FileHeader {
         bytes
     }
 
-    /// Reads a file's first block; `None` when it is not whole or not a journal's.
+    /// Decodes a file's first block. Returns `None` if it is torn or is not a WAL header.
     pub(crate) fn decode(block: &[u8]) -> Option<FileHeader> {
         let bytes = block.get(..FILE_HEADER_BYTES)?;
         let mut fields = Fields(bytes);
@@ -88,7 +89,7 @@ impl FileHeader {
 pub(crate) struct CommitId {
     pub(crate) directory_id: Uuid,
     pub(crate) lap: u64,
-    /// Counts commits without a gap, over all laps.
+    /// Numbers commits consecutively across laps.
     pub(crate) sequence: u64,
 }
 
@@ -105,13 +106,13 @@ pub(crate) fn seal_commit(commit: &mut Vec<u8>, id: CommitId) {
     commit.resize(padded(commit.len() as u64) as usize, 0);
 }
 
-/// Size of the entries that follow this header, if it belongs to the expected commit.
+/// Returns the size of the entries after `header` if it belongs to the expected commit.
 pub(crate) fn commit_entry_bytes(header: &[u8], expected: CommitId) -> Option<usize> {
     let (id, entry_bytes) = commit_header(header)?;
     (id == expected && entry_bytes > 0).then_some(entry_bytes as usize)
 }
 
-/// Commit id and size of the entries in a header that was not checked.
+/// Decodes the commit ID and the size of the entries without validating the header.
 pub(crate) fn commit_header(header: &[u8]) -> Option<(CommitId, u32)> {
     let header = header.get(..COMMIT_HEADER_BYTES)?;
     let mut fields = Fields(&header[4..]);
@@ -124,13 +125,13 @@ pub(crate) fn commit_header(header: &[u8]) -> Option<(CommitId, u32)> {
     Some((id, entry_bytes))
 }
 
-/// True when a commit, header and entries, is as it was written.
+/// Returns true if the CRC matches the commit's header and entries.
 pub(crate) fn commit_is_whole(commit: &[u8]) -> bool {
     let stored = commit.first_chunk().map(|crc| u32::from_be_bytes(*crc));
     stored.is_some_and(|stored| stored == crc32c(&commit[4..]))
 }
 
-/// The next block's start.
+/// Rounds `len` up to a block boundary.
 pub(crate) const fn padded(len: u64) -> u64 {
     len.next_multiple_of(BLOCK_BYTES)
 }
@@ -140,7 +141,7 @@ pub(crate) const fn padded(len: u64) -> u64 {
 pub(crate) enum EntryKind {
     /// Batches follow.
     Append {
-        /// Log end before the append.
+        /// Log end offset before the append.
         follows: i64,
         base_offset: i64,
         last_offset: i64,
@@ -152,7 +153,7 @@ pub(crate) enum EntryKind {
     StartMoved { offset: i64 },
     /// The log was emptied and continues at the offset.
     StartedOver { offset: i64 },
-    /// The directory gave the log up.
+    /// The log was removed from the directory.
     Forgotten,
 }
 
@@ -188,7 +189,8 @@ impl EntryHeader {
         bytes
     }
 
-    /// Reads the header of the entry that `bytes` begins with, all of whose records must be there.
+    /// Decodes the header of the first entry in `bytes`. Returns `None` if the entry is invalid or
+    /// incomplete.
     pub(crate) fn decode(bytes: &[u8]) -> Option<EntryHeader> {
         let header = bytes.get(..ENTRY_HEADER_BYTES)?;
         let mut fields = Fields(header);

@@ -1,14 +1,23 @@
-//! Write-ahead log that the partitions of a log directory share.
+//! A write-ahead log (WAL) shared by the partitions in a log directory.
 //!
-//! With `ottla.durability=fsync` a log writes its segment and adds a copy to the journal. One commit writes all
-//! copies since the last one and syncs once. Segments are synced later; a start after a crash appends the
-//! records that they lack. The journal knows neither the format of batches nor the location of logs.
+//! With `ottla.durability=fsync`, a log writes each batch to its segment and adds a copy to the
+//! WAL. A commit writes all pending copies with a single sync, so the number of syncs does not grow
+//! with the number of partitions. Segments are synced later, and a WAL file is reused only after
+//! every log has flushed the records in it. After a crash, recovery appends any records that are
+//! missing from the segments.
+//!
+//! The WAL knows neither the batch format nor where logs are stored. It is unrelated to the
+//! journals that diskless topics write to object storage.
 //!
 //! # Layout
-//! - `layout`: bytes of a file: header, commits, entries; `ring`: reuse of the files; `buffer`: entries for the
-//!   next commit; `recovery`: entries that a start needs. All pure.
-//! - `reader`: the files after a crash; `file`: one file while it is written
-//! - `journal`: the journal as logs and the committing thread share it
+//! The first four modules perform no I/O.
+//! - `layout`: the file format
+//! - `ring`: file reuse
+//! - `buffer`: entries waiting for the next commit
+//! - `recovery`: selects the entries to replay
+//! - `reader`: reads the files at startup
+//! - `file`: a file that is open for writing
+//! - `journal`: state shared by the logs and the commit thread
 mod buffer;
 mod error;
 mod file;
@@ -27,12 +36,12 @@ pub use layout::LogKey;
 pub use reader::Replay;
 pub use recovery::{JournalPosition, LogPlan, PlannedAppend};
 
-/// Size of a journal.
+/// The size of a WAL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct JournalSize {
-    /// `ottla.journal.files`: how many files, at least two.
+    /// `ottla.journal.files`: the number of files, at least two.
     pub files: usize,
-    /// `ottla.journal.file.bytes`: the size of each.
+    /// `ottla.journal.file.bytes`: the size of each file.
     pub file_bytes: u64,
 }
 
@@ -49,6 +58,7 @@ pub struct Committed {
     pub end_offset: i64,
     /// Bytes of records that this commit made durable.
     pub bytes: u64,
-    /// The log's truncations when it was gathered: records that were cut off since do not count.
+    /// The log's truncation count when the records were buffered. The commit does not apply if the
+    /// log has been truncated since.
     pub truncations: u64,
 }

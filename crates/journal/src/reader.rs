@@ -1,7 +1,8 @@
-//! Reading of the journal at a start.
+//! Reads the write-ahead log (WAL) at startup.
 //!
-//! Read from the oldest lap that counted to the first commit that is not whole: it and what follows
-//! were never acknowledged, for a commit is written once the one before it is on disk.
+//! Reading starts at the oldest lap that was still needed and stops at the first incomplete commit.
+//! Neither that commit nor any later commit was acknowledged, because a write begins only after the
+//! previous write is on disk.
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -19,12 +20,12 @@ use super::layout::{
 use super::recovery::{JournalPosition, LogPlan, RecoveryPlan};
 use crate::error::{Error, Result};
 
-/// Larger numbers are garbage.
+/// Laps and sequence numbers above this limit are treated as corrupt.
 const NUMBER_MAX: u64 = 1 << 62;
-/// Appended to the name of a journal that belongs to another directory.
+/// Suffix given to a WAL file that belongs to another directory.
 const STRAY_SUFFIX: &str = "-stray";
 
-/// Entries of a directory's journal that its logs may need.
+/// The entries in a directory's WAL that its logs may need.
 #[derive(Debug)]
 pub struct Replay {
     files: BTreeMap<usize, FoundFile>,
@@ -42,11 +43,11 @@ struct FoundFile {
 }
 
 impl Replay {
-    /// Reads the journal in `directory`, whose `directory.id` is `directory_id`. After a clean shutdown,
-    /// `is_settled`, no entry counts.
+    /// Reads the WAL in `directory`, whose `directory.id` is `directory_id`. `is_settled` indicates
+    /// a clean shutdown, after which all entries are ignored.
     ///
     /// # Errors
-    /// Errors of the disk. A damaged journal is read up to the damage.
+    /// Fails on I/O errors. Corruption is not an error: the WAL is read up to that point.
     pub fn read(
         disk: &dyn Disk,
         directory: &Path,
@@ -73,8 +74,8 @@ impl Replay {
             let (lap, sequence) = found.largest_numbers(directory_id)?;
             last = (last.0.max(lap), last.1.max(sequence));
         }
-        // A write of several commits that a crash cut short may have left any of them behind, in this
-        // lap or as the first of the next: their numbers are never given again.
+        // A crash during a multi-commit write may have persisted any of those commits, in this lap
+        // or at the start of the next. Skip ahead so that their numbers are never reused.
         let largest = replay.files.values().map(|found| found.bytes).max().unwrap_or(0);
         let commits_max = largest / BLOCK_BYTES + 1;
         replay.next_sequence = last.1.saturating_add(2 * commits_max);
@@ -82,25 +83,25 @@ impl Replay {
         Ok(replay)
     }
 
-    /// True when no log may lack anything.
+    /// Returns true if there is nothing to replay.
     pub fn is_empty(&self) -> bool {
         self.logs.is_empty()
     }
 
-    /// The logs that may lack something.
+    /// Returns the logs that have entries to replay.
     pub fn logs(&self) -> impl Iterator<Item = LogKey> {
         self.logs.keys().copied()
     }
 
-    /// Entries that a log may lack.
+    /// Returns the entries to replay for a log.
     pub fn log(&self, key: LogKey) -> Option<&LogPlan> {
         self.logs.get(&key)
     }
 
-    /// The records of a planned append.
+    /// Reads the records of a planned append.
     ///
     /// # Errors
-    /// When the disk refuses.
+    /// Fails on an I/O error.
     pub fn records(&self, place: JournalPosition) -> Result<Bytes> {
         let found = &self.files[&place.slot];
         let mut records = vec![0; place.bytes as usize];
@@ -109,12 +110,13 @@ impl Replay {
         Ok(records.into())
     }
 
-    /// True when the directory has a journal.
+    /// Returns true if the directory has any WAL files.
     pub(crate) fn has_files(&self) -> bool {
         !self.files.is_empty()
     }
 
-    /// Every file, newest first: what is left at any time is a journal by itself.
+    /// Returns all files, newest first. Deleting them in this order leaves a valid WAL at every
+    /// step.
     pub(crate) fn newest_first(&self) -> Vec<&Path> {
         let mut files: Vec<&FoundFile> = self.files.values().collect();
         let lap = |found: &FoundFile| found.header.map_or(u64::MAX, |header| header.lap);
@@ -122,12 +124,13 @@ impl Replay {
         files.into_iter().map(|found| found.path.as_path()).collect()
     }
 
-    /// Files beyond the first `count`.
+    /// Returns the files in slot `count` and above.
     pub(crate) fn beyond(&self, count: usize) -> impl Iterator<Item = &Path> {
         self.files.range(count..).map(|(_, found)| found.path.as_path())
     }
 
-    /// Flags of the first `count` files: written throughout, at this size.
+    /// Returns, for each of the first `count` files, whether it has the expected size and has been
+    /// fully written.
     pub(crate) fn zeroed(&self, count: usize, file_bytes: u64) -> Vec<bool> {
         let is_zeroed = |found: &FoundFile| {
             found.bytes == file_bytes && found.header.is_some_and(|header| header.is_zeroed)
@@ -135,12 +138,12 @@ impl Replay {
         (0..count).map(|slot| self.files.get(&slot).is_some_and(is_zeroed)).collect()
     }
 
-    /// Numbers that no commit has had: lap and sequence.
+    /// Returns a lap and a sequence number that no commit has used.
     pub(crate) fn next(&self) -> (u64, u64) {
         (self.next_lap, self.next_sequence)
     }
 
-    /// Reads every lap that counts. Returns the first sequence that is not there.
+    /// Reads all laps that are still needed. Returns the first missing sequence number.
     fn plan(&mut self, newest: &FileHeader) -> Result<u64> {
         let mut plan = RecoveryPlan::default();
         let mut sequence = None;
@@ -157,7 +160,7 @@ impl Replay {
                 tracing::error!(
                     lap,
                     newest = newest.lap,
-                    "the journal is damaged: acknowledged records in it may be lost"
+                    "the write-ahead log is damaged: acknowledged records in it may be lost"
                 );
                 break;
             };
@@ -169,7 +172,7 @@ impl Replay {
 }
 
 impl FoundFile {
-    /// Opens a file and reads its header. Another directory's is put aside.
+    /// Opens a file and reads its header. A file from another directory is renamed and ignored.
     fn open(
         disk: &dyn Disk,
         directory: &Path,
@@ -178,7 +181,7 @@ impl FoundFile {
     ) -> Result<Option<FoundFile>> {
         let path = path(directory, slot);
         let file = disk.open(&path, OpenMode::Write).map_err(Error::io("open", &path))?;
-        let bytes = file.len().map_err(Error::io("look at", &path))?;
+        let bytes = file.len().map_err(Error::io("stat", &path))?;
         let mut block = vec![0; BLOCK_BYTES as usize];
         let read = read_up_to(file.as_ref(), &mut block, 0).map_err(Error::io("read", &path))?;
         let header = FileHeader::decode(&block[..read]);
@@ -188,7 +191,8 @@ impl FoundFile {
             let aside = PathBuf::from(aside);
             tracing::warn!(
                 path = %aside.display(),
-                "journal of another log directory renamed: its records are not restored"
+                "renaming a write-ahead log file that belongs to another log directory: its \
+                 records are not restored"
             );
             disk.rename(&path, &aside).map_err(Error::io("rename", &path))?;
             return Ok(None);
@@ -196,8 +200,8 @@ impl FoundFile {
         Ok(Some(FoundFile { file, path, bytes, header }))
     }
 
-    /// The largest lap and sequence in a file without a header: its commits are ignored, and its numbers must
-    /// not be used again.
+    /// Finds the highest lap and sequence number in a file without a header. Its commits are
+    /// ignored, but their numbers must not be reused.
     fn largest_numbers(&self, directory_id: Uuid) -> Result<(u64, u64)> {
         let mut largest = (0, 0);
         let mut header = [0; COMMIT_HEADER_BYTES];
@@ -214,7 +218,7 @@ impl FoundFile {
         Ok(largest)
     }
 
-    /// Takes every whole commit into account. Returns the sequence after the last one.
+    /// Adds every valid commit to `plan` and returns the next sequence number.
     fn plan(&self, slot: usize, plan: &mut RecoveryPlan) -> Result<u64> {
         let header = self.header.expect("a file is read by its header's lap");
         let FileHeader { directory_id, lap, first_sequence: mut sequence, .. } = header;
@@ -225,17 +229,18 @@ impl FoundFile {
             let Some(entries) = self.read_commit(position, id, &mut commit)? else { break };
             if take_entries(entries, slot, position, plan).is_none() {
                 let path = self.path.display();
-                tracing::error!(%path, position, "invalid entries in a journal commit with a valid checksum: later commits are not restored");
+                tracing::error!(%path, position, "invalid entries in a write-ahead log commit with a valid checksum: later \
+                     commits are not restored");
                 break;
             }
             position += padded(commit.len() as u64);
             sequence += 1;
         }
-        tracing::debug!(path = %self.path.display(), lap, sequence, position, "journal read");
+        tracing::debug!(path = %self.path.display(), lap, sequence, position, "write-ahead log file read");
         Ok(sequence)
     }
 
-    /// Reads one commit; its entries, or `None` when it is not there as a whole.
+    /// Reads one commit and returns its entries, or `None` if it is missing or incomplete.
     fn read_commit<'a>(
         &self,
         position: u64,
@@ -261,7 +266,7 @@ impl FoundFile {
     }
 }
 
-/// Notes a commit's entries; `None` when they are damaged.
+/// Adds a commit's entries to `plan`. Returns `None` if they are corrupt.
 fn take_entries(entries: &[u8], slot: usize, position: u64, plan: &mut RecoveryPlan) -> Option<()> {
     let mut at = 0;
     while at < entries.len() {

@@ -1,7 +1,7 @@
-//! Selection of the journal entries that a start needs. Pure.
+//! Selects the write-ahead log (WAL) entries to replay at startup. This module performs no I/O.
 //!
-//! Entries are read in the order they were written. A later truncation, move of the log start or deletion
-//! removes appends from the plan. It is not applied to the log again, whose segments may have changed since.
+//! Entries are processed in write order. A later truncation or deletion removes appends from the
+//! plan. It is not reapplied to the log itself, whose segments may have changed since.
 use std::collections::BTreeMap;
 
 use super::layout::{EntryHeader, EntryKind, LogKey};
@@ -9,21 +9,21 @@ use super::layout::{EntryHeader, EntryKind, LogKey};
 /// Batches that a log may lack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PlannedAppend {
-    /// Log end before the append.
+    /// Log end offset before the append.
     pub follows: i64,
     /// Offset of the first record.
     pub base_offset: i64,
     /// Offset of the last record.
     pub last_offset: i64,
-    /// Of the last batch.
+    /// Leader epoch of the last batch.
     pub leader_epoch: i32,
-    /// Batches from here on were cut off later.
+    /// Batches at or after this offset were later truncated.
     pub cut_at: i64,
     /// Position of the records, for [`Replay::records`](crate::Replay::records).
     pub records: JournalPosition,
 }
 
-/// Position of bytes in the journal.
+/// A byte range in the WAL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct JournalPosition {
     pub(crate) slot: usize,
@@ -34,9 +34,9 @@ pub struct JournalPosition {
 /// Entries that one log may lack.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct LogPlan {
-    /// In the order in which they were handed in.
+    /// The appends, in their original order.
     pub appends: Vec<PlannedAppend>,
-    /// Log start, if it moved.
+    /// The log start offset, if it changed.
     pub log_start: Option<i64>,
 }
 
@@ -47,7 +47,7 @@ pub(crate) struct RecoveryPlan {
 }
 
 impl RecoveryPlan {
-    /// Takes the next entry into account.
+    /// Applies the next entry to the plan.
     pub(crate) fn take(&mut self, entry: &EntryHeader, records: JournalPosition) {
         if entry.kind == EntryKind::Forgotten {
             self.logs.remove(&entry.key);
@@ -71,7 +71,8 @@ impl RecoveryPlan {
                     append.cut_at = offset.min(append.cut_at);
                 }
             }
-            // What the start hides may be wanted all the same, as the end of a transaction is.
+            // Keep appends below the log start offset, because they may contain a transaction
+            // marker.
             EntryKind::StartMoved { offset } => log.log_start = log.log_start.max(Some(offset)),
             EntryKind::StartedOver { offset } => {
                 log.appends.clear();
@@ -95,7 +96,7 @@ mod tests {
         EntryKind::Append { follows: base_offset, base_offset, last_offset, leader_epoch: 0 }
     }
 
-    /// Base offsets that stay, with where they are cut, and where the log starts.
+    /// Returns the base and truncation offsets of the remaining appends, and the log start offset.
     fn planned(kinds: &[EntryKind]) -> (Vec<(i64, i64)>, Option<i64>) {
         let mut plan = RecoveryPlan::default();
         for kind in kinds {

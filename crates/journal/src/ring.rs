@@ -1,7 +1,7 @@
-//! Reuse of the journal's files. Pure.
+//! Manages the write-ahead log (WAL) files as a ring. This module performs no I/O.
 //!
-//! A file is in use while it has records that a log's segments may not have on disk. Files are written in turn;
-//! the oldest is waited for rather than overwritten.
+//! A file is in use while it contains records that a log may not have flushed. Files are written in
+//! rotation, and if the oldest file is still in use, the writer waits instead of overwriting it.
 use std::collections::HashMap;
 
 use super::layout::{BLOCK_BYTES, FileHeader, LogKey};
@@ -10,33 +10,33 @@ use ottla_wire::Uuid;
 /// State of one file.
 #[derive(Debug, Default)]
 struct Slot {
-    /// None: not used since the start.
+    /// The file's lap, or `None` if it has not been used since startup.
     lap: Option<u64>,
-    /// Up to where each log has to be on disk before the file may be used again.
+    /// The offset up to which each log must flush before the file can be reused.
     needs: HashMap<LogKey, i64>,
-    /// Bytes from the start that were written before.
+    /// Length of the prefix that has been written at least once.
     zeroed: u64,
     /// True when its logs were asked to flush.
     is_pressed: bool,
 }
 
-/// The files of a journal in their order of use.
+/// The WAL files in their order of use.
 #[derive(Debug)]
 pub(crate) struct Ring {
     directory_id: Uuid,
     file_bytes: u64,
     slots: Vec<Slot>,
-    /// The file that is written.
+    /// The slot currently being written.
     current: usize,
-    /// Position of the next commit in it.
+    /// Position of the next commit in the current file.
     position: u64,
     next_lap: u64,
     next_sequence: u64,
 }
 
 impl Ring {
-    /// A ring that begins its first lap at `next_lap`. `zeroed` has a flag for each file that is written
-    /// throughout.
+    /// Creates a ring whose first lap is `next_lap`. `zeroed` indicates for each file whether it
+    /// has been fully written.
     pub(crate) fn new(
         directory_id: Uuid,
         file_bytes: u64,
@@ -49,7 +49,7 @@ impl Ring {
             ..Slot::default()
         };
         let slots: Vec<Slot> = zeroed.iter().map(slot).collect();
-        // Full, so that the first commit begins the first file.
+        // Start with a full last slot, so that the first commit advances to the first file.
         let current = slots.len() - 1;
         Ring {
             directory_id,
@@ -62,7 +62,7 @@ impl Ring {
         }
     }
 
-    /// Bytes that the current file still takes.
+    /// Returns the number of bytes left in the current file.
     pub(crate) fn room(&self) -> u64 {
         self.file_bytes - self.position
     }
@@ -75,19 +75,19 @@ impl Ring {
         self.current
     }
 
-    /// The file that is written after the current one.
+    /// Returns the slot after the current slot.
     pub(crate) fn next(&self) -> usize {
         (self.current + 1) % self.slots.len()
     }
 
-    /// Goes on with the first `count` files: the current one is the last of them, and the rest were not
-    /// used since the start.
+    /// Shrinks the ring to its first `count` files. The current file must be the last of them, and
+    /// the rest must be unused since startup.
     pub(crate) fn shrink(&mut self, count: usize) {
         assert!(count >= 2 && self.current == count - 1, "files are used in their order");
         self.slots.truncate(count);
     }
 
-    /// The files are new ones, in which nothing was written.
+    /// Records that the files have been recreated and are not zero-filled.
     pub(crate) fn forget_zeros(&mut self) {
         self.slots.iter_mut().for_each(|slot| slot.zeroed = 0);
     }
@@ -100,13 +100,13 @@ impl Ring {
         self.next_lap - 1
     }
 
-    /// The number of the next commit.
+    /// Allocates the next commit's sequence number.
     pub(crate) fn take_sequence(&mut self) -> u64 {
         self.next_sequence += 1;
         self.next_sequence - 1
     }
 
-    /// Begins the next file, if it is free. Returns its header.
+    /// Advances to the next file and returns its header, or `None` if that file is still in use.
     pub(crate) fn advance(&mut self) -> Option<FileHeader> {
         let next = self.next();
         if !self.slots[next].needs.is_empty() {
@@ -130,8 +130,8 @@ impl Ring {
         })
     }
 
-    /// The range that should be filled with zeros before `end` is written, so that later laps overwrite
-    /// blocks that are there: a file system then has nothing to note but the bytes.
+    /// Returns the range to zero-fill before writing up to `end`. Later writes then overwrite
+    /// existing blocks, so a sync does not have to update file system metadata.
     pub(crate) fn zero_before(&mut self, end: u64, step: u64) -> Option<std::ops::Range<u64>> {
         let file_bytes = self.file_bytes;
         let slot = &mut self.slots[self.current];
@@ -143,7 +143,8 @@ impl Ring {
         Some(start..slot.zeroed)
     }
 
-    /// A commit of so many bytes goes into the current file, with records of a log up to an offset each.
+    /// Records a commit of `len` bytes in the current file. `logs` gives the end offset of each
+    /// log's records.
     pub(crate) fn note(&mut self, len: u64, logs: impl Iterator<Item = (LogKey, i64)>) {
         self.position += len;
         assert!(self.position <= self.file_bytes, "a commit is never longer than its room");
@@ -154,7 +155,7 @@ impl Ring {
         }
     }
 
-    /// A log has everything before `offset` on disk itself. True when a file became free by it.
+    /// Records that a log has flushed everything below `offset`. Returns true if this freed a file.
     pub(crate) fn flushed(&mut self, key: LogKey, offset: i64) -> bool {
         let mut is_freed = false;
         for slot in &mut self.slots {
@@ -166,7 +167,7 @@ impl Ring {
         is_freed
     }
 
-    /// A log ends at `offset` now: nothing behind it is needed.
+    /// Records that a log was truncated to `offset`, so later records are no longer needed.
     pub(crate) fn truncated(&mut self, key: LogKey, offset: i64) {
         for slot in &mut self.slots {
             if let Some(need) = slot.needs.get_mut(&key) {
@@ -175,12 +176,13 @@ impl Ring {
         }
     }
 
-    /// Drops the entries of a log. True when a file became free.
+    /// Releases a log's entries. Returns true if this freed a file.
     pub(crate) fn released(&mut self, key: LogKey) -> bool {
         self.flushed(key, i64::MAX)
     }
 
-    /// Logs that keep full files from being used again, oldest file first; each file's once.
+    /// Returns the logs that prevent full files from being reused, oldest file first. Each file is
+    /// reported only once.
     pub(crate) fn pressed(&mut self) -> Vec<LogKey> {
         let mut pressed = Vec::new();
         for slot in self.full_slots() {
@@ -192,7 +194,7 @@ impl Ring {
         pressed
     }
 
-    /// All logs that keep full files from being used again.
+    /// Returns all logs that prevent full files from being reused.
     pub(crate) fn pressed_again(&self) -> Vec<LogKey> {
         let needs = self.full_slots().into_iter().flat_map(|slot| self.slots[slot].needs.keys());
         needs.copied().collect()
@@ -203,7 +205,7 @@ impl Ring {
         (1..count).map(|step| (self.current + step) % count).collect()
     }
 
-    /// Files that some log needs.
+    /// Returns the number of files that are in use.
     pub(crate) fn needed(&self) -> usize {
         self.slots.iter().filter(|slot| !slot.needs.is_empty()).count()
     }

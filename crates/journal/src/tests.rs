@@ -1,4 +1,4 @@
-//! A journal by itself: what a start finds of what was handed in. With logs: `ottla-log`.
+//! Tests of WAL recovery without logs. Tests with logs are in `ottla-log`.
 use std::path::Path;
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ fn begin(disk: &MemoryDisk) -> Journal {
     journal
 }
 
-/// Hands in one record at this offset.
+/// Appends one record at `offset`.
 fn append(journal: &Journal, offset: i64) {
     let value = format!("record {offset}");
     let append = Append {
@@ -46,7 +46,7 @@ fn append(journal: &Journal, offset: i64) {
     assert!(journal.append(KEY, &append).expect("a journal that works"));
 }
 
-/// Offsets of the planned appends, whose records are checked.
+/// Verifies the records of the planned appends and returns their offsets.
 fn planned(replay: &Replay) -> Vec<i64> {
     let Some(plan) = replay.log(KEY) else { return Vec::new() };
     let offset = |append: &PlannedAppend| {
@@ -73,7 +73,7 @@ fn replay_finds_committed_records_alone() {
         disk.crash();
         let replay = found(&disk, DIRECTORY_ID);
         assert_eq!(planned(&replay), [0, 1, 2, 3, 4, 5], "seed {seed}");
-        // Once it has begun anew nothing of that counts.
+        // Starting the WAL again discards the old entries.
         begin(&disk);
         assert!(found(&disk, DIRECTORY_ID).is_empty(), "seed {seed}");
     }
@@ -118,7 +118,7 @@ fn replay_finds_events_of_a_log() {
         let replay = found(&disk, DIRECTORY_ID);
         assert_eq!(planned(&replay), left, "{event:?}");
         assert_eq!(replay.log(KEY).and_then(|plan| plan.log_start), log_start, "{event:?}");
-        // Another directory's journal is nothing to this one.
+        // Another directory's WAL is ignored.
         assert!(found(&disk, Uuid::ONE).is_empty());
     }
 }

@@ -1,4 +1,4 @@
-//! Whole batches from slices of a log, read without its lock.
+//! Reads complete batches from slices of a log without holding its lock.
 use std::collections::VecDeque;
 use std::ops::Range;
 
@@ -8,7 +8,7 @@ use ottla_wire::records::{BatchHeader, BatchViews, HEADER_BYTES};
 
 use crate::error::{Error, Result};
 
-/// The batches of a range of offsets that are still to be read.
+/// A reader for the remaining batches in an offset range.
 #[derive(Clone, Debug)]
 pub(crate) struct Batches {
     offsets: Range<i64>,
@@ -19,7 +19,7 @@ pub(crate) struct Batches {
 #[derive(Debug)]
 pub(crate) struct Chunk {
     pub(crate) offsets: Range<i64>,
-    /// End of the last offset that has no record; the start if all have one.
+    /// The offset after the last compaction gap, or the start offset if there are no gaps.
     pub(crate) thinned_to: i64,
     pub(crate) bytes: Bytes,
 }
@@ -37,13 +37,14 @@ impl Batches {
         self.slices.iter().map(FileSlice::len).sum()
     }
 
-    /// Adds the batches that follow these.
+    /// Extends the range with the batches that immediately follow it.
     pub(crate) fn extend(&mut self, next: Batches) {
         self.offsets.end = next.offsets.end;
         self.slices.extend(next.slices);
     }
 
-    /// Reads as many batches as fit into `bytes_max`, and at least one if there is one. Blocks.
+    /// Reads as many batches as fit in `bytes_max`, but at least one if any remain. Blocks on disk
+    /// I/O.
     pub(crate) fn read(&mut self, bytes_max: usize) -> Result<Chunk> {
         let start = self.offsets.start;
         let (mut next, mut thinned_to, mut parts, mut taken) = (start, start, Vec::new(), 0);
@@ -67,7 +68,7 @@ impl Batches {
                 (next, whole) = (batch.next_offset(), whole + batch.size());
             }
             if taken + whole == 0 {
-                return Err(damaged(next, "the batch is cut off"));
+                return Err(damaged(next, "the batch is truncated"));
             }
             taken += whole;
             parts.push(bytes.slice(..whole));
@@ -85,7 +86,7 @@ impl Batches {
     }
 }
 
-/// The batches from the one that holds `offset` on.
+/// Skips the batches that end before `offset`.
 pub(crate) fn from_offset(batches: &Bytes, offset: i64) -> Bytes {
     let before = BatchViews::new(batches).map_while(std::result::Result::ok);
     let before = before.take_while(|batch| batch.next_offset() <= offset);

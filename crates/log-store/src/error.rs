@@ -1,27 +1,27 @@
-//! Errors. After all but the first two the same call may succeed later.
+//! Error types. Every error except `Over` and `Superseded` can be retried.
 use ottla_log::AppendError;
 use ottla_object_store::StoreError;
 
-/// Result of a call.
+/// The result type of this crate.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// Failure of a snapshot, an upload, a take-over or a sweep.
+/// An error from a snapshot, upload, failover or sweep.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The log is gone, or the leadership has ended. Nothing to report.
-    #[error("the replica has another role, or is not here any more")]
+    /// The log is gone or leadership has ended. This does not need to be reported.
+    #[error("the replica's role has changed, or it is no longer hosted on this broker")]
     Over,
-    /// A later leader has written to the store. This one has to stop.
-    #[error("the store belongs to the leader of epoch {leader_epoch}")]
+    /// A newer leader has written to object storage, so this leader must stop.
+    #[error("superseded in object storage by the leader of epoch {leader_epoch}")]
     Superseded { leader_epoch: i32 },
-    /// The store failed, or did not answer in time.
+    /// An object storage request failed or timed out.
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The local log failed.
     #[error(transparent)]
     Log(#[from] ottla_log::Error),
-    /// The local log has a damaged batch, or refuses one from the store.
+    /// The local log contains a corrupt batch or rejected a downloaded batch.
     #[error("cannot use a batch: {detail}")]
     Batch { detail: String },
     /// An object is damaged or lost.
@@ -30,18 +30,19 @@ pub enum Error {
     /// An object has the format of a later release.
     #[error("cannot read {url}: it has version {version}, which needs a later release of Ottla")]
     Version { url: String, version: i16 },
-    /// The store ignores the condition of a write, so it cannot stop a former leader.
+    /// The object store ignores conditional writes, so a previous leader cannot be fenced.
     #[error(
-        "the store has replaced {url} in spite of If-None-Match: diskless topics need a server with conditional writes"
+        "the object store overwrote {url} despite If-None-Match: diskless topics need a server \
+         with conditional writes"
     )]
     Unconditional { url: String },
-    /// The controller has read a claim of the partition, and this broker finds none.
+    /// The controller has read a claim for the partition, but this broker cannot find it.
     #[error(
         "this broker finds no snapshot that claims the partition in {url}*, although the controller has read one: both must use the same bucket and prefix"
     )]
     ClaimMissing { url: String },
-    /// Another broker wrote at the same time, again and again.
-    #[error("another broker has changed the partition's objects meanwhile")]
+    /// Repeated attempts conflicted with another broker's writes.
+    #[error("another broker modified the partition's objects concurrently")]
     Contended,
     /// The snapshot of a tiered log has to list remote segments that the node does not know yet.
     #[error("__remote_log_metadata is not loaded yet")]

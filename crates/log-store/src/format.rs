@@ -1,5 +1,8 @@
-//! Pure. The frame around a manifest, a list of segments or an index: four letters, version (16 bits), length of the
-//! body (32), the body, CRC32C of all that. Numbers are big-endian; lists and bytes follow their count (32).
+//! The framing of manifests, segment lists and journal indexes. This module performs no I/O.
+//!
+//! A frame consists of a 4-byte magic string, a 16-bit version, the 32-bit length of the body, the
+//! body, and a CRC32C of all preceding bytes. Integers are big-endian. Lists and byte strings are
+//! prefixed with a 32-bit length.
 use bytes::{BufMut, Bytes};
 use ottla_wire::codec::{DecodeError, Reader};
 use ottla_wire::records::crc32c;
@@ -8,7 +11,7 @@ const VERSION: i16 = 1;
 const HEAD_BYTES: usize = 10;
 const CRC_BYTES: usize = 4;
 
-/// Reason why an object cannot be read.
+/// The reason that an object cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Flaw {
     Damaged(String),
@@ -30,18 +33,19 @@ pub(crate) fn frame(magic: &[u8; 4], body: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Length of the frame that begins with these bytes.
+/// Returns the total length of the frame that starts at `bytes`, or `None` if its header is
+/// incomplete.
 pub(crate) fn frame_bytes(bytes: &[u8]) -> Option<usize> {
     let length = bytes.get(HEAD_BYTES - 4..)?.first_chunk()?;
     Some(HEAD_BYTES + u32::from_be_bytes(*length) as usize + CRC_BYTES)
 }
 
-/// The body of the frame at the front of `bytes`.
+/// Validates the frame at the start of `bytes` and returns its body.
 pub(crate) fn body(magic: &[u8; 4], bytes: &Bytes) -> Result<Bytes, Flaw> {
     let whole = frame_bytes(bytes).and_then(|length| bytes.get(..length));
     let (checked, crc) = (whole.filter(|whole| whole.starts_with(magic)))
         .and_then(<[u8]>::split_last_chunk::<CRC_BYTES>)
-        .ok_or_else(|| Flaw::Damaged("it is cut off, or of another kind".to_owned()))?;
+        .ok_or_else(|| Flaw::Damaged("it is truncated or has the wrong type".to_owned()))?;
     if crc32c(checked) != u32::from_be_bytes(*crc) {
         return Err(Flaw::Damaged("its checksum does not match".to_owned()));
     }

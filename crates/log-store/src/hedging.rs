@@ -12,7 +12,7 @@ use crate::error::Result;
 
 /// Wait before the second attempt of a small request, as Amazon recommends for S3.
 const FIRST_DELAY: Duration = Duration::from_secs(2);
-/// A larger request gets one more second for each of these, so that a slow network is not loaded twice.
+/// The delay grows by one second per this many bytes, to avoid doubling the load on a slow network.
 const BYTES_PER_SECOND: usize = 512 << 10;
 
 /// Runs up to three overlapping attempts of a request that transfers `bytes`. Returns the outcome of the first attempt,

@@ -1,4 +1,4 @@
-//! Pure. Names of the objects.
+//! The keys of objects in the bucket. This module performs no I/O.
 //!
 //! ```text
 //! snapshots/TOPICID/INDEX/manifest-NUMBER
@@ -13,10 +13,10 @@ use ottla_wire::Uuid;
 
 pub(crate) const SNAPSHOTS: &str = "snapshots/";
 pub(crate) const JOURNALS: &str = "wal/";
-/// Written to read the store's clock, and deleted at once.
+/// A temporary object whose modification time reveals the object store's clock.
 pub(crate) const CLOCK: &str = "snapshots/clock";
 
-/// A partition without the name of its topic.
+/// Identifies a partition by topic ID and index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PartitionKey {
     pub(crate) topic_id: Uuid,
@@ -30,21 +30,21 @@ pub(crate) struct PieceId {
     pub(crate) random: u64,
 }
 
-/// An object of a partition.
+/// The parsed name of a snapshot object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SnapshotName {
     Manifest(u64),
     Piece(PieceId),
 }
 
-/// The journal of one broker in one of its epochs.
+/// Identifies the journal of one broker in one broker epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct JournalId {
     pub node_id: i32,
     pub broker_epoch: i64,
 }
 
-/// An object of a journal.
+/// The parsed name of a journal object or start marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum JournalName {
     Object(u64),

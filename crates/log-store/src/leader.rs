@@ -1,4 +1,20 @@
-//! The leader of one partition: take-over, claim and snapshots.
+//! A partition leader's side of the protocol: failover, claims and snapshots.
+//!
+//! A failover has four steps:
+//!
+//! 1. Read the latest manifest, and stop if a higher-ranked leader wrote it.
+//! 2. Fence the journal that the manifest claims, so that the previous leader cannot acknowledge
+//!    records through it.
+//! 3. Download the records that the local log is missing from the snapshot and the journal.
+//! 4. Commit the next manifest, which claims this broker's journal.
+//!
+//! The last step succeeds only if the manifest from the first step is still the latest. If the
+//! previous leader or a competing leader has committed a snapshot in the meantime, the failover
+//! starts over, so no acknowledged record is missed. The partition serves requests only after the
+//! commit.
+//!
+//! For every claim, the first journal sequence number is chosen before the log is read. Each record
+//! is therefore in the snapshot, in the claimed part of the journal, or in both.
 use std::sync::Arc;
 
 use ottla_remote_log::PartitionId;
@@ -13,16 +29,18 @@ use crate::snapshot::{
 };
 use crate::storage::{LogStore, TRIES_MAX, locked};
 
-/// The step by which leader epochs are raised after a restore. A snapshot that is at least this far below its leader is
-/// from before the restore, and may have other records under the same leader epochs.
+/// The amount by which leader epochs are raised after a restore. A snapshot at least this far below
+/// its leader's epoch predates the restore and may have different records in the same leader
+/// epochs.
 pub const LEADER_EPOCH_GAP: i32 = 1_000;
 
-/// One leader epoch of a partition that gets snapshots.
+/// One leader epoch of a partition that has snapshots enabled.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leadership {
     pub partition: PartitionId,
     pub leader_epoch: i32,
-    /// Offset of the image of the metadata that says so. A sweep by an earlier image spares the snapshots.
+    /// Offset of the metadata image that grants this leadership. A sweep based on an older image
+    /// keeps the snapshots.
     pub metadata_offset: i64,
 }
 
@@ -34,14 +52,14 @@ pub struct Snapshotted {
     pub is_written: bool,
     /// Bytes of the pieces that were uploaded.
     pub bytes: u64,
-    /// End of the records in the snapshot.
+    /// End offset of the snapshot.
     pub end: i64,
-    /// True if the snapshot leaves the oldest records to remote segments.
+    /// True if the snapshot relies on remote segments for its oldest records.
     pub needs_remote_segments: bool,
 }
 
-/// The writer of a partition's snapshots. Dropping it takes the partition out of the journal; a claim stays in the
-/// store until the next leader's first manifest.
+/// Writes a partition's snapshots. Dropping it removes the partition from the journal, but its
+/// claim remains in the bucket until the next leader commits a manifest.
 pub struct Leader<L: LeaderLog> {
     journal: Arc<Journal<L>>,
     store: Arc<LogStore>,
@@ -51,11 +69,11 @@ pub struct Leader<L: LeaderLog> {
     rank: Rank,
     ticket: u64,
     is_claiming: bool,
-    /// The controller has read a claim, so a store without one is not the whole truth.
+    /// True if the controller has read a claim, so a missing claim is an error.
     requires_claim: bool,
-    /// The last manifest of this leader, unless a commit was begun since.
+    /// This leader's last committed manifest. Cleared when another commit begins.
     own: Option<Arc<Manifest>>,
-    /// State of the log when the pieces of `own` were known to equal it.
+    /// The log's compaction state when the pieces of `own` were last known to match it.
     compared: Option<Compactions>,
     must_compare: bool,
     /// This leader has committed a manifest.
@@ -75,7 +93,8 @@ impl<L: LeaderLog> std::fmt::Debug for Leader<L> {
 }
 
 impl<L: LeaderLog> Leader<L> {
-    /// A leader that has not asked the store yet. Its first snapshot is written whatever the store has.
+    /// Creates a leader without making any requests. Its first snapshot is always written, even if
+    /// nothing has changed.
     #[must_use]
     pub fn new(journal: Arc<Journal<L>>, leadership: Leadership, log: Arc<L>) -> Self {
         let (store, key) = (Arc::clone(&journal.store), PartitionKey::of(&leadership.partition));
@@ -99,30 +118,35 @@ impl<L: LeaderLog> Leader<L> {
         }
     }
 
-    /// Has the next fence of this node name the partition too, so that its take-over needs none of its own.
+    /// Includes the partition in this node's next fence, so that its failover does not need a
+    /// separate fence.
     pub fn expect_take_over(&mut self) {
         self.store.takers.lock().expect(self.key, self.ticket, self.rank);
     }
 
-    /// Makes [`Leader::take_over`] fail with [`Error::ClaimMissing`] for as long as the store shows no claim.
+    /// Makes [`Leader::take_over`] fail with [`Error::ClaimMissing`] until a claim is found in the
+    /// bucket.
     pub fn require_claim(&mut self) {
         self.requires_claim = true;
     }
 
-    /// Fences the former leader, gives the log all that the store has, and claims this node's journal. The log must
-    /// not serve until it returns. A log with records of a later epoch than the store's stays as it is.
+    /// Fences the previous leader, recovers the log from object storage, and claims this node's
+    /// journal. The log must not serve requests until this returns. A log with records from a later
+    /// epoch than the snapshot is left unchanged.
     ///
     /// # Errors
-    /// After any but [`Error::Over`] and [`Error::Superseded`] the next call goes on where this one ended.
+    /// After any error except [`Error::Over`] and [`Error::Superseded`], another call resumes the
+    /// failover.
     pub async fn take_over(&mut self) -> Result<()> {
         self.is_claiming = true;
         self.catch_up().await
     }
 
-    /// Does the same without a claim: for a topic that stopped being diskless before its take-over had ended.
+    /// Like `take_over`, but does not claim the journal. Used if diskless mode was disabled before
+    /// the failover completed.
     ///
     /// # Errors
-    /// As [`Leader::take_over`].
+    /// The same as for [`Leader::take_over`].
     pub async fn recover(&mut self) -> Result<()> {
         self.is_claiming = false;
         self.journal.leave(self.key, self.ticket);
@@ -136,7 +160,8 @@ impl<L: LeaderLog> Leader<L> {
         for _ in 0..TRIES_MAX {
             let newest = self.read_newest(false).await?;
             let outcome = match self.bring_up(&newest).await {
-                // The manifest follows the one that the log was built from, or fails.
+                // The commit fails unless it directly follows the manifest that the log was built
+                // from.
                 Ok(()) => self.write_after(&newest, true).await,
                 Err(error) => {
                     Err(self.store.unless_replaced(self.key, newest.number(), error).await)
@@ -149,21 +174,21 @@ impl<L: LeaderLog> Leader<L> {
         Err(Error::Contended)
     }
 
-    /// Claims this node's journal for a log that has every acknowledged record. The high watermark must not rise from
-    /// before the call until [`LeaderLog::journaled`] lets it.
+    /// Claims this node's journal for a log that already has every acknowledged record. The caller
+    /// must first stop the high watermark from advancing until [`LeaderLog::journaled`] allows it.
     ///
     /// # Errors
-    /// As [`Leader::take_over`].
+    /// The same as for [`Leader::take_over`].
     pub async fn claim(&mut self) -> Result<()> {
         self.is_claiming = true;
         self.snapshot().await.map(drop)
     }
 
-    /// Writes a snapshot of the committed records, or with a claim of all. Asks the store nothing when this leader's
-    /// last one is up to date.
+    /// Writes a snapshot of the committed records, or of all records if this leader claims the
+    /// journal. Makes no requests if this leader's last snapshot is up to date.
     ///
     /// # Errors
-    /// As [`Leader::take_over`].
+    /// The same as for [`Leader::take_over`].
     pub async fn snapshot(&mut self) -> Result<Snapshotted> {
         for _ in 0..TRIES_MAX {
             let newest = match &self.own {
@@ -190,7 +215,7 @@ impl<L: LeaderLog> Leader<L> {
                 if !may_replace_damaged || matches!(flaw, Flaw::Version(_)) {
                     return Err(error);
                 }
-                tracing::warn!(partition = %self.leadership.partition, %error, "a damaged snapshot is replaced");
+                tracing::warn!(partition = %self.leadership.partition, %error, "replacing a damaged snapshot");
             }
             Newest::Whole(_) | Newest::None => {}
         }
@@ -213,7 +238,8 @@ impl<L: LeaderLog> Leader<L> {
             self.store.build(self.key, manifest, tail, log, building_from).await?;
         }
         locked(self.log.as_ref(), |log| {
-            // Without a claim the disk is the truth again, so it has to keep the records.
+            // Without a claim, the local disk is the source of truth again, so the records must be
+            // durable there.
             if !self.is_claiming {
                 log.flush(self.store.now_ms())?;
             }
@@ -224,10 +250,12 @@ impl<L: LeaderLog> Leader<L> {
     /// Writes the manifest after `newest`, and its pieces.
     async fn write_after(&mut self, newest: &Newest, is_take_over: bool) -> Result<Snapshotted> {
         if self.is_claiming && self.own.is_none() {
-            // A take-over after a loss of power only adds what follows the end of the log.
+            // A failover only appends to the local log, so a power failure must leave a prefix of
+            // it.
             locked(self.log.as_ref(), |log| Ok(log.make_whole()?))?;
         }
-        // Every record that the plan will not have goes into this object or a later one.
+        // Choose the sequence number before planning, so that every record not in the plan goes
+        // into that object or a later one.
         let seat = match self.is_claiming {
             true => Some(self.journal.seat(self.key, self.ticket, self.rank, &self.log).await?),
             false => None,
@@ -237,7 +265,8 @@ impl<L: LeaderLog> Leader<L> {
         let plan = self.plan(previous, is_urgent, is_take_over)?;
         let mut manifest = self.manifest_of(&plan, newest.number() + 1);
         if manifest.number == 1 && !plan.rest.is_done() {
-            // A sweep takes pieces without any manifest for the remains of a deleted topic.
+            // Commit a placeholder first, because a sweep treats pieces without a manifest as the
+            // remains of a deleted topic.
             self.store.commit(self.key, &manifest.blank(1)).await?;
             manifest.number = 2;
         }
@@ -253,7 +282,8 @@ impl<L: LeaderLog> Leader<L> {
         let journal = self.journal.id;
         manifest.claim =
             seat.map(|seat| Claim { journal, first: seat.first, moved: Vec::new(), log_start });
-        // A follower truncates, so the bytes were the leader's only if it still leads.
+        // A follower may truncate its log, so the bytes are valid only if this broker is still the
+        // leader.
         locked(self.log.as_ref(), |_| Ok(()))?;
         self.own = None;
         self.store.commit(self.key, &manifest).await?;
@@ -274,8 +304,9 @@ impl<L: LeaderLog> Leader<L> {
         is_urgent: bool,
         is_take_over: bool,
     ) -> Result<Plan> {
-        // A log that lost its end in a crash, or was restored from a backup, may have other records of the same epoch by
-        // now. After a restore the broker epoch can repeat as well.
+        // A log that lost its tail in a crash, or was restored from a backup, may now have
+        // different records in the same leader epoch. After a restore, the broker epoch can repeat
+        // too.
         let is_restarted = !self.has_committed
             && previous.is_some_and(|it| it.rank.leader_epoch == self.rank.leader_epoch);
         let is_restored = previous.is_some_and(|previous| {
@@ -295,7 +326,8 @@ impl<L: LeaderLog> Leader<L> {
         if let Some(previous) = previous.filter(|_| plan.drops_records) {
             tracing::warn!(
                 partition = %self.leadership.partition, snapshot_end = previous.end, end = plan.end,
-                "the log lacks records of its last snapshot, as after an unclean election or a lost disk: the next snapshot drops them"
+                "the log is missing records from its last snapshot, for example after an \
+                 unclean election or a lost disk: the next snapshot will drop them"
             );
         }
         Ok(plan)
@@ -317,7 +349,8 @@ impl<L: LeaderLog> Leader<L> {
         }
     }
 
-    /// Gives a manifest its pieces and producers. Returns the bytes that were uploaded.
+    /// Uploads the pieces and fills in the manifest's pieces and producer state. Returns the number
+    /// of bytes uploaded.
     async fn fill(
         &mut self,
         manifest: &mut Manifest,
@@ -353,7 +386,7 @@ impl<L: LeaderLog> Drop for Leader<L> {
     }
 }
 
-/// True when two manifests have the same records.
+/// Returns true if two manifests describe the same records.
 fn is_same_log(one: &Manifest, other: &Manifest) -> bool {
     let segments = |manifest: &Manifest| manifest.remote.as_ref().map(|remote| remote.segments.id);
     (one.log_start, one.start, one.end) == (other.log_start, other.start, other.end)

@@ -1,16 +1,31 @@
-//! Snapshots and journals of logs in an object store (ADR 10).
+//! Snapshots and journals of logs in object storage (ADR 10).
 //!
-//! A log is built from its partition's newest snapshot, then from the journal that the snapshot claims. No task is
-//! started here, and the only timers belong to requests. Every future may be dropped at any point, as a crash would.
+//! A *snapshot* is a numbered *manifest* together with the *pieces* it lists, which are objects
+//! that contain record batches. A *journal* is a sequence of objects to which one broker uploads
+//! the new records of all the diskless partitions it leads. A manifest can *claim* a journal, which
+//! promises that every record its leader acknowledges is in the snapshot or in that journal. Both
+//! restore and failover rebuild a log from the latest snapshot and then from the claimed journal.
+//!
+//! Safety depends on conditional writes rather than on a coordinator. Only one leader can commit
+//! the next manifest, and a new leader stops the previous leader by writing a *fence* into its
+//! journal. Objects are deleted only after the manifest that replaces them has been committed.
+//!
+//! This crate starts no background tasks, and its only timers belong to requests. Every future can
+//! be dropped at any point, which is equivalent to a crash.
 //!
 //! # Layout
-//! - `storage`: the parts that a node shares, and requests with deadlines; `seams`: traits that the node implements
-//! - `hedging`: second attempts of slow requests
-//! - `keys`: names in the store; `format`: the frame around manifests and indexes; `batches`: reading a local log
-//! - `leader`: take-over, claim and snapshots of one partition
-//! - `snapshot`: manifests, their chain and their pieces; `journal`: uploads, fences and trimming
-//! - `lineage`: a local log against a stored one; `rebuild`: downloading what it lacks
-//! - `sweep`: removal of the objects that no leader deletes
+//! - `storage`: shared state, and requests with timeouts
+//! - `seams`: traits that the node implements
+//! - `hedging`: duplicate attempts for slow requests
+//! - `keys`: object keys
+//! - `format`: framing of manifests and indexes
+//! - `batches`: reads a local log
+//! - `leader`: failover, claims and snapshots for one partition
+//! - `snapshot`: manifests and pieces
+//! - `journal`: uploads, fencing and trimming
+//! - `lineage`: compares a local log with a stored log
+//! - `rebuild`: downloads missing records
+//! - `sweep`: garbage collection
 mod batches;
 mod error;
 mod format;

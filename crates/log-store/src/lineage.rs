@@ -1,11 +1,12 @@
-//! Pure. A local log against a stored one.
+//! Compares a local log with a stored log by their leader epochs. This module performs no I/O.
 //!
-//! Two logs with the same leader epoch are equal up to where the first of them ends it.
+//! If two logs contain the same leader epoch, they are identical up to the smaller of their end
+//! offsets for that epoch.
 use ottla_log::{EpochStart, Log};
 
 use crate::snapshot::Manifest;
 
-/// The leader epochs that have records in a log, and its end.
+/// The leader epochs that have records in a log, and the log end offset.
 #[derive(Clone, Debug)]
 pub(crate) struct Lineage {
     pub(crate) epochs: Vec<EpochStart>,
@@ -15,18 +16,18 @@ pub(crate) struct Lineage {
 /// Facts about a local log that its epochs do not show.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Local {
-    /// End of snapshot and journal.
+    /// End offset of the snapshot and its journal.
     pub(crate) stored_end: i64,
-    /// It was already being built from this manifest.
+    /// True if an earlier attempt had started building the log from this manifest.
     pub(crate) is_resumed: bool,
 }
 
-/// The way from a local log to the stored one.
+/// How to make a local log consistent with the stored log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Repair {
-    /// The local log has a later history than the store.
+    /// Leave the local log unchanged, because its history is newer.
     Leave,
-    /// Its records before this offset stay.
+    /// Keep the local records below this offset.
     KeepUpTo(i64),
     StartOver,
 }
@@ -40,7 +41,8 @@ impl Lineage {
         Self { epochs: epochs.iter().copied().filter(|at| at.start_offset < end).collect(), end }
     }
 
-    /// The stored log. All records after a snapshot are its claiming leader's, in the journal or not.
+    /// Returns the lineage of the stored log. All records after the snapshot belong to the claiming
+    /// leader's epoch, whether or not they reached the journal.
     pub(crate) fn with_journal(manifest: &Manifest) -> Self {
         let (mut stored, leader_epoch) = (manifest.lineage(), manifest.rank.leader_epoch);
         if manifest.claim.is_some() {
@@ -52,7 +54,7 @@ impl Lineage {
         stored
     }
 
-    /// End of the records that both logs have; `None` when they share no epoch.
+    /// Returns the end offset of the common prefix, or `None` if the logs share no epoch.
     pub(crate) fn shared_end(&self, other: &Lineage) -> Option<i64> {
         self.epochs.iter().rev().find_map(|epoch| {
             Some(other.end_of(epoch.leader_epoch)?.min(self.end_of(epoch.leader_epoch)?))
@@ -64,7 +66,7 @@ impl Lineage {
         Some(self.epochs.get(index + 1).map_or(self.end, |next| next.start_offset))
     }
 
-    /// Decides about this local log.
+    /// Decides how to repair this local log.
     pub(crate) fn repair(&self, manifest: &Manifest, local: Local) -> Repair {
         let Local { stored_end, is_resumed } = local;
         let leader_epoch = manifest.rank.leader_epoch;
@@ -75,7 +77,7 @@ impl Lineage {
                 _ => Repair::StartOver,
             };
         };
-        // The claim is stale: a later leader has acknowledged records without the store.
+        // The claim is stale: a later leader acknowledged records without using object storage.
         if last.leader_epoch > leader_epoch {
             return Repair::Leave;
         }
@@ -84,10 +86,12 @@ impl Lineage {
             None if manifest.claim.is_some() || self.end <= manifest.start => {
                 return Repair::StartOver;
             }
-            // Without a claim the disk may have acknowledged records that the store lacks.
+            // Without a claim, the local log may have acknowledged records that are not in object
+            // storage.
             _ => return Repair::Leave,
         };
-        // The cleaner may have taken the tombstone or the marker of a record that the local log still has.
+        // Compaction may have removed the tombstone or marker for a record that the local log still
+        // has.
         let lacks_removals = manifest.start < shared && shared < manifest.thinned_to();
         if shared < manifest.start || (lacks_removals && !is_resumed) {
             return Repair::StartOver;
@@ -96,7 +100,8 @@ impl Lineage {
     }
 }
 
-/// End of the records of `leader_epoch` and earlier ones. A log may go on in the next epoch of the same leader.
+/// Returns the end offset of the records up to and including `leader_epoch`. The log may already
+/// continue in the same leader's next epoch.
 pub(crate) fn end_in_epoch(log: &Log, leader_epoch: i32) -> i64 {
     let later = log.leader_epochs().iter().rev().take_while(|at| at.leader_epoch > leader_epoch);
     later.last().map_or(log.log_end_offset(), |first| first.start_offset)

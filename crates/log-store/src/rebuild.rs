@@ -1,6 +1,7 @@
-//! Building a log from a snapshot and its journal.
+//! Rebuilds a log from a snapshot and its journal.
 //!
-//! Each step leaves the log a prefix of the stored one, so that a crash in the middle does no harm.
+//! After every step, the local log is a prefix of the stored log, so a crash at any point is
+//! harmless.
 use std::ops::Range;
 use std::pin::pin;
 
@@ -19,14 +20,15 @@ use crate::lineage::{Lineage, Local, Repair};
 use crate::snapshot::{Manifest, Piece};
 use crate::storage::{LogStore, REQUESTS_MAX, TRIES_MAX, locked};
 
-/// A partition as the store has it.
+/// The state of a partition in object storage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Stored {
     pub cluster_id: String,
-    /// Epoch of the leader that wrote the newest snapshot. A leader with a lower one cannot write.
+    /// Epoch of the leader that wrote the latest snapshot. A leader with a lower epoch cannot
+    /// write.
     pub leader_epoch: i32,
-    /// Time of the last change, by that leader's clock.
+    /// Time of the last change, according to that leader's clock.
     pub as_of_ms: i64,
     pub log_start: i64,
     pub log_end: i64,
@@ -34,7 +36,7 @@ pub struct Stored {
     pub is_claimed: bool,
 }
 
-/// Batches in an object.
+/// The location of batches within an object.
 #[derive(Clone, Debug)]
 pub(crate) struct Source {
     pub(crate) key: String,
@@ -42,14 +44,14 @@ pub(crate) struct Source {
     pub(crate) bytes: usize,
     pub(crate) crc: u32,
     pub(crate) offsets: Range<i64>,
-    /// The batches, if they came with the object's index.
+    /// The batches, if they were read along with the object's index.
     pub(crate) cached: Option<Bytes>,
 }
 
 /// The part of a log that follows its snapshot.
 #[derive(Debug, Default)]
 pub(crate) struct Tail {
-    /// In order. They may overlap each other and the snapshot.
+    /// The sources in offset order. They may overlap each other and the snapshot.
     pub(crate) sources: Vec<Source>,
     pub(crate) log_start: i64,
     pub(crate) time_ms: i64,
@@ -64,29 +66,33 @@ impl LockedLog for Offline<'_> {
 }
 
 impl LogStore {
-    /// Leader epoch of the newest snapshot, if that claims a journal.
+    /// Returns the leader epoch of the latest snapshot, or `None` unless that snapshot claims a
+    /// journal.
     ///
     /// # Errors
-    /// Failures of the store, and a damaged manifest.
+    /// Fails if an object storage request fails or the manifest is corrupt.
     pub async fn claimed_epoch(&self, partition: &PartitionId) -> Result<Option<i32>> {
         let stored = self.describe(partition).await?;
         Ok(stored.filter(|stored| stored.is_claimed).map(|stored| stored.leader_epoch))
     }
 
-    /// The newest snapshot, without its journal.
+    /// Describes the latest snapshot, excluding its journal. Returns `None` if there is no
+    /// snapshot.
     ///
     /// # Errors
-    /// As [`LogStore::claimed_epoch`].
+    /// The same as for [`LogStore::claimed_epoch`].
     pub async fn describe(&self, partition: &PartitionId) -> Result<Option<Stored>> {
         let manifest = self.newest_snapshot(PartitionKey::of(partition)).await?;
         Ok(manifest.map(|manifest| Tail::default().after(&manifest)))
     }
 
-    /// Fills a new log from the newest snapshot and its journal, and commits all of it. Only reads the store, so a
-    /// leader that still runs is not fenced. `None`, and no change, for a partition without a snapshot.
+    /// Fills a new log from the latest snapshot and its journal, and marks all records as
+    /// committed. This only reads from the bucket, so a running leader is not fenced. Returns
+    /// `None`, leaving the log unchanged, if there is no snapshot.
     ///
     /// # Errors
-    /// Failures of the store and the log, and damaged objects. The next call goes on with the same log.
+    /// Fails on object storage errors, log errors and corrupt objects. The call can be retried with
+    /// the same log.
     pub async fn rebuild(&self, partition: &PartitionId, log: &mut Log) -> Result<Option<Stored>> {
         let (key, log) = (PartitionKey::of(partition), Offline(Mutex::new(log)));
         for _ in 0..TRIES_MAX {
@@ -109,7 +115,8 @@ impl LogStore {
         Err(Error::Contended)
     }
 
-    /// [`Error::Contended`] in place of a missing object that a later manifest may have made needless.
+    /// Converts a missing-object error to [`Error::Contended`] if there is a newer manifest, which
+    /// may have made that object obsolete.
     pub(crate) async fn unless_replaced(
         &self,
         key: PartitionKey,
@@ -126,7 +133,8 @@ impl LogStore {
         }
     }
 
-    /// Downloads what a log lacks. `building_from` keeps the manifest's number for the next try.
+    /// Downloads the records that a log is missing. `building_from` remembers the manifest number
+    /// for the next attempt.
     pub(crate) async fn build(
         &self,
         key: PartitionKey,
@@ -174,8 +182,9 @@ impl LogStore {
                 }
                 let lacking = from_offset(&bytes, end);
                 if !lacking.is_empty() {
-                    // The new leader's epoch is announced at the end already, and would take the start of the one
-                    // before it along when that goes on.
+                    // Drop the new leader's epoch, which was already announced at the log end
+                    // offset. Otherwise, appending more records of the previous epoch would also
+                    // remove that epoch's start offset.
                     log.truncate_to(end, self.now_ms())?;
                     log.append_as_follower(lacking, i32::MAX, self.now_ms())?;
                 }
@@ -191,7 +200,7 @@ impl LogStore {
     pub(crate) fn gap_before(&self, source: &Source, end: i64) -> Error {
         let last = source.offsets.start - 1;
         let detail =
-            format!("the object before it with offsets {end} to {last} is lost or damaged");
+            format!("the preceding object, with offsets {end} to {last}, is lost or damaged");
         self.unreadable(&source.key, detail)
     }
 
@@ -204,7 +213,7 @@ impl LogStore {
         Ok((source, bytes, memory))
     }
 
-    /// Reads and checks the bytes of a source that has some.
+    /// Downloads a non-empty source and verifies its checksum.
     pub(crate) async fn download(&self, source: &Source) -> Result<Bytes> {
         let range = source.position..source.position + source.bytes as u64;
         let is_whole = |bytes: &Bytes| bytes.len() == source.bytes && crc32c(bytes) == source.crc;
@@ -228,7 +237,7 @@ impl Source {
 }
 
 impl Tail {
-    /// The log of a snapshot with this tail.
+    /// Describes the log that consists of a snapshot followed by this tail.
     pub(crate) fn after(&self, manifest: &Manifest) -> Stored {
         let ends = self.sources.iter().map(|source| source.offsets.end);
         Stored {
@@ -242,7 +251,8 @@ impl Tail {
     }
 }
 
-/// Drops the records that the stored log has not, or that cannot stay. False for a log that is left as it is.
+/// Truncates the local records that diverge from the stored log or cannot be kept. Returns false if
+/// the log must be left unchanged.
 fn prepare(log: &mut Log, manifest: &Manifest, local: Local, now_ms: i64) -> Result<bool> {
     let lineage = Lineage::of(log);
     match lineage.repair(manifest, local) {

@@ -2,12 +2,12 @@
 use ottla_remote_log::LockedLog;
 use ottla_wire::Uuid;
 
-/// The part of a log that the store has.
+/// The part of a log that is in object storage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Journaled {
-    /// Every later leader gets the records before this offset.
+    /// Every future leader will have the records below this offset.
     pub end: i64,
-    /// No later leader gets the records before this one.
+    /// No future leader will have the records below this offset.
     pub log_start: i64,
 }
 
@@ -23,27 +23,29 @@ impl Journaled {
     }
 }
 
-/// The log of a leader. Only a take-over truncates it while [`LockedLog::with_log`] works. No lock is held during
-/// these calls.
+/// A leader's log. While [`LockedLog::with_log`] succeeds, only a failover may truncate it. No lock
+/// is held when these methods are called.
 pub trait LeaderLog: LockedLog + 'static {
-    /// Takes note of an upload: the high watermark may rise to its end. Calls may overtake each other.
+    /// Reports an upload, after which the high watermark may advance to its end offset. Calls may
+    /// arrive out of order.
     fn journaled(&self, stored: Journaled);
 
-    /// Takes note that a later leader has fenced the partition: nothing more is journaled.
+    /// Reports that a newer leader has fenced the partition. No more records will be uploaded.
     fn fenced(&self);
 
-    /// Asks for a call of [`crate::Leader::snapshot`] soon. Acknowledgements may be waiting for it.
+    /// Requests a prompt call to [`crate::Leader::snapshot`]. Acknowledgments may be waiting for
+    /// it.
     fn wants_snapshot(&self);
 }
 
 /// One image of the cluster's metadata.
 pub trait ClusterView: Sync {
-    /// Offset of the image in the metadata log.
+    /// Returns the offset of the image in the metadata log.
     fn metadata_offset(&self) -> i64;
 
-    /// True for a topic that gets snapshots; `None` when there is no such topic.
+    /// Returns whether a topic has snapshots enabled, or `None` if the topic does not exist.
     fn wants_snapshots(&self, topic_id: Uuid) -> Option<bool>;
 
-    /// Epoch of a registered broker.
+    /// Returns a broker's epoch, or `None` if it is not registered.
     fn broker_epoch(&self, node_id: i32) -> Option<i64>;
 }

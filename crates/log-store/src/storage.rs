@@ -1,4 +1,4 @@
-//! The parts that all snapshots and journals of a node share, and requests with their deadlines.
+//! State shared by a node's snapshots and journals, and object storage requests with timeouts.
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,34 +17,36 @@ use crate::error::{Error, Result};
 use crate::format::Flaw;
 use crate::journal::Takers;
 
-/// Longest wait for a request without records.
+/// Timeout for a request without a payload.
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(30);
-/// Lowest speed at which a request may move its records.
+/// Minimum transfer rate, used to extend the timeout of a request with a payload.
 const BYTES_PER_SECOND_MIN: u64 = 32 << 10;
-/// Size of a piece and of a journal's object. One batch may exceed it.
+/// Target size of a piece or journal object. A single batch may exceed it.
 const OBJECT_BYTES: usize = 8 << 20;
-/// Bytes of pieces and downloads that a node holds at once.
+/// A node's memory limit for pieces being uploaded or downloaded.
 const MEMORY_BYTES_MAX: usize = 64 << 20;
-/// Objects of its journal that a partition pins before it is asked for a snapshot. A take-over reads their indexes.
+/// Number of journal objects that a partition may pin before it is asked for a snapshot. A failover
+/// must read all their indexes.
 const PINNED_OBJECTS_MAX: u64 = 4096;
-/// Requests of one call that are under way at once.
+/// Maximum number of concurrent requests per operation.
 pub(crate) const REQUESTS_MAX: usize = 32;
-/// Objects to delete for each request that is under way.
+/// Number of pending deletions per concurrent delete request.
 const BACKLOG_PER_DELETION: usize = 2048;
-/// Tries of one call while other brokers write.
+/// Maximum number of attempts when an operation conflicts with other brokers.
 pub(crate) const TRIES_MAX: usize = 5;
 
-/// The surroundings of snapshots and journals on one node.
+/// The dependencies of a `LogStore`.
 pub struct Parts {
     pub store: Arc<dyn ObjectStore>,
     pub clock: Arc<dyn Clock>,
     pub random: Arc<dyn Random>,
     pub cluster_id: String,
-    /// The remote segments, which the snapshots of tiered logs list. Only leaders need it.
+    /// The catalog of remote segments, for snapshots of tiered logs. Only leaders need it.
     pub catalogue: Option<Arc<Catalogue>>,
 }
 
-/// Snapshots and journals of one node. Its methods are in `rebuild` and `sweep`; a [`crate::Journal`] holds it.
+/// A node's access to snapshots and journals, shared through a [`crate::Journal`]. Its main methods
+/// are in `rebuild` and `sweep`.
 pub struct LogStore {
     pub(crate) parts: Parts,
     pub(crate) takers: Mutex<Takers>,
@@ -62,7 +64,7 @@ impl std::fmt::Debug for LogStore {
 }
 
 impl LogStore {
-    /// A store that reads logs on tokio's threads for blocking work.
+    /// Creates a store that reads logs on Tokio's blocking thread pool.
     #[must_use]
     pub fn new(parts: Parts) -> Self {
         Self {
@@ -76,19 +78,20 @@ impl LogStore {
         }
     }
 
-    /// A store for simulations: it uses no other thread, writes objects of this size, and keeps journals short.
+    /// Creates a store for simulations, which uses no other threads, writes objects of
+    /// `object_bytes` bytes, and keeps journals short.
     #[must_use]
     pub fn simulated(parts: Parts, object_bytes: usize) -> Self {
         let object_bytes = object_bytes.max(1);
         Self { object_bytes, pinned_objects_max: 8, has_threads: false, ..Self::new(parts) }
     }
 
-    /// A number that tells one [`crate::Leader`] of this node from all others.
+    /// Returns an increasing number that uniquely identifies a [`crate::Leader`] on this node.
     pub(crate) fn ticket(&self) -> u64 {
         self.tickets.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Waits until so many bytes may be held in memory.
+    /// Reserves `bytes` of the memory limit, waiting if necessary.
     pub(crate) async fn reserve(&self, bytes: usize) -> Result<SemaphorePermit<'_>> {
         self.memory.acquire_many(bytes.min(MEMORY_BYTES_MAX) as u32).await.map_err(|_| Error::Over)
     }
@@ -97,7 +100,8 @@ impl LogStore {
         self.request(key, bytes.len() as u64, self.parts.store.put(key, bytes)).await
     }
 
-    /// False when the key is taken, be it by a repetition of this request.
+    /// Writes an object conditionally. Returns false if the key exists, even if an earlier attempt
+    /// of this request created it.
     pub(crate) async fn put_if_absent(&self, key: &str, bytes: Bytes) -> Result<bool> {
         let length = bytes.len() as u64;
         match self.request(key, length, self.parts.store.put_if_absent(key, bytes)).await {
@@ -106,7 +110,7 @@ impl LogStore {
         }
     }
 
-    /// `None` when there is no such object.
+    /// Reads an object. Returns `None` if it does not exist.
     pub(crate) async fn get(&self, key: &str) -> Result<Option<Bytes>> {
         found(self.request(key, self.object_bytes as u64, self.parts.store.get(key)).await)
     }
@@ -116,12 +120,13 @@ impl LogStore {
         found(self.request(key, length, self.parts.store.get_range(key, range)).await)
     }
 
-    /// All objects with this prefix.
+    /// Lists all objects under `prefix`.
     pub(crate) async fn list(&self, prefix: &str) -> Result<Vec<Object>> {
         self.list_after(prefix, None).await
     }
 
-    /// The objects with this prefix whose keys follow `after`. Each page has its own deadline.
+    /// Lists the objects under `prefix` whose keys sort after `after`. Each page has its own
+    /// timeout.
     pub(crate) async fn list_after(
         &self,
         prefix: &str,
@@ -138,8 +143,8 @@ impl LogStore {
         }
     }
 
-    /// Deletes objects in any order, and returns their number. Few requests are under way unless there is a backlog: a
-    /// burst of them delays the uploads for which producers wait.
+    /// Deletes objects in any order and returns their number. Concurrency is low unless there is a
+    /// backlog, because a burst of deletions delays the uploads that producers wait for.
     pub(crate) async fn delete(&self, keys: Vec<String>) -> Result<u64> {
         let count = keys.len() as u64;
         let delete =
@@ -157,13 +162,13 @@ impl LogStore {
     ) -> Result<T> {
         let time = REQUEST_TIME_MAX + Duration::from_secs(bytes / BYTES_PER_SECOND_MIN);
         let outcome = tokio::time::timeout(time, request).await.unwrap_or_else(|_| {
-            let detail = format!("no answer within {} s", time.as_secs());
+            let detail = format!("no response within {} s", time.as_secs());
             Err(StoreError::Failed { url: self.parts.store.url(key), detail })
         });
         Ok(outcome?)
     }
 
-    /// Runs work that waits for a disk.
+    /// Runs work that blocks on disk I/O.
     pub(crate) async fn blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> Result<T> + Send + 'static,
@@ -173,7 +178,7 @@ impl LogStore {
         }
         tokio::task::spawn_blocking(work).await.map_err(|error| match error.try_into_panic() {
             Ok(panic) => std::panic::resume_unwind(panic),
-            // The runtime shuts down.
+            // The runtime is shutting down.
             Err(_) => Error::Over,
         })?
     }

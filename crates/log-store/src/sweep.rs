@@ -1,5 +1,10 @@
-//! Removal of the objects that no leader deletes: orphans of failed and late requests, snapshots that no topic wants,
-//! and journals of brokers that are gone.
+//! Garbage collection of objects that no leader deletes: orphans from failed or late requests,
+//! snapshots that are no longer needed, and the journals of departed brokers.
+//!
+//! A sweep is safe with stale metadata, because it removes a partition's snapshot only if its image
+//! is at least as new as the image recorded in the manifest. It is also safe during writes. Pieces
+//! for a future manifest number are kept, and journals are listed before manifests are read, so
+//! every claim on the listed entries is seen. Ages are measured with the object store's clock.
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -14,16 +19,18 @@ use crate::seams::ClusterView;
 use crate::snapshot::{Manifest, Newest};
 use crate::storage::{LogStore, REQUESTS_MAX};
 
-/// Time after its last write for which a snapshot stays that its topic does not want. Those of a deleted topic go at once.
+/// How long after its last write a snapshot is kept if its topic has disabled snapshots. A deleted
+/// topic's snapshots are removed immediately.
 pub const SWEEP_GRACE: Duration = Duration::from_secs(3600);
-/// Time for which the fences of a broker that is gone stay: its process may only be paused.
+/// How long the fences in a departed broker's journal are kept, since its process may only be
+/// paused.
 pub(crate) const FENCE_LIFE: Duration = Duration::from_secs(24 * 3600);
 
 /// Outcome of [`LogStore::sweep`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Swept {
-    /// Objects that were deleted.
+    /// Number of objects deleted.
     pub objects: u64,
 }
 
@@ -38,25 +45,28 @@ struct Sweep<'a, View> {
     store: &'a LogStore,
     cluster: &'a View,
     grace: Duration,
-    /// The store's time, once it was needed.
+    /// The object store's current time, read lazily.
     now_ms: OnceCell<i64>,
 }
 
 /// The journal that a partition needs.
 enum Needs {
     Journal(Option<JournalId>),
-    /// The manifest is another cluster's, whose brokers the image does not know.
+    /// The manifest belongs to another cluster, whose brokers are not in the metadata image.
     AllJournals,
 }
 
 impl LogStore {
-    /// Deletes all that nothing needs. Any node may call it, also with an old image or beside another.
+    /// Deletes all objects that are no longer needed. Any node may call this, even with a stale
+    /// image or concurrently with another sweep.
     ///
     /// # Errors
-    /// The first failure. The other partitions were swept; journals keep their records unless every manifest was read.
+    /// Returns the first failure. The other partitions are still swept, but journal records are
+    /// kept unless every manifest could be read.
     pub async fn sweep(&self, cluster: &impl ClusterView, grace: Duration) -> Result<Swept> {
         let sweep = Sweep { store: self, cluster, grace, now_ms: OnceCell::new() };
-        // Entries are written after their claim, so the manifests that are read later have all claims on these.
+        // List journals first. Entries are written after their claim, so the manifests read later
+        // include all claims on these entries.
         let mut journals: BTreeMap<JournalId, Listing> = BTreeMap::new();
         for object in self.list(JOURNALS).await? {
             if let Some((id, name)) = JournalId::parse(&object.key) {
@@ -110,7 +120,8 @@ impl<View: ClusterView> Sweep<'_, View> {
                 let detail = "the partition has pieces, but no manifest; put the manifest back, or delete the folder";
                 return Err(store.unreadable(&format!("{SNAPSHOTS}{key}/"), detail));
             }
-            // A leader writes a manifest before its first piece, so these came late.
+            // A leader writes a manifest before its first piece, so these pieces are from delayed
+            // requests.
             Newest::None => {
                 let is_due = self.has_passed(folder.modified_ms, self.grace).await?;
                 let keys = folder.keys(|_| is_due);
@@ -129,7 +140,8 @@ impl<View: ClusterView> Sweep<'_, View> {
         }
         let blank = manifest.blank(manifest.number + 1);
         let deleted = if is_wanted.is_some() {
-            // The topic may want snapshots again by now: its leader must not build on pieces that are being deleted.
+            // Snapshots may have been re-enabled. Commit a placeholder so that the leader cannot
+            // reuse pieces that are being deleted.
             store.commit(key, &blank).await?;
             store.delete(folder.needless_after(&blank)).await?
         } else {
@@ -176,7 +188,7 @@ impl<View: ClusterView> Sweep<'_, View> {
         self.store.cut_journal(id, listing, self.store.written_end(id, listing).await?).await
     }
 
-    /// True when the store's clock has gone on by `time`.
+    /// Returns true if `time` has elapsed since `since_ms` on the object store's clock.
     async fn has_passed(&self, since_ms: i64, time: Duration) -> Result<bool> {
         let now_ms = self.now_ms.get_or_try_init(|| self.read_clock()).await?;
         Ok(u128::try_from(now_ms - since_ms).is_ok_and(|passed_ms| passed_ms >= time.as_millis()))
@@ -196,7 +208,7 @@ impl Folder {
         chosen.map(|(_, key)| key.clone()).collect()
     }
 
-    /// The objects that neither this manifest nor any later one needs.
+    /// Returns the objects that neither this manifest nor any later manifest needs.
     fn needless_after(&self, manifest: &Manifest) -> Vec<String> {
         let needed: BTreeSet<_> = manifest.objects().collect();
         self.keys(|name| match name {

@@ -1,4 +1,4 @@
-//! Appending to a log, finding an offset in it, and compacting it, on a disk of memory.
+//! Benchmarks of appending, offset lookup and compaction on an in-memory disk.
 use std::hint::black_box;
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use ottla_wire::records::{BatchBuilder, BatchOptions};
 use ottla_world::memory::MemoryDisk;
 
 const RECORD_BYTES: usize = 1024;
-/// Batches in the log that is searched: enough for some thousand index entries.
+/// Number of batches in the searched log, enough for a few thousand index entries.
 const BATCHES: i64 = 10_000;
 
 fn batch(count: i64) -> Bytes {
@@ -86,7 +86,7 @@ fn find(criterion: &mut Criterion) {
     });
 }
 
-/// Mostly the map of keys and offsets: every record goes into it once and is looked up once.
+/// Mostly measures the offset map: every record is inserted once and looked up once.
 fn compact(criterion: &mut Criterion) {
     let config = LogConfig {
         cleanup_policy: CleanupPolicy { delete: false, compact: true },

@@ -1,6 +1,7 @@
-//! Checking records before they are appended: what Kafka's brokers check, in their order and words.
+//! Validation of records before an append, with the same checks, order and error messages as a
+//! Kafka broker.
 //!
-//! None of it needs the log, only its settings; so it happens without the log's lock.
+//! Validation needs only the log's settings, so it runs without the log's lock.
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
@@ -21,30 +22,32 @@ const DECOMPRESSED_RECORD_BYTES_MAX: usize = 64 << 20;
 const DECOMPRESSED_BATCH_BYTES_MAX: usize = 1 << 30;
 const HEADERS_MAX: usize = 100_000;
 
-/// Origin of records. It decides what is checked.
+/// The origin of appended records, which determines how they are validated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AppendOrigin {
-    /// A producer: one batch, everything is checked.
+    /// A producer. Must send exactly one batch, which is fully validated.
     Client,
-    /// A coordinator or controller: one batch, no sequences, control records allowed.
+    /// A coordinator or controller. Sends one batch without sequence numbers, and may write control
+    /// records.
     Coordinator,
-    /// A leader's records on a follower: offsets are given, a cut-off last batch is left out.
+    /// A follower replicating from its leader. Offsets are already assigned, and a partial last
+    /// batch is dropped.
     Replication,
-    /// The metadata quorum's leader: offsets are given.
+    /// The leader of the metadata quorum. Offsets are already assigned.
     RaftLeader,
 }
 
-/// Refusal of records, with Kafka's error code.
+/// The reason that records were rejected, with Kafka's error code.
 ///
-/// Kafka puts the message into a ProduceResponse only together with record errors.
+/// Kafka includes the message in a ProduceResponse only if there are record errors.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct Refusal {
-    /// Code of the response.
+    /// Error code for the response.
     pub code: ErrorCode,
     /// Kafka's message.
     pub message: String,
-    /// The records at fault, where single ones are.
+    /// The invalid records, if the error is specific to individual records.
     pub record_errors: Vec<RecordError>,
 }
 
@@ -54,7 +57,7 @@ impl Refusal {
     }
 }
 
-/// One record at fault.
+/// An invalid record in a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordError {
     /// Index of the record in its batch, from 0.
@@ -63,12 +66,12 @@ pub struct RecordError {
     pub message: String,
 }
 
-/// Settings that checking goes by; cheap to clone, used without the log's lock.
+/// The settings used for validation. Cheap to clone, and used without the log's lock.
 #[derive(Clone, Debug)]
 pub struct AppendPolicy {
-    /// Names the partition in messages.
+    /// Partition name for error messages.
     pub(crate) partition: Arc<str>,
-    /// The log's settings at the time.
+    /// The log's settings when the policy was created.
     pub(crate) config: Arc<LogConfig>,
 }
 
@@ -77,18 +80,18 @@ pub struct AppendPolicy {
 pub struct ValidatedBatches {
     pub(crate) origin: AppendOrigin,
     pub(crate) bytes: Bytes,
-    /// In order; together they are `bytes`.
+    /// The batches in `bytes`, in order.
     pub(crate) batches: Vec<ValidatedBatch>,
     pub(crate) now_ms: i64,
 }
 
 impl ValidatedBatches {
-    /// Bytes that will be written.
+    /// Returns the number of bytes that will be written.
     pub fn bytes(&self) -> usize {
         self.bytes.len()
     }
 
-    /// Records in them.
+    /// Returns the total number of records in the batches.
     pub fn record_count(&self) -> i64 {
         self.batches.iter().map(|batch| i64::from(batch.header.count)).sum()
     }
@@ -97,16 +100,16 @@ impl ValidatedBatches {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ValidatedBatch {
     pub(crate) header: BatchHeader,
-    /// Marker, where the batch ends a transaction.
+    /// The transaction marker, if the batch ends a transaction.
     pub(crate) marker: Option<Marker>,
 }
 
 impl AppendPolicy {
-    /// Checks records (header, CRC, counts, timestamps, keys where compaction needs them) and, where
-    /// the settings ask for it, compresses them anew. The log's lock is not needed.
+    /// Validates records (header, CRC, counts, timestamps, and keys in a compacted topic) and
+    /// recompresses them if the settings require it. Does not need the log's lock.
     ///
-    /// For [`AppendOrigin::Replication`] and [`AppendOrigin::RaftLeader`] only lengths, CRC and
-    /// ascending offsets are checked.
+    /// For [`AppendOrigin::Replication`] and [`AppendOrigin::RaftLeader`], only lengths, CRCs and
+    /// offset order are checked.
     pub fn validate(
         &self,
         records: Bytes,
@@ -185,7 +188,7 @@ impl AppendPolicy {
         }
     }
 
-    /// The batch as it has to be written, when that is not as it came.
+    /// Returns the rewritten batch, or `None` if the batch can be written as it was received.
     fn rewritten(
         &self,
         batch: &BatchView<'_>,
@@ -227,7 +230,8 @@ impl AppendPolicy {
         Ok(Some(bytes.freeze()))
     }
 
-    /// Control records stay as they are: a reader must find them without a codec.
+    /// Chooses the codec for a batch. Control batches stay uncompressed so that they can be read
+    /// without a codec.
     fn target_compression(&self, batch: &BatchView<'_>, source: CompressionType) -> Compression {
         if batch.is_control() && source == CompressionType::None {
             return Compression::NONE;
@@ -266,7 +270,7 @@ impl AppendPolicy {
         Ok(ValidatedBatches { origin, batches, bytes: records, now_ms })
     }
 
-    /// The marker of a control batch that ends a transaction.
+    /// Returns the marker if the batch is a control batch that ends a transaction.
     fn marker_of(&self, batch: &BatchView<'_>) -> Result<Option<Marker>, Refusal> {
         transaction_marker(batch).map_err(|detail| {
             let message = format!("{detail} in topic partition {}", self.partition);
@@ -274,7 +278,7 @@ impl AppendPolicy {
         })
     }
 
-    /// A refusal in the words of Kafka's brokers, where those name the partition.
+    /// Converts a batch error, using Kafka's message wherever that message includes the partition.
     fn refusal(&self, error: BatchError) -> Refusal {
         let partition = &self.partition;
         let message = match &error {
@@ -343,14 +347,14 @@ impl AppendPolicy {
 }
 
 impl RecordError {
-    /// Text as Kafka's brokers print it.
+    /// Formats the error as a Kafka broker does.
     fn describe(&self) -> String {
         format!("RecordError(batchIndex={}, message='{}')", self.batch_index, self.message)
     }
 }
 
-/// The marker of a control batch of a producer; `None` for any other batch, and for a control batch
-/// that compaction has emptied.
+/// Returns the marker in a producer's control batch. Returns `None` for any other batch, and for a
+/// control batch that compaction has emptied.
 pub(crate) fn transaction_marker(batch: &BatchView<'_>) -> Result<Option<Marker>, String> {
     if !batch.is_control() || !batch.has_producer_id() {
         return Ok(None);

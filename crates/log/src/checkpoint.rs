@@ -1,4 +1,5 @@
-//! Kafka's small text files: a version, a count, one entry a line; written all or nothing.
+//! Kafka's checkpoint file format: a version, a count, and one entry per line. Files are replaced
+//! atomically.
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::Path;
@@ -10,20 +11,20 @@ use ottla_world::lines;
 use crate::error::{Error, Result};
 use crate::names::TopicPartition;
 
-/// No checkpoint is larger, by orders of magnitude.
+/// Size limit, orders of magnitude larger than any real checkpoint.
 const BYTES_MAX: u64 = 256 << 20;
 
-/// Requirement on a written file: on disk before the call returns, or not.
+/// Whether a file must be synced before the write returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Durability {
-    /// It has.
+    /// The file is synced.
     Synced,
-    /// It can be rebuilt from what is.
+    /// The file is not synced, because it can be rebuilt from durable data.
     Rebuildable,
 }
 
-/// Reads offsets by partition (`recovery-point-offset-checkpoint` and its siblings); empty when
-/// there is no file or nothing in it, as Kafka leaves it when it makes one.
+/// Reads an offset checkpoint such as `recovery-point-offset-checkpoint`. Returns an empty map if
+/// the file is missing or empty (Kafka creates these files empty).
 pub fn read_offsets(disk: &dyn Disk, path: &Path) -> Result<BTreeMap<TopicPartition, i64>> {
     let entries = read_lines(disk, path, |line| {
         let mut words = line.split_ascii_whitespace();
@@ -46,7 +47,7 @@ pub fn write_offsets(
     write_lines(disk, path, lines, Durability::Synced)
 }
 
-/// Reads the entries of a checkpoint; empty when there is no file.
+/// Reads the entries of a checkpoint. A missing file has no entries.
 pub(crate) fn read_lines<T>(
     disk: &dyn Disk,
     path: &Path,

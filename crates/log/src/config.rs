@@ -1,44 +1,44 @@
-//! The settings of one log, under Kafka's names and with Kafka's defaults.
+//! Per-log settings, with Kafka's names and defaults.
 use ottla_wire::records::{Compression, CompressionType, TimestampType};
 
 /// Settings of a log; [`crate::Log::update_config`] changes them.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LogConfig {
-    /// `segment.bytes`: a segment never grows beyond.
+    /// `segment.bytes`: the maximum size of a segment.
     pub segment_bytes: i32,
-    /// `segment.ms`: a segment older than this is closed by the next append.
+    /// `segment.ms`: the age at which the next append rolls the segment.
     pub segment_ms: i64,
-    /// `segment.jitter.ms`: at most so much is taken from `segment.ms`, at random.
+    /// `segment.jitter.ms`: the maximum random jitter subtracted from `segment.ms`.
     pub segment_jitter_ms: i64,
-    /// `segment.index.bytes`: room for each index.
+    /// `segment.index.bytes`: the maximum size of each index.
     pub segment_index_bytes: i32,
-    /// `retention.ms`: -1 keeps for ever.
+    /// `retention.ms`: -1 means no time limit.
     pub retention_ms: i64,
-    /// `retention.bytes`: -1 keeps everything.
+    /// `retention.bytes`: -1 means no size limit.
     pub retention_bytes: i64,
-    /// `flush.messages`: sync after so many records.
+    /// `flush.messages`: the number of records between flushes.
     pub flush_messages: i64,
-    /// `flush.ms`: sync after so long.
+    /// `flush.ms`: the maximum time between flushes.
     pub flush_ms: i64,
-    /// `index.interval.bytes`: an index entry every so many bytes of records.
+    /// `index.interval.bytes`: the number of log bytes between index entries.
     pub index_interval_bytes: i32,
-    /// `file.delete.delay.ms`: how long a deleted segment's files stay.
+    /// `file.delete.delay.ms`: the delay before a deleted segment's files are removed.
     pub file_delete_delay_ms: i64,
     /// `delete.retention.ms`: how long compaction keeps tombstones.
     pub delete_retention_ms: i64,
-    /// `min.compaction.lag.ms`: compaction leaves younger records alone.
+    /// `min.compaction.lag.ms`: the minimum age of a record before it can be compacted.
     pub min_compaction_lag_ms: i64,
-    /// `max.compaction.lag.ms`: compaction must reach older records.
+    /// `max.compaction.lag.ms`: the maximum time that a record remains ineligible for compaction.
     pub max_compaction_lag_ms: i64,
-    /// `min.cleanable.dirty.ratio`: compaction waits until so much of the log is dirty.
+    /// `min.cleanable.dirty.ratio`: the dirty ratio above which the log is compacted.
     pub min_cleanable_dirty_ratio: f64,
     /// `cleanup.policy`.
     pub cleanup_policy: CleanupPolicy,
-    /// `max.message.bytes`: largest batch.
+    /// `max.message.bytes`: the maximum size of a batch.
     pub max_message_bytes: i32,
-    /// `max.decompressed.message.bytes`: largest record of a compressed batch.
+    /// `max.decompressed.message.bytes`: the maximum size of a record in a compressed batch.
     pub max_decompressed_message_bytes: i32,
-    /// `compression.type` with the level that belongs to it.
+    /// `compression.type` and the codec's compression level.
     pub compression: BrokerCompression,
     /// `preallocate`: reserve `segment.bytes` for a new segment.
     pub preallocate: bool,
@@ -48,17 +48,19 @@ pub struct LogConfig {
     pub timestamp_before_max_ms: i64,
     /// `message.timestamp.after.max.ms`: how far ahead a record's timestamp may be.
     pub timestamp_after_max_ms: i64,
-    /// `ottla.durability`: what an acknowledgement means.
+    /// `ottla.durability`: the guarantee that an acknowledgment gives.
     pub durability: Durability,
-    /// `producer.id.expiration.ms` (broker): a producer silent for so long is forgotten.
+    /// `producer.id.expiration.ms` (a broker setting): the idle time after which a producer's state
+    /// expires.
     pub producer_id_expiration_ms: i64,
-    /// `ottla.iceberg.hold.max.ms`: how long retention and compaction wait for the topic's table. -1 waits without a limit,
-    /// and a topic without a table has 0.
+    /// `ottla.iceberg.hold.max.ms`: how long retention and compaction wait for the topic's Iceberg
+    /// table. -1 means no limit. The value is 0 for a topic without a table.
     pub table_hold_ms: i64,
 }
 
 impl LogConfig {
-    /// The age at which a segment is closed: `segment.ms`, and no later than compaction must reach it.
+    /// Returns the age at which a segment is rolled: `segment.ms`, capped by
+    /// `max.compaction.lag.ms` in a compacted log.
     pub(crate) fn roll_ms(&self) -> i64 {
         if self.cleanup_policy.compact {
             self.segment_ms.min(self.max_compaction_lag_ms)
@@ -109,13 +111,15 @@ impl Default for LogConfig {
 /// `ottla.durability`: the condition for records to be acknowledged and read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Durability {
-    /// Kafka's meaning: records are in the page cache, and are flushed by `flush.messages` and `flush.ms`.
+    /// Kafka's behavior: records are in the page cache and are flushed according to
+    /// `flush.messages` and `flush.ms`.
     Os,
     /// Records are on disk.
     Fsync,
 }
 
-/// `cleanup.policy`: any combination; none of them keeps everything for ever (KIP-1161).
+/// `cleanup.policy`. Any combination is valid, and an empty policy retains records forever
+/// (KIP-1161).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CleanupPolicy {
     /// Old segments are removed by time and size.
@@ -142,7 +146,8 @@ pub enum BrokerCompression {
 }
 
 impl BrokerCompression {
-    /// Codec for a batch that arrived with `source`. An unknown level means the codec's default.
+    /// Returns the codec for a batch that arrived compressed with `source`. An invalid level falls
+    /// back to the codec's default.
     pub(crate) fn target(self, source: CompressionType) -> Compression {
         let (kind, level) = match self {
             BrokerCompression::Producer => (source, None),

@@ -1,7 +1,8 @@
-//! Start offsets of leader epochs (`leader-epoch-checkpoint`).
+//! The leader epoch cache and its file, `leader-epoch-checkpoint`.
 //!
-//! Epochs and start offsets both ascend. The file can be rebuilt from the batches after the recovery
-//! point, so it is synced only before the recovery point moves. That of a tiered log can't, and is synced at once.
+//! Epochs and start offsets are both ascending. The file can be rebuilt from the batches after the
+//! recovery point, so it is synced only before the recovery point advances. A tiered log's file
+//! cannot be rebuilt from local batches, so it is synced on every change.
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -17,7 +18,7 @@ pub(crate) const EPOCHS_FILE: &str = "leader-epoch-checkpoint";
 /// The end of a leader epoch in a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EpochEnd {
-    /// The largest epoch in the log that is not larger than the one asked for.
+    /// The largest epoch in the log that is less than or equal to the requested epoch.
     pub leader_epoch: i32,
     /// The offset after its last record.
     pub end_offset: i64,
@@ -33,12 +34,13 @@ pub struct EpochStart {
 }
 
 impl EpochStart {
-    /// The text of a `leader-epoch-checkpoint` with these entries.
+    /// Formats entries as the contents of a `leader-epoch-checkpoint` file.
     pub fn checkpoint_text(entries: &[EpochStart]) -> String {
         lines::text(entries.iter().map(EpochStart::line))
     }
 
-    /// The entries of such a text; `None` unless it is whole and they ascend.
+    /// Parses the contents of a checkpoint. Returns `None` if it is incomplete or not in ascending
+    /// order.
     pub fn parse_checkpoint(text: &[u8]) -> Option<Vec<EpochStart>> {
         let mut lines = std::str::from_utf8(text).ok()?.strip_prefix("0\n")?.lines();
         let count: usize = lines.next()?.parse().ok()?;
@@ -59,7 +61,7 @@ impl EpochStart {
     }
 }
 
-/// The epochs of these offsets; none starts before them.
+/// Returns the epochs that overlap `offsets`, with their start offsets clamped to that range.
 pub(crate) fn epochs_within(entries: &[EpochStart], offsets: Range<i64>) -> Vec<EpochStart> {
     let after = entries.partition_point(|entry| entry.start_offset <= offsets.start);
     (entries[after.saturating_sub(1)..].iter())
@@ -76,9 +78,10 @@ pub(crate) struct LeaderEpochs {
     entries: Vec<EpochStart>,
     /// The file may not have reached the disk yet.
     unsynced: bool,
-    /// The file lacks a change: an epoch without records, or a truncation on a full disk.
+    /// True if a change has not been written yet: an epoch without records, or a truncation on a
+    /// full disk.
     unwritten: bool,
-    /// The local records may lack some of the epochs.
+    /// True if the epochs cannot be rebuilt from local records.
     is_irreplaceable: bool,
 }
 
@@ -97,7 +100,7 @@ impl LeaderEpochs {
         })
     }
 
-    /// No epochs, whatever is in the file.
+    /// Creates an empty cache, ignoring the file.
     pub(crate) fn empty(disk: Arc<dyn Disk>, directory: &Path) -> LeaderEpochs {
         let path = directory.join(EPOCHS_FILE);
         LeaderEpochs {
@@ -110,7 +113,7 @@ impl LeaderEpochs {
         }
     }
 
-    /// Has the file synced with every change, or no longer.
+    /// Sets whether the file is synced on every change.
     pub(crate) fn set_irreplaceable(&mut self, is_irreplaceable: bool) {
         self.is_irreplaceable = is_irreplaceable;
     }
@@ -127,14 +130,14 @@ impl LeaderEpochs {
         self.entries.first().copied()
     }
 
-    /// Notes that `leader_epoch` starts at `start_offset`. Contradicting entries are removed: the records of
-    /// their leader were truncated.
+    /// Records that `leader_epoch` starts at `start_offset`. Conflicting entries are removed,
+    /// because their records were truncated.
     pub(crate) fn assign(&mut self, leader_epoch: i32, start_offset: i64) -> Result<()> {
         self.announce(leader_epoch, start_offset);
         self.write_announced()
     }
 
-    /// Does the same for records that are in the log already, with or without room for the file.
+    /// Like `assign`, but tolerates a full disk. Used for records that are already in the log.
     pub(crate) fn assign_unless_full(
         &mut self,
         leader_epoch: i32,
@@ -144,8 +147,9 @@ impl LeaderEpochs {
         self.write_announced_unless_full()
     }
 
-    /// Notes an epoch that has no records yet. It goes into the file with its first records, or
-    /// before the next sync: a node that starts with thousands of logs writes none of their files.
+    /// Adds an epoch that has no records yet, in memory only. The file is written with the epoch's
+    /// first records or before the next sync, so a node with thousands of logs writes none of these
+    /// files at startup.
     pub(crate) fn announce(&mut self, leader_epoch: i32, start_offset: i64) {
         if let Some(latest) = self.latest()
             && latest.leader_epoch == leader_epoch
@@ -163,7 +167,8 @@ impl LeaderEpochs {
         self.unwritten = true;
     }
 
-    /// Adds the epochs that come before the known ones. The first of all starts at `start_max` at the latest.
+    /// Prepends epochs that precede the cached epochs. The first start offset is capped at
+    /// `start_max`.
     pub(crate) fn prepend(&mut self, earlier: &[EpochStart], start_max: i64) -> Result<()> {
         for entry in earlier.iter().rev() {
             match self.entries.first().copied() {
@@ -184,19 +189,19 @@ impl LeaderEpochs {
         if self.unwritten { self.write() } else { Ok(()) }
     }
 
-    /// Does the same where the disk has room.
+    /// Like `write_announced`, but tolerates a full disk.
     pub(crate) fn write_announced_unless_full(&mut self) -> Result<()> {
         if self.unwritten { self.write_unless_full() } else { Ok(()) }
     }
 
-    /// Writes the file again as it is.
+    /// Rewrites the file with the current entries.
     pub(crate) fn write_again(&mut self) -> Result<()> {
         if self.entries.is_empty() { Ok(()) } else { self.write() }
     }
 
-    /// End of `leader_epoch` in a log that ends at `log_end`.
+    /// Returns the end of `leader_epoch` in a log whose end offset is `log_end`.
     pub(crate) fn end_of(&self, leader_epoch: i32, log_end: i64) -> Option<EpochEnd> {
-        // −1 asks for nothing; what is below it comes before every epoch, as for Kafka.
+        // As in Kafka, -1 is the undefined epoch, and lower values precede every epoch.
         if leader_epoch == -1 {
             return None;
         }
@@ -209,7 +214,7 @@ impl LeaderEpochs {
         Some(EpochEnd { leader_epoch: known.unwrap_or(leader_epoch), end_offset })
     }
 
-    /// The epoch that wrote `offset`.
+    /// Returns the leader epoch in which `offset` was written.
     pub(crate) fn epoch_of(&self, offset: i64) -> Option<i32> {
         let after = self.entries.partition_point(|entry| entry.start_offset <= offset);
         after.checked_sub(1).map(|index| self.entries[index].leader_epoch)
@@ -238,8 +243,8 @@ impl LeaderEpochs {
         self.write_unless_full()
     }
 
-    /// Writes the file where the disk has room. The old one does no harm: a start drops entries outside of the
-    /// log, and the next append writes the file first.
+    /// Writes the file unless the disk is full. A stale file is harmless: entries outside the log
+    /// are dropped at startup, and the next append writes the file first.
     fn write_unless_full(&mut self) -> Result<()> {
         match self.write() {
             Err(error) if error.is_out_of_room() => {
@@ -250,7 +255,7 @@ impl LeaderEpochs {
         }
     }
 
-    /// Takes the epochs of another log with the same records.
+    /// Replaces the epochs with those of another log that has the same records.
     pub(crate) fn replace(&mut self, entries: Vec<EpochStart>) -> Result<()> {
         self.entries = entries;
         self.write_unless_full()
@@ -265,7 +270,7 @@ impl LeaderEpochs {
         &self.path
     }
 
-    /// True when the file has to be synced; the caller does it.
+    /// Returns and clears the flag that the file needs a sync. The caller must then sync it.
     pub(crate) fn take_unsynced(&mut self) -> bool {
         std::mem::take(&mut self.unsynced)
     }

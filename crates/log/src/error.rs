@@ -1,4 +1,5 @@
-//! Errors. A fault of the disk or its files is an [`Error`], a request that breaks Kafka's rules a [`Refusal`].
+//! Error types. A storage failure is an [`Error`], and a request that violates Kafka's rules is a
+//! [`Refusal`].
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
@@ -7,10 +8,10 @@ use ottla_world::disk::{describe_error, is_out_of_descriptors, is_without_room};
 
 use crate::append::Refusal;
 
-/// Result of an operation that fails only by a fault.
+/// The result of an operation that can fail only with a storage error.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// A fault of the disk or its files.
+/// A storage error.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -21,7 +22,7 @@ pub enum Error {
         operation: &'static str,
         /// File or directory.
         path: PathBuf,
-        /// Error of the operating system.
+        /// The operating system error.
         cause: io::Error,
     },
     /// The content of a file is invalid.
@@ -29,36 +30,38 @@ pub enum Error {
     Corrupt {
         /// Damaged file.
         path: PathBuf,
-        /// Damage.
+        /// Description of the corruption.
         detail: String,
     },
-    /// A compressed batch has a record above `max.decompressed.message.bytes`, which was lowered since.
+    /// A compressed batch contains a record larger than `max.decompressed.message.bytes`, which was
+    /// lowered after the batch was written.
     #[error(
         "{} has a record of {bytes} bytes, more than max.decompressed.message.bytes={maximum}",
         path.display()
     )]
     RecordTooLarge {
-        /// File of the segment.
+        /// The segment file.
         path: PathBuf,
         /// Size of the record.
         bytes: usize,
         /// The limit.
         maximum: usize,
     },
-    /// An earlier write or flush failed; the log takes no more until it is opened again.
-    #[error("{} is offline since a write or flush failed", path.display())]
+    /// An earlier write or flush failed. The log rejects writes until it is reopened.
+    #[error("{} is offline because a write or flush failed", path.display())]
     Offline {
         /// Directory of the log.
         path: PathBuf,
     },
-    /// The disk is full: the log takes no writes until there is room ([`crate::Log::try_resume`]).
-    #[error("{} takes no writes: its disk is full", path.display())]
+    /// The disk is full. The log rejects writes until space is available (see
+    /// [`crate::Log::try_resume`]).
+    #[error("{} is not accepting writes: its disk is full", path.display())]
     OutOfRoom {
         /// Directory of the log.
         path: PathBuf,
     },
-    /// The operation was stopped; nothing changed.
-    #[error("the work on {} was stopped", path.display())]
+    /// The operation was canceled without changing anything.
+    #[error("the operation on {} was stopped", path.display())]
     Stopped {
         /// Directory of the log.
         path: PathBuf,
@@ -81,8 +84,9 @@ pub enum Error {
 }
 
 impl Error {
-    /// True for errors of a broken disk, which make the whole log directory unreliable. A full disk and too few
-    /// descriptors will pass, and a damaged file concerns one log alone.
+    /// Returns true if the error indicates a failed disk, which makes the whole log directory
+    /// unreliable. A full disk and file descriptor exhaustion are transient, and a corrupt file
+    /// affects only one log.
     pub fn blames_disk(&self) -> bool {
         let Error::Io { cause, .. } = self else { return false };
         !is_out_of_descriptors(cause)
@@ -100,7 +104,7 @@ impl Error {
             && !self.blames_name()
     }
 
-    /// True when the disk, or a quota on it, is full: `ENOSPC`, `EDQUOT`.
+    /// Returns true if the disk is full (`ENOSPC`) or a quota is exceeded (`EDQUOT`).
     pub fn is_out_of_room(&self) -> bool {
         match self {
             Error::Io { cause, .. } => {
@@ -111,14 +115,14 @@ impl Error {
         }
     }
 
-    /// True for a failed sync: the page cache may have dropped what was not written, and the next sync succeeds
-    /// all the same.
+    /// Returns true for a failed sync. The kernel may have discarded the dirty pages, and the next
+    /// sync will still succeed.
     pub(crate) fn is_failed_sync(&self) -> bool {
         matches!(self, Error::Io { operation: "sync", .. })
     }
 
-    /// True when a file or directory is missing or of the wrong kind: one file of a log, or the log directory
-    /// itself.
+    /// Returns true if a path is missing or has the wrong type. The cause may be a single file or
+    /// the log directory itself.
     pub fn blames_name(&self) -> bool {
         let Error::Io { cause, .. } = self else { return false };
         matches!(
@@ -127,7 +131,7 @@ impl Error {
         )
     }
 
-    /// File or directory of the error.
+    /// Returns the affected file or directory.
     pub fn path(&self) -> Option<&Path> {
         match self {
             Error::Io { path, .. }
@@ -153,7 +157,7 @@ impl Error {
         Error::Corrupt { path: path.to_owned(), detail: detail.into() }
     }
 
-    /// Error of the batch at this position of a file.
+    /// Builds an error for the batch at `position` in a file.
     pub(crate) fn batch(path: &Path, position: u64, error: BatchError) -> Error {
         match error {
             BatchError::Record(RecordError::TooLarge { size, maximum }) => {
@@ -164,7 +168,7 @@ impl Error {
     }
 }
 
-/// A fault of the directory's journal is one of the log that relies on it.
+/// A failure of the directory's WAL is also a failure of the log that relies on it.
 impl From<ottla_journal::Error> for Error {
     fn from(error: ottla_journal::Error) -> Error {
         match error {
@@ -176,10 +180,10 @@ impl From<ottla_journal::Error> for Error {
     }
 }
 
-/// Error of an append.
+/// An error returned by an append.
 #[derive(Debug, thiserror::Error)]
 pub enum AppendError {
-    /// The records were refused; nothing changed.
+    /// The records were rejected, and the log is unchanged.
     #[error("{0}")]
     Refused(#[from] Refusal),
     /// The log failed; it is offline now.
@@ -187,7 +191,7 @@ pub enum AppendError {
     Fault(#[from] Error),
 }
 
-/// Error of a read.
+/// An error returned by a read.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     /// The offset is not in the log (`OFFSET_OUT_OF_RANGE`).
@@ -195,9 +199,9 @@ pub enum ReadError {
         "offset {offset} is outside of the log, which holds [{log_start_offset}, {log_end_offset})"
     )]
     OutOfRange {
-        /// Offset that was asked for.
+        /// The requested offset.
         offset: i64,
-        /// First offset there is.
+        /// The first offset in the log.
         log_start_offset: i64,
         /// Offset that the next record will get.
         log_end_offset: i64,

@@ -8,10 +8,10 @@ use ottla_world::memory::MemoryDisk;
 
 use crate::{Isolation, LeaderAppend, ReadOptions, Verification};
 
-/// Time of the tests.
+/// The current time in tests.
 pub(crate) const NOW: i64 = 1_700_000_000_000;
 
-/// A disk with a directory for logs, whose name is durable.
+/// Returns a disk with a durably created log directory.
 pub(crate) fn disk(seed: u64) -> MemoryDisk {
     let disk = MemoryDisk::new(seed);
     disk.create_dir_all(Path::new("/data")).expect("a free name");
@@ -19,7 +19,7 @@ pub(crate) fn disk(seed: u64) -> MemoryDisk {
     disk
 }
 
-/// Options of an append in this leader epoch, without verification.
+/// Returns options for an append in `leader_epoch` without transaction verification.
 pub(crate) fn leader(leader_epoch: i32) -> LeaderAppend {
     LeaderAppend {
         leader_epoch,
@@ -29,7 +29,7 @@ pub(crate) fn leader(leader_epoch: i32) -> LeaderAppend {
     }
 }
 
-/// All that a segment has from this offset on, up to 1 MiB.
+/// Returns options to read the rest of a segment from `start_offset`, up to 1 MiB.
 pub(crate) fn everything(start_offset: i64) -> ReadOptions {
     ReadOptions {
         start_offset,
@@ -39,7 +39,7 @@ pub(crate) fn everything(start_offset: i64) -> ReadOptions {
     }
 }
 
-/// Options of a transactional batch in the producer's first epoch.
+/// Returns options for a transactional batch in producer epoch 0.
 pub(crate) fn in_transaction(producer_id: i64, base_sequence: i32) -> BatchOptions {
     BatchOptions {
         producer_id,
@@ -50,7 +50,7 @@ pub(crate) fn in_transaction(producer_id: i64, base_sequence: i32) -> BatchOptio
     }
 }
 
-/// Marker that ends such a transaction.
+/// Returns a transaction marker for producer epoch 0.
 pub(crate) fn marker(producer_id: i64, is_commit: bool) -> Bytes {
     let marker = EndTransactionMarker { is_commit, coordinator_epoch: 0 };
     marker.batch(producer_id, 0, NOW).expect("a marker is a small batch").freeze()

@@ -1,20 +1,20 @@
-//! Records of one partition on disk, in Kafka's layout.
+//! The log of one partition, in Kafka's on-disk format.
 //!
-//! A [`Log`] belongs behind a mutex: appends and offset changes take `&mut`, reads `&`. Slow work (checking
-//! records before an append, reading a slice, waiting for the disk) is returned as values that run without the
-//! lock.
+//! A [`Log`] is meant to be guarded by a mutex: appends and offset changes take `&mut`, and reads
+//! take `&`. Slow work (validating records, reading a slice, syncing) is returned as a value that
+//! the caller runs without the lock.
 //!
 //! # Layout
-//! - [`log`]: one partition: append, read, roll, truncate, recover, retain, tier
-//! - [`append`]: checking records before they are appended
-//! - `segment`: one file of records and its indexes
+//! - [`log`]: appends, reads, rolling, truncation, recovery, retention and tiering
+//! - [`append`]: validation of records before an append
+//! - `segment`: one `.log` file and its indexes
 //! - [`producers`]: state of idempotent and transactional producers
-//! - [`epochs`]: start offsets of leader epochs
-//! - [`directory`]: a folder of logs: lock, checkpoints, loading
-//! - [`checkpoint`]: Kafka's small text files
+//! - [`epochs`]: the leader epoch cache
+//! - [`directory`]: a log directory's lock, checkpoints and log loading
+//! - [`checkpoint`]: Kafka's checkpoint file format
 //! - `cleaner`: compaction
 //!
-//! Tests: `log/tests`, and a directory of Apache Kafka in `tests/golden/log`.
+//! Tests are in `log/tests`. `tests/golden/log` contains a log directory written by Apache Kafka.
 pub mod append;
 pub mod checkpoint;
 pub mod cleaner;

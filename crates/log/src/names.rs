@@ -2,23 +2,23 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-/// A topic's name and the number of one of its partitions.
+/// A topic name and partition index.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct TopicPartition {
     /// Name of the topic.
     pub topic: String,
-    /// Number of the partition, from 0.
+    /// Zero-based partition index.
     pub partition: i32,
 }
 
 impl TopicPartition {
-    /// The partition `partition` of `topic`.
+    /// Creates an identifier from a topic name and partition index.
     pub fn new(topic: impl Into<String>, partition: i32) -> TopicPartition {
         TopicPartition { topic: topic.into(), partition }
     }
 
-    /// Reads the name of a partition's directory, `<topic>-<partition>`, or that of the copy in a folder
-    /// that it moves to, `<topic>-<partition>.<unique>-future`.
+    /// Parses the directory name of a log (`<topic>-<partition>`) or future log
+    /// (`<topic>-<partition>.<unique>-future`).
     pub fn from_directory_name(name: &str) -> Option<TopicPartition> {
         let name = match name.strip_suffix(FUTURE_SUFFIX) {
             Some(copy) => copy.rsplit_once('.')?.0,
@@ -35,7 +35,7 @@ impl TopicPartition {
     }
 }
 
-/// The name of the partition's directory, which is also how Kafka's messages name it.
+/// Formats the partition as `<topic>-<partition>`, as in directory names and Kafka's messages.
 impl fmt::Display for TopicPartition {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{}-{}", self.topic, self.partition)
@@ -66,12 +66,12 @@ impl FileKind {
         }
     }
 
-    /// Path of this kind of file for the segment (or snapshot) at `offset`.
+    /// Returns the path of this kind of file for the segment or snapshot at `offset`.
     pub(crate) fn path(self, directory: &Path, offset: i64) -> PathBuf {
         directory.join(format!("{offset:020}{}", self.suffix()))
     }
 
-    /// Offset and kind in a file name.
+    /// Parses the offset and kind from a file name.
     pub(crate) fn parse(name: &str) -> Option<(i64, FileKind)> {
         let kinds = FileKind::SEGMENT.into_iter().chain([FileKind::ProducerSnapshot]);
         for kind in kinds {
@@ -84,16 +84,16 @@ impl FileKind {
     }
 }
 
-/// The suffix of the directory that a log is copied to.
+/// The directory suffix of a future log.
 pub(crate) const FUTURE_SUFFIX: &str = "-future";
 /// Appended to the name of a file that will be removed soon.
 pub(crate) const DELETED_SUFFIX: &str = ".deleted";
 /// Appended to the name of a segment that compaction is writing.
 pub(crate) const CLEANED_SUFFIX: &str = ".cleaned";
-/// Appended to the name of a compacted segment that is about to take its place.
+/// Appended to the name of a compacted segment that is ready to be swapped in.
 pub(crate) const SWAP_SUFFIX: &str = ".swap";
 
-/// `path` with something appended to its last name.
+/// Appends `suffix` to the last component of `path`.
 pub(crate) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.file_name().unwrap_or_default().to_os_string();
     name.push(suffix);

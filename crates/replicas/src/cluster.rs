@@ -1,4 +1,5 @@
-//! The brokers of the cluster as partitions see them, and the partitions whose in-sync set is to change.
+//! Broker-wide state that partitions share: the cluster metadata and the queue of pending ISR
+//! changes.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -21,7 +22,7 @@ use crate::throttles::Throttles;
 /// A partition by topic id and index.
 pub(crate) type PartitionId = (Uuid, i32);
 
-/// The surroundings that all partitions of a broker share.
+/// The context shared by all partitions on a broker.
 pub(crate) struct Cluster {
     pub broker_id: i32,
     /// `replica.lag.time.max.ms`.
@@ -29,16 +30,17 @@ pub(crate) struct Cluster {
     pub throttles: Throttles,
     pub handovers: Handovers,
     pub failovers: Failovers,
-    /// Tiered storage, while it runs.
+    /// The tiered storage manager, if it is running.
     pub remote: ArcSwapOption<RemoteLogManager>,
-    /// Snapshots and the journal in the store, while they run.
+    /// The manager of snapshots and the journal in object storage, if it is running.
     pub log_store: ArcSwapOption<LogStoreManager>,
-    /// Replicas that have joined in-sync sets of this broker's partitions, and that have left them.
+    /// Numbers of replicas that have joined and left the ISRs of this broker's partitions.
     joined: AtomicU64,
     left: AtomicU64,
     clock: Arc<dyn Clock>,
     image: ArcSwap<MetadataImage>,
-    /// Partitions with a proposal that the controller has not decided. Bounded by the number of partitions.
+    /// Partitions with an ISR change that the controller has not decided yet. Bounded by the number
+    /// of partitions.
     proposing: Mutex<BTreeSet<PartitionId>>,
     proposed: Notify,
     log_start_raised: Notify,
@@ -54,7 +56,7 @@ impl fmt::Debug for Cluster {
 }
 
 impl Cluster {
-    /// A cluster without known brokers.
+    /// Creates a context with empty metadata.
     pub fn new(broker_id: i32, lag_max: Duration, clock: Arc<dyn Clock>) -> Self {
         Self {
             broker_id,
@@ -74,7 +76,7 @@ impl Cluster {
         }
     }
 
-    /// Takes the latest metadata over.
+    /// Installs a new metadata image.
     pub fn publish(&self, image: &Arc<MetadataImage>) {
         let before = self.image.swap(Arc::clone(image));
         if self.has_store() {
@@ -82,17 +84,18 @@ impl Cluster {
         }
     }
 
-    /// The latest metadata.
+    /// Returns the latest metadata image.
     pub fn image(&self) -> Guard<Arc<MetadataImage>> {
         self.image.load()
     }
 
-    /// True while the broker works with an object store.
+    /// Returns true if the broker uses object storage.
     pub fn has_store(&self) -> bool {
         self.log_store.load().is_some()
     }
 
-    /// Has the tasks that work with the store compared with the roles and settings of the partitions.
+    /// Asks the object storage managers to reconcile their tasks with the partitions' roles and
+    /// settings.
     pub fn review_duties(&self) {
         if let Some(remote) = &*self.remote.load() {
             remote.request_review();
@@ -102,18 +105,19 @@ impl Cluster {
         }
     }
 
-    /// Time for lags, which never steps.
+    /// Returns the monotonic time, for measuring replica lag.
     pub fn now(&self) -> Duration {
         self.clock.monotonic()
     }
 
-    /// Epoch of this broker's registration; −1 before the metadata has it.
+    /// Returns this broker's epoch, or -1 if its registration is not in the metadata yet.
     pub fn own_epoch(&self) -> i64 {
         self.image().broker(self.broker_id).map_or(-1, |broker| broker.epoch)
     }
 
-    /// True when a broker that fetched with `epoch` may be in sync: it is alive, stays, and is the process that the
-    /// controller knows. One that restarted may have lost records that it had not flushed (KIP-903).
+    /// Returns true if a broker that fetched with broker epoch `epoch` may join the ISR. It must be
+    /// unfenced, not shutting down, and registered with that epoch, because a restarted broker may
+    /// have lost unflushed records (KIP-903).
     pub fn may_join(&self, broker: i32, epoch: i64) -> bool {
         let image = self.image();
         image
@@ -121,23 +125,23 @@ impl Cluster {
             .is_some_and(|broker| broker.is_active() && (epoch == -1 || epoch == broker.epoch))
     }
 
-    /// True when a fetch comes from an earlier process of a broker than the metadata has.
+    /// Returns true if `epoch` is older than the broker's epoch in the metadata.
     pub fn is_former(&self, broker: i32, epoch: i64) -> bool {
         epoch != -1 && self.image().broker(broker).is_some_and(|broker| broker.epoch > epoch)
     }
 
-    /// Notes that a partition has a proposal for the controller.
+    /// Queues a partition that has an ISR change for the controller.
     pub fn propose(&self, partition: PartitionId) {
         self.proposing.lock().insert(partition);
         self.proposed.notify_one();
     }
 
-    /// The partitions with a proposal, once.
+    /// Dequeues all partitions with a pending ISR change.
     pub fn take_proposing(&self) -> BTreeSet<PartitionId> {
         std::mem::take(&mut self.proposing.lock())
     }
 
-    /// Counts a decided change of an in-sync set.
+    /// Updates the metrics for a committed ISR change.
     pub fn note_in_sync_change(&self, before: usize, after: usize) {
         let count = |counter: &AtomicU64, replicas: usize| {
             counter.fetch_add(replicas as u64, Ordering::Relaxed);
@@ -146,22 +150,23 @@ impl Cluster {
         count(&self.left, before.saturating_sub(after));
     }
 
-    /// Replicas that have joined in-sync sets, and that have left them.
+    /// Returns the numbers of replicas that have joined and left ISRs.
     pub fn in_sync_changes(&self) -> (u64, u64) {
         (self.joined.load(Ordering::Relaxed), self.left.load(Ordering::Relaxed))
     }
 
-    /// Waits until a partition has a proposal.
+    /// Waits until a partition proposes an ISR change.
     pub async fn proposed(&self) {
         self.proposed.notified().await;
     }
 
-    /// Notes that a follower has raised the start of its log as its leader did, and that no checkpoint has it yet.
+    /// Signals that a follower has advanced its log start offset to match its leader, and that the
+    /// offset needs to be checkpointed.
     pub fn note_raised_log_start(&self) {
         self.log_start_raised.notify_one();
     }
 
-    /// Waits until a follower has raised the start of its log.
+    /// Waits until a follower advances its log start offset.
     pub async fn log_start_raised(&self) {
         self.log_start_raised.notified().await;
     }

@@ -1,34 +1,36 @@
-//! Leaderships that have just come to this broker, and records that it has just deleted.
+//! Shortens followers' fetch waits after this broker becomes a leader or deletes records.
 //!
-//! Nothing commits before the followers in sync have fetched from the new leader, and their fetches of other partitions
-//! may be waiting here for records. Those are answered at once, so that the followers ask for the new partitions too. So
-//! do they learn of deleted records, which are deleted everywhere before the request is answered.
+//! Nothing commits until the in-sync followers have fetched from a new leader, but their fetchers
+//! may be blocked in a long poll here for other partitions. Those fetches are completed
+//! immediately, so that the next request includes the new partitions. The same mechanism speeds up
+//! DeleteRecords, which must reach all replicas before it completes.
 
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// Time within which every follower knows of it.
+/// Time within which every follower is expected to learn of a change.
 const SETTLING: Duration = Duration::from_secs(1);
 
-/// Longest wait of a follower's fetch meanwhile.
+/// Maximum wait of a follower's fetch during that time.
 const SETTLING_WAIT: Duration = Duration::from_millis(20);
 
 #[derive(Debug, Default)]
 pub(crate) struct Handovers {
-    /// The end of settling, on the monotonic clock.
+    /// The monotonic time at which the settling period ends.
     settled_at: Mutex<Duration>,
     began: Notify,
 }
 
 impl Handovers {
-    /// Notes that this broker leads a partition from now on that others replicate, or that it has deleted records there.
+    /// Starts a settling period because this broker became the leader of a replicated partition or
+    /// deleted records from it.
     pub fn note(&self, now: Duration) {
         *self.settled_at.lock() = now + SETTLING;
     }
 
-    /// Has the waiting fetches of followers answered.
+    /// Completes the followers' waiting fetches during a settling period.
     pub fn announce(&self, now: Duration) {
         if self.is_settling(now) {
             self.began.notify_waiters();
@@ -40,7 +42,7 @@ impl Handovers {
         self.began.notified().await;
     }
 
-    /// The longest time for which a follower's fetch may wait; `None` for as long as it asks.
+    /// Returns the limit on a follower's fetch wait, or `None` if the requested wait applies.
     pub fn wait_max(&self, now: Duration) -> Option<Duration> {
         self.is_settling(now).then_some(SETTLING_WAIT)
     }

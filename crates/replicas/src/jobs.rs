@@ -1,4 +1,5 @@
-//! The background jobs on local logs, as the job monitor lists them. Their subjects are partitions, unless noted otherwise.
+//! Job monitor entries for background work on local logs. Failures are tracked per partition unless
+//! noted otherwise.
 
 use std::time::Duration;
 
@@ -80,10 +81,10 @@ pub(crate) const FETCH: JobKind = JobKind {
 pub(crate) struct LogJobs {
     pub creation: Job,
     pub opening: Job,
-    /// Subjects are partitions, and the paths of deleted logs.
+    /// Tracked per partition and per path of a deleted log.
     pub deletion: Job,
     pub retention: Job,
-    /// Subjects are the checkpoints of each directory.
+    /// Tracked per checkpoint in each directory.
     pub checkpoint: Job,
     pub moves: Job,
     pub flush: Job,
@@ -102,7 +103,7 @@ impl LogJobs {
         }
     }
 
-    /// Withdraws the failures of a partition that this broker no longer hosts.
+    /// Clears the failures of a partition that this broker no longer hosts.
     pub fn forget(&self, partition: &ottla_log::TopicPartition) {
         for job in [&self.creation, &self.deletion, &self.retention, &self.moves, &self.flush] {
             job.succeeded(partition);

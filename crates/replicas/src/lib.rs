@@ -1,20 +1,23 @@
-//! The replicas of a node, on its log directories.
+//! The replicas that a broker hosts in its log directories.
 //!
-//! The metadata alone decides which replicas there are; [`ReplicaManager`] follows it. A [`Partition`]
-//! appends and reads records, and knows nothing of requests and connections.
+//! The cluster metadata determines which replicas exist, and [`ReplicaManager`] reconciles the
+//! local state with it. A [`Partition`] appends and reads records and knows nothing about requests
+//! or connections.
 //!
 //! # Layout
-//! - [`partition`]: one partition: its log, its leadership, the progress of its replicas
-//! - [`replica_manager`]: all partitions of this node: creation, deletion, failed directories, moves between them
+//! - [`partition`]: one partition's log, leadership and replica progress
+//! - [`replica_manager`]: partition creation and deletion, directory failures, and moves between
+//!   directories
 //! - [`fetch_session`]: incremental fetch sessions (KIP-227)
-//! - [`fetchers`]: copy the records of partitions that other brokers lead
-//! - [`cluster`]: the other brokers as partitions see them; `handovers`: leaderships that have just come
-//! - `remote`: tiered storage: copies segments to an object store, and reads them
-//! - `log_store`: snapshots of partitions in that store, and the journal of diskless topics
-//! - `throttles`: limits on what brokers copy from each other
-//! - [`waiters`]: long polls and `acks=all`, woken by appends
-//! - [`cleaner`]: compacts logs
-//! - `fixture`: partitions on a disk in memory, for tests
+//! - [`fetchers`]: replication from other brokers
+//! - [`cluster`]: broker-wide state that partitions share
+//! - `handovers`: shorter fetch waits after a leader change
+//! - `remote`: tiered storage, which copies segments to object storage and reads them back
+//! - `log_store`: partition snapshots in object storage, and the journal of diskless topics
+//! - `throttles`: replication quotas
+//! - [`waiters`]: wakes long polls and `acks=all` requests
+//! - [`cleaner`]: log compaction
+//! - `fixture`: test fixtures on an in-memory disk
 
 mod cleaner;
 mod cluster;

@@ -1,7 +1,7 @@
-//! Limits on what brokers copy from each other while replicas move: `leader.replication.throttled.rate`,
-//! `follower.replication.throttled.rate`, and the replicas of each topic that they hold for.
+//! Replication throttles for reassignments: `leader.replication.throttled.rate`,
+//! `follower.replication.throttled.rate`, and the replicas to which they apply.
 //!
-//! Replicas in sync are never held back: they would leave the in-sync set.
+//! In-sync replicas are never throttled, because they would drop out of the ISR.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -11,10 +11,11 @@ use ottla_metadata::MetadataImage;
 use ottla_metadata::config::BrokerValues;
 use parking_lot::{Mutex, RwLock};
 
-/// Traffic that may run ahead of its rate. Without it each response would be followed by a pause.
+/// How far traffic may run ahead of the rate. Without a burst allowance, every response would be
+/// followed by a delay.
 const BURST: Duration = Duration::from_secs(1);
 
-/// Pause before another look while the rate is 0.
+/// Delay before checking again while the rate is 0.
 const STOPPED: Duration = Duration::from_secs(1);
 
 /// No rate is set.
@@ -23,7 +24,7 @@ const NO_LIMIT: i64 = i64::MAX;
 const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
 const FOLLOWER_REPLICAS: &str = "follower.replication.throttled.replicas";
 
-/// The limits of a broker.
+/// A broker's replication throttles.
 #[derive(Debug, Default)]
 pub(crate) struct Throttles {
     /// Limit on records sent to followers.
@@ -32,18 +33,18 @@ pub(crate) struct Throttles {
     pub follower: Throttle,
 }
 
-/// One limit.
+/// The throttle for one direction.
 #[derive(Debug)]
 pub(crate) struct Throttle {
-    /// False in most clusters: no replica is named.
+    /// True if any replica is throttled, which is rare.
     is_used: AtomicBool,
     bytes_per_second_max: AtomicI64,
     by_topic: RwLock<HashMap<String, Throttled>>,
-    /// The time at which the bytes so far keep to the rate.
+    /// The monotonic time at which the bytes transferred so far are within the rate.
     paid_until: Mutex<Duration>,
 }
 
-/// Partitions of a topic whose replicas here are limited.
+/// The partitions of a topic that are throttled on this broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Throttled {
     All,
@@ -58,7 +59,7 @@ impl Throttles {
         self.follower.set_rate(rate("follower.replication.throttled.rate"));
     }
 
-    /// Applies the configuration of a topic, as far as it names replicas of this broker.
+    /// Applies a topic's throttled replica lists to this broker.
     pub fn configure_topic(&self, image: &MetadataImage, topic: &str, broker_id: i32) {
         let own = image.configs.topic(topic);
         let named = |key: &str| own.and_then(|own| own.get(key)).map(String::as_str);
@@ -79,7 +80,8 @@ impl Default for Throttle {
 }
 
 impl Throttle {
-    /// The time for which the next bytes of a partition have to wait. `None` if they may go.
+    /// Returns how long a partition must wait before transferring more, or `None` if it can
+    /// proceed.
     pub fn wait(&self, topic: &str, partition: i32, now: Duration) -> Option<Duration> {
         if !self.holds_for(topic, partition) {
             return None;
@@ -94,7 +96,7 @@ impl Throttle {
         }
     }
 
-    /// Notes bytes of a partition that have gone.
+    /// Charges bytes transferred for a partition.
     pub fn spend(&self, topic: &str, partition: i32, bytes: usize, now: Duration) {
         let rate = self.bytes_per_second_max.load(Ordering::Relaxed);
         if matches!(rate, 0 | NO_LIMIT) || !self.holds_for(topic, partition) {
@@ -117,7 +119,7 @@ impl Throttle {
         if self.bytes_per_second_max.swap(bytes_per_second_max, Ordering::Relaxed)
             != bytes_per_second_max
         {
-            // What went at the old rate is no debt at the new one.
+            // Do not carry over debt from the old rate.
             *self.paid_until.lock() = Duration::ZERO;
         }
     }
@@ -137,7 +139,8 @@ impl Throttle {
 }
 
 impl Throttled {
-    /// Reads `*`, or a list of `partition:broker`. `None` if it names no replica of this broker.
+    /// Parses `*` or a list of `partition:broker` pairs. Returns `None` if no replica on this
+    /// broker is listed.
     fn read(text: &str, broker_id: i32) -> Option<Self> {
         if text.trim() == "*" {
             return Some(Self::All);

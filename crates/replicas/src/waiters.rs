@@ -1,8 +1,9 @@
-//! Wakes requests that wait for a partition: long polls for bytes, `acks=all` for the high watermark.
+//! Wakes requests that wait on a partition, such as long polls waiting for data and `acks=all`
+//! requests waiting for the high watermark.
 //!
-//! A waiter joins the waiters of each of its partitions, checks once more what it waits for, and then
-//! sleeps; so a change in between is not missed. Nothing polls. Without waiters an append costs one
-//! atomic load.
+//! A waiter registers with each of its partitions, rechecks its condition, and then sleeps, so it
+//! cannot miss a concurrent change. There is no polling. If there are no waiters, an append costs
+//! one atomic load.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
@@ -10,10 +11,10 @@ use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// More bytes than any waiter can be missing.
+/// A byte count large enough to wake any waiter.
 pub const ENOUGH: i64 = 1 << 40;
 
-/// One sleeper, interested in any number of partitions.
+/// A waiting request, which can register with any number of partitions.
 #[derive(Clone, Debug)]
 pub struct Waiter(Arc<Sleeper>);
 
@@ -25,20 +26,20 @@ struct Sleeper {
 }
 
 impl Waiter {
-    /// A waiter that sleeps until `bytes_missing` bytes have become readable.
+    /// Creates a waiter that sleeps until `bytes_missing` bytes have become readable.
     #[must_use]
     pub fn for_bytes(bytes_missing: i64) -> Self {
         let bytes_missing = AtomicI64::new(bytes_missing);
         Self(Arc::new(Sleeper { bytes_missing, notify: Notify::new() }))
     }
 
-    /// A waiter that sleeps until something it waits for is committed.
+    /// Creates a waiter that sleeps until an offset that it registered for is committed.
     #[must_use]
     pub fn for_commit() -> Self {
         Self::for_bytes(0)
     }
 
-    /// Sleeps until woken. A wake-up that came first is not lost.
+    /// Sleeps until woken. A wakeup that arrives before this call is not lost.
     pub async fn woken(&self) {
         self.0.notify.notified().await;
     }
@@ -61,7 +62,7 @@ impl Waiter {
 pub enum Until {
     /// More bytes can be read.
     Bytes,
-    /// More bytes are in the log, committed or not: for followers.
+    /// More bytes have been appended, whether or not they are committed. Used by followers.
     Appended,
     /// The high watermark has reached this offset.
     Committed(i64),
@@ -95,7 +96,7 @@ impl Waiters {
         Registration { waiters: Arc::clone(self), id }
     }
 
-    /// `bytes` more bytes can be read.
+    /// Signals that `bytes` more bytes are readable.
     pub(crate) fn readable(&self, bytes: i64) {
         self.each(|entry| {
             if entry.until == Until::Bytes {
@@ -104,7 +105,7 @@ impl Waiters {
         });
     }
 
-    /// `bytes` more bytes are in the log.
+    /// Signals that `bytes` more bytes have been appended.
     pub(crate) fn appended(&self, bytes: i64) {
         self.each(|entry| {
             if entry.until == Until::Appended {
@@ -113,7 +114,7 @@ impl Waiters {
         });
     }
 
-    /// The high watermark is now `high_watermark`.
+    /// Signals a new high watermark.
     pub fn committed(&self, high_watermark: i64) {
         self.each(|entry| {
             if matches!(entry.until, Until::Committed(offset) if offset <= high_watermark) {
@@ -122,7 +123,7 @@ impl Waiters {
         });
     }
 
-    /// The low watermark is now `low_watermark`.
+    /// Signals a new low watermark.
     pub fn deleted(&self, low_watermark: i64) {
         self.each(|entry| {
             if matches!(entry.until, Until::Deleted(offset) if offset <= low_watermark) {
@@ -131,18 +132,18 @@ impl Waiters {
         });
     }
 
-    /// Wakes every waiter after a change that concerns all: leadership, deletion, a failed disk.
+    /// Wakes all waiters, for example after a leader change, deletion or disk failure.
     pub fn changed(&self) {
         self.each(|entry| entry.waiter.wake());
     }
 
-    /// The number of waiters.
+    /// Returns the number of waiters.
     #[must_use]
     pub fn len(&self) -> usize {
         self.count.load(Ordering::SeqCst)
     }
 
-    /// True without waiters.
+    /// Returns true if there are no waiters.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
@@ -155,7 +156,7 @@ impl Waiters {
     }
 }
 
-/// Keeps a waiter among the waiters of one partition.
+/// Keeps a waiter registered with one partition until it is dropped.
 #[derive(Debug)]
 pub struct Registration {
     waiters: Arc<Waiters>,

@@ -1,7 +1,19 @@
-//! Fencing the journal of a former leader.
+//! Fences the journal of a previous leader.
 //!
-//! A fence counts when every number before it is taken, and the journal's start has not passed it after it was
-//! written. The former leader then reads it before it acknowledges anything more.
+//! The new leader conditionally writes a fence at an unused sequence number in the old leader's
+//! journal. The fence lists the partitions being taken over and the ranks of their new leaders. The
+//! old leader cannot move past that number without reading the fence, so it acknowledges nothing
+//! more for those partitions. Everything it acknowledged earlier is in a snapshot or at a lower
+//! number.
+//!
+//! A fence is valid under two conditions. First, every lower number must be taken, so that the old
+//! leader cannot add records that the new leader does not see. A busy writer may keep winning the
+//! race for the next number, so the fence is placed progressively further ahead, and is then
+//! written again at the first gap before that position.
+//!
+//! Second, the journal's start marker, read after the fence is written, must not be past the fence.
+//! Otherwise, the number may have been free only because the writer had already used and trimmed
+//! it.
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -15,10 +27,11 @@ use crate::rebuild::Tail;
 use crate::snapshot::{Manifest, Rank};
 use crate::storage::LogStore;
 
-/// Farthest that a fence is placed ahead of a busy writer.
+/// Maximum distance that a fence is placed ahead of a busy writer.
 const AHEAD_MAX: u64 = 1 << 12;
 
-/// The readers of other brokers' journals. Take-overs share fences and indexes, until the last one has ended.
+/// State for reading other brokers' journals. Concurrent failovers share fences and cached indexes
+/// until the last of them completes.
 #[derive(Debug, Default)]
 pub(crate) struct Takers {
     /// Ticket and rank of each new leader.
@@ -27,10 +40,10 @@ pub(crate) struct Takers {
     pub(super) rebuilds: Rebuilds,
 }
 
-/// A journal that is being taken from.
+/// A journal from which partitions are being recovered.
 #[derive(Debug, Default)]
 struct Fenced {
-    /// Number of the last fence, and the tickets of the leaders that it names.
+    /// The sequence number of the latest fence and the tickets of the leaders that it lists.
     fence: Option<(u64, Vec<u64>)>,
     start: u64,
     fronts: Fronts,
@@ -53,8 +66,9 @@ impl Takers {
 }
 
 impl LogStore {
-    /// Ends the claim of a manifest, and returns its tail. That has every acknowledged record unless the manifest has
-    /// been replaced.
+    /// Fences the journal that a manifest claims and returns the records after the snapshot.
+    /// Together they contain every acknowledged record, unless the manifest has since been
+    /// replaced.
     pub(crate) async fn fenced_tail(
         &self,
         key: PartitionKey,
@@ -86,7 +100,8 @@ impl LogStore {
         self.tail(key, manifest, claim, fenced.start..number, &mut fenced.fronts).await
     }
 
-    /// Writes a fence at the first free number from `first` on, and returns that.
+    /// Writes a fence at the first free sequence number at or after `first`, and returns that
+    /// number.
     async fn place(&self, id: JournalId, first: u64, fence: Bytes) -> Result<u64> {
         let start = self.list_journal(&id.starts()).await?.start();
         let listing = self.list_journal_from(id, start.max(first)).await?;
@@ -102,7 +117,7 @@ impl LogStore {
             }
         }
         if ahead > 1 {
-            // The writer cannot get past the fence ahead, so this race ends.
+            // The gap before the first fence is finite, so this race with the writer terminates.
             let listing = self.list_journal_from(id, free).await?;
             for gap in (free + 1).max(listing.start())..free + ahead {
                 if !listing.objects.contains(&gap)

@@ -1,4 +1,4 @@
-//! The records of a journal's next object, read from the logs.
+//! Reads the records for the next journal object from the local logs.
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -12,22 +12,23 @@ use crate::lineage::end_in_epoch;
 use crate::seams::{Journaled, LeaderLog};
 use crate::storage::locked;
 
-/// The outcome of a member's turn.
+/// The result of reading one member's log.
 #[derive(Debug)]
 pub(super) enum Gathered {
-    /// The store lacks nothing, or the leadership is over.
+    /// There is nothing to upload, or leadership has ended.
     Nothing,
     Share(Share),
-    /// Only a snapshot can go on: the records cannot be read, or the member waits for one.
+    /// The member cannot continue without a snapshot, because its records are unreadable or it is
+    /// already waiting for one.
     NeedsSnapshot,
 }
 
-/// The part of one member in an object.
+/// One member's contribution to a journal object.
 #[derive(Debug)]
 pub(super) struct Share {
     chunk: Chunk,
     log_start: i64,
-    /// The log has no more.
+    /// True if the log has no further records to upload.
     pub(super) is_all: bool,
 }
 
@@ -38,8 +39,8 @@ impl Share {
     }
 }
 
-/// Reads about `bytes_max` from the logs, in equal shares where they have more. Members without room get no outcome.
-/// Blocks.
+/// Reads about `bytes_max` bytes from the logs, dividing the space equally if they have more.
+/// Members that do not fit are omitted from the result. Blocks on disk I/O.
 pub(super) fn gather<L: LeaderLog>(
     turns: Vec<(Turn, Arc<L>)>,
     bytes_max: usize,
@@ -55,7 +56,8 @@ pub(super) fn gather<L: LeaderLog>(
         let share = found.and_then(|found| {
             let Some((mut batches, log_start)) = found else { return Ok(None) };
             let chunk = batches.read(share_bytes);
-            // A follower truncates, so the bytes were the leader's only if it still leads.
+            // A follower may truncate its log, so the bytes are valid only if this broker is still
+            // the leader.
             locked(log.as_ref(), |_| Ok(()))?;
             Ok(Some(Share { chunk: chunk?, log_start, is_all: batches.is_done() }))
         });
@@ -67,7 +69,8 @@ pub(super) fn gather<L: LeaderLog>(
             Ok(None) | Err(Error::Over) => Gathered::Nothing,
             Err(Error::Contended) => Gathered::NeedsSnapshot,
             Err(error) => {
-                tracing::warn!(partition = %turn.key, %error, "cannot read records for the journal: they wait for a snapshot");
+                tracing::warn!(partition = %turn.key, %error, "cannot read records for the journal: they will be uploaded with the next \
+                     snapshot");
                 Gathered::NeedsSnapshot
             }
         };
@@ -76,7 +79,8 @@ pub(super) fn gather<L: LeaderLog>(
     outcomes
 }
 
-/// The batches that the store lacks, and the log start. [`Error::Contended`] when the journal cannot take them.
+/// Returns the batches that have not been uploaded, and the log start offset. Returns
+/// [`Error::Contended`] if a snapshot is needed first.
 fn find(turn: &Turn, log: &impl LeaderLog) -> Result<Option<(Batches, i64)>> {
     locked(log, |log| {
         let (stored, end) = (turn.stored, end_in_epoch(log, turn.leader_epoch));
@@ -91,7 +95,8 @@ fn find(turn: &Turn, log: &impl LeaderLog) -> Result<Option<(Batches, i64)>> {
     })
 }
 
-/// The largest share with which all fit: what the small ones leave goes to the others.
+/// Returns the largest per-member limit at which everything fits. Space that small members do not
+/// use goes to the others.
 fn share_bytes(mut sizes: Vec<usize>, bytes_max: usize) -> usize {
     sizes.sort_unstable();
     let mut left = bytes_max;
@@ -105,7 +110,7 @@ fn share_bytes(mut sizes: Vec<usize>, bytes_max: usize) -> usize {
     bytes_max
 }
 
-/// The object with these shares.
+/// Encodes a journal object from the members' shares.
 pub(super) fn encode(shares: &[(Turn, Share)], time_ms: i64) -> Bytes {
     let mut position = 0;
     let entry = |(turn, share): &(Turn, Share)| {

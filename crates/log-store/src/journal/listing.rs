@@ -1,4 +1,4 @@
-//! The objects of a journal, and its start.
+//! Lists a journal's objects and start markers.
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
@@ -8,12 +8,12 @@ use crate::error::Result;
 use crate::keys::{JournalId, JournalName};
 use crate::storage::LogStore;
 
-/// The numbers in the folder of a journal.
+/// The sequence numbers found under a journal's prefix.
 #[derive(Debug, Default)]
 pub(crate) struct Listing {
     pub(super) objects: BTreeSet<u64>,
     starts: BTreeSet<u64>,
-    /// Time of the last write, by the store's clock.
+    /// Time of the last write, according to the object store's clock.
     pub(crate) modified_ms: i64,
 }
 
@@ -26,12 +26,13 @@ impl Listing {
         self.modified_ms = self.modified_ms.max(object.modified_ms);
     }
 
-    /// The writer has passed all numbers before this one, and snapshots cover their records.
+    /// Returns the journal's start. The writer has passed all lower numbers, and snapshots cover
+    /// their records.
     pub(crate) fn start(&self) -> u64 {
         self.starts.last().copied().unwrap_or(0)
     }
 
-    /// Keys of the objects and starts before a number.
+    /// Returns the keys of the objects and start markers below `number`.
     pub(crate) fn keys_before(&self, id: JournalId, number: u64) -> Vec<String> {
         let objects = self.objects.range(..number).map(|number| id.object(*number));
         objects.chain(self.starts.range(..number).map(|number| id.start(*number))).collect()
@@ -39,7 +40,7 @@ impl Listing {
 }
 
 impl LogStore {
-    /// Lists a journal's folder, or the part of it with a longer prefix.
+    /// Lists the journal keys that begin with `prefix`.
     pub(super) async fn list_journal(&self, prefix: &str) -> Result<Listing> {
         let mut listing = Listing::default();
         for object in self.list(prefix).await? {
@@ -50,7 +51,8 @@ impl LogStore {
         Ok(listing)
     }
 
-    /// Raises the start of a journal, then deletes the listed objects before it. Returns their number.
+    /// Advances a journal's start marker and then deletes the listed objects below it. Returns how
+    /// many were deleted.
     pub(crate) async fn cut_journal(
         &self,
         id: JournalId,
@@ -63,7 +65,8 @@ impl LogStore {
         self.delete(listing.keys_before(id, start.max(listing.start()))).await
     }
 
-    /// The number after the last listed object with entries, and at least the start. The writer has got that far.
+    /// Returns a sequence number that the writer is known to have reached: the number after the
+    /// last listed object with entries, or else the journal's start.
     pub(crate) async fn written_end(&self, id: JournalId, listing: &Listing) -> Result<u64> {
         let numbers: Vec<u64> = listing.objects.range(listing.start()..).copied().collect();
         for number in numbers.into_iter().rev() {

@@ -1,4 +1,13 @@
-//! Pure. The partitions that claim a journal, and the objects that they pin.
+//! Tracks a journal's members, which are the partitions that claim it, and the objects that they
+//! pin. This module performs no I/O.
+//!
+//! A member starts as `Waiting` and becomes `Active` once it has committed a manifest that claims
+//! the journal. Only active members upload and acknowledge records. A member joins before it writes
+//! that manifest, so a fence that arrives in between is not missed. `Fenced` is final for that
+//! leader.
+//!
+//! A member pins each object that contains its entries from before the upload until a snapshot
+//! covers them. Pins outlive the leader, because the next leader still needs those objects.
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
@@ -11,13 +20,13 @@ use crate::snapshot::Rank;
 #[derive(Debug)]
 pub(super) struct Members<L> {
     pub(super) by_key: BTreeMap<PartitionKey, Member<L>>,
-    /// Members that may have something to upload, those first that have waited longest.
+    /// Members that may have something to upload, in FIFO order.
     queue: VecDeque<PartitionKey>,
-    /// The first number whose content is unknown.
+    /// The first sequence number whose contents the writer does not know.
     pub(super) next: u64,
-    /// True from the making of an object until its number is passed.
+    /// True from when an object is built until the writer moves past its sequence number.
     pub(super) is_in_flight: bool,
-    /// Bytes of all objects so far.
+    /// Total size of the objects written so far.
     pub(super) written_bytes: u64,
 }
 
@@ -29,18 +38,18 @@ pub(super) struct Member<L> {
     /// `None` once its leader is dropped.
     pub(super) log: Option<Arc<L>>,
     pub(super) phase: Phase,
-    /// In the store for certain.
+    /// The offsets confirmed to be in object storage.
     pub(super) stored: Journaled,
-    /// In the store, or in flight.
+    /// The offsets that are in object storage or in flight.
     sent: Journaled,
     pub(super) pin: Option<Pin>,
-    /// Calls of `wake` so far, while it is in the queue.
+    /// Counts calls to `wake` while the member is queued. `None` if it is not queued.
     wakes: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
-    /// Needs a manifest that claims the journal from this number or a later one.
+    /// The member must commit a manifest that claims the journal from `since` or a later number.
     Waiting {
         since: u64,
     },
@@ -50,28 +59,28 @@ pub(super) enum Phase {
     },
 }
 
-/// The objects whose entries no snapshot is known to cover.
+/// The range of objects with entries that are not known to be covered by a snapshot.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pin {
     pub(super) first: u64,
     pub(super) last: u64,
-    /// Bytes of the objects before the first.
+    /// Total size of the objects before `first`.
     pub(super) bytes_before: u64,
-    /// Trims that found the claim in the store after its leader had left.
+    /// Number of trims that found the claim still in place after its leader had left.
     pub(super) trims: u32,
 }
 
-/// The place of a partition in the journal when a snapshot begins.
+/// A partition's position in the journal at the start of a snapshot.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Seat {
-    /// The number to claim.
+    /// The first sequence number to claim.
     pub(crate) first: u64,
-    /// Nothing is journaled until the snapshot is written.
+    /// True if nothing is uploaded for the partition until the snapshot is committed.
     pub(crate) is_waiting: bool,
     pub(crate) pins_objects: bool,
 }
 
-/// A member as an upload found it in the queue.
+/// The state of a queued member at the start of an upload.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Turn {
     pub(super) key: PartitionKey,
@@ -83,7 +92,7 @@ pub(super) struct Turn {
 }
 
 impl<L> Member<L> {
-    /// The log, while its leader may still write to the journal.
+    /// Returns the log if its leader may still write to the journal.
     pub(super) fn live_log(&self) -> Option<&Arc<L>> {
         self.log.as_ref().filter(|_| !matches!(self.phase, Phase::Fenced { .. }))
     }
@@ -95,7 +104,8 @@ impl<L> Members<L> {
         Self { by_key, queue, next: 0, is_in_flight: false, written_bytes: 0 }
     }
 
-    /// Adds a leader unless it is a member. The pin of the one before stays until a snapshot replaces its claim.
+    /// Adds a leader if it is not a member yet. The previous leader's pin remains until a snapshot
+    /// replaces its claim.
     pub(super) fn seat(
         &mut self,
         key: PartitionKey,
@@ -123,7 +133,7 @@ impl<L> Members<L> {
         Ok(Seat { first, is_waiting, pins_objects: member.pin.is_some() })
     }
 
-    /// Takes note of a committed manifest that claims the journal from `first` on.
+    /// Records a committed manifest that claims the journal starting at `first`.
     pub(super) fn cover(
         &mut self,
         key: PartitionKey,
@@ -159,7 +169,7 @@ impl<L> Members<L> {
         }
     }
 
-    /// True when the partition was not in the queue.
+    /// Queues a partition for upload. Returns true if it was not already queued.
     pub(super) fn wake(&mut self, key: PartitionKey) -> bool {
         let Some(member) = self.by_key.get_mut(&key) else { return false };
         let is_new = member.wakes.replace(member.wakes.map_or(0, |wakes| wakes + 1)).is_none();
@@ -173,7 +183,8 @@ impl<L> Members<L> {
         self.is_in_flight || !self.queue.is_empty()
     }
 
-    /// The queue. Members stay in it until [`Members::served`], so a dropped upload forgets none.
+    /// Returns the queued members. They stay queued until [`Members::served`], so a canceled upload
+    /// loses none of them.
     pub(super) fn turns(&mut self) -> Vec<(Turn, Arc<L>)> {
         let mut turns = Vec::new();
         self.queue.retain(|key| {
@@ -191,13 +202,13 @@ impl<L> Members<L> {
         turns
     }
 
-    /// The member of a turn, if it still writes to the journal.
+    /// Returns the member for `turn` if it is still active.
     pub(super) fn active(&mut self, turn: &Turn) -> Option<&mut Member<L>> {
         let member = self.unfenced(turn.key, turn.ticket).ok();
         member.filter(|member| member.phase == Phase::Active && member.log.is_some())
     }
 
-    /// Pins the next object for an entry. False when the entry must be left out.
+    /// Pins the next object for an entry. Returns false if the entry must be omitted.
     pub(super) fn send(&mut self, turn: &Turn, sent: Journaled) -> bool {
         let (last, bytes_before) = (self.next, self.written_bytes);
         let Some(member) = self.active(turn) else { return false };
@@ -206,7 +217,7 @@ impl<L> Members<L> {
         true
     }
 
-    /// Takes members out of the queue, and puts those at its end that are not done or were woken since.
+    /// Dequeues members, and requeues any that have more to upload or were woken in the meantime.
     pub(super) fn served(&mut self, turns: impl Iterator<Item = (Turn, bool)>) {
         let mut again = Vec::new();
         for (turn, is_done) in turns {
@@ -221,7 +232,7 @@ impl<L> Members<L> {
         }
     }
 
-    /// Ends the claims that a fence outranks, and returns their logs.
+    /// Fences the members that the listed leaders outrank, and returns their logs.
     pub(super) fn fence(&mut self, fenced: &[(PartitionKey, Rank)]) -> Vec<Arc<L>> {
         let end_claim = |(key, rank): &(PartitionKey, Rank)| {
             let member = self.by_key.get_mut(key).filter(|member| member.rank < *rank)?;
@@ -232,14 +243,16 @@ impl<L> Members<L> {
         fenced.iter().filter_map(end_claim).collect()
     }
 
-    /// Has all members prove by a manifest that they still lead: the writer may have missed a fence.
+    /// Requires every member to prove its leadership by committing a new manifest, because the
+    /// writer may have missed a fence.
     pub(super) fn doubt_all(&mut self) {
         for member in self.by_key.values_mut().filter(|member| member.live_log().is_some()) {
             member.phase = Phase::Waiting { since: self.next };
         }
     }
 
-    /// Forgets the members that have left nothing, and returns the first number that is still needed.
+    /// Removes departed members that pin nothing, and returns the first sequence number that is
+    /// still needed.
     pub(super) fn first_needed(&mut self) -> u64 {
         self.by_key.retain(|_, it| it.log.is_some() || it.pin.is_some() || it.wakes.is_some());
         let pins = self.by_key.values().filter_map(|member| member.pin);

@@ -1,12 +1,28 @@
-//! The journal of a broker: numbered objects, each written once by the broker or, as a fence, by another.
+//! The journal of diskless topics: a sequence of numbered objects for each broker and broker epoch.
 //!
-//! The broker learns the content of every number before it goes on to the next, so it cannot pass a fence unread. It
-//! announces a start before it deletes: a fence below the start may have been written after the broker passed it.
+//! Each object is written once, with a conditional write. It contains either the broker's new
+//! batches for its diskless partitions or a fence written by another broker. Records are
+//! acknowledged only after the object that contains them has been written.
+//!
+//! The broker learns the contents of each sequence number before it moves to the next: either its
+//! own write succeeds, or it reads the object that was already there. It therefore cannot pass a
+//! fence without reading it. The fenced partitions stop acknowledging records, while the broker's
+//! other partitions continue.
+//!
+//! Deleting an object makes its number available again, so a late fence could succeed at a number
+//! that the broker has already passed. To prevent this, a start marker is written before any
+//! deletion, and a fence below the start is invalid. Conversely, every number between the start and
+//! a valid fence has been written, so a missing object in that range means data loss.
 //!
 //! # Layout
-//! - `object`: the format; `listing`: the objects of a journal and its start; `reading`: one partition's entries
-//! - `members`: the partitions that claim the journal; `upload`: the next object; `gather`: its records
-//! - `trim`: deleting what snapshots cover; `fence`: stopping another broker
+//! - `object`: the object format
+//! - `listing`: lists objects and start markers
+//! - `reading`: reads one partition's entries
+//! - `members`: the partitions that claim the journal
+//! - `upload`: writes the next object
+//! - `gather`: reads its records from the logs
+//! - `trim`: deletes objects that snapshots cover
+//! - `fence`: fences another broker
 mod fence;
 mod gather;
 mod listing;

@@ -1,4 +1,5 @@
-//! Pure. An object of a journal: an index in a frame, then the batches of its entries one after the other.
+//! The format of a journal object: a framed index followed by the concatenated batches of its
+//! entries. This module performs no I/O.
 use std::ops::Range;
 
 use bytes::{BufMut, Bytes};
@@ -10,25 +11,26 @@ use crate::snapshot::Rank;
 
 pub(crate) const MAGIC: &[u8; 4] = b"OTWL";
 
-/// The front of an object. It has entries, or is a fence.
+/// The index at the start of an object. An object either has entries or is a fence.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Index {
     pub(super) time_ms: i64,
-    /// By partition.
+    /// Sorted by partition.
     pub(super) entries: Vec<Entry>,
-    /// Partitions with their new leaders: the claims of earlier ones end here.
+    /// Fenced partitions and the ranks of their new leaders. Claims of lower-ranked leaders end at
+    /// this object.
     pub(super) fenced: Vec<(PartitionKey, Rank)>,
 }
 
-/// The batches of one partition. There are none when only the log start has moved.
+/// Describes one partition's batches. An entry has no batches if only the log start offset changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Entry {
     pub(super) partition: PartitionKey,
-    /// Epoch of the claim.
+    /// Leader epoch of the claim.
     pub(super) leader_epoch: i32,
     pub(super) log_start: i64,
     pub(super) offsets: Range<i64>,
-    /// Counted from the end of the index.
+    /// Byte position relative to the end of the index.
     pub(super) position: u64,
     pub(super) bytes: usize,
     pub(super) crc: u32,
@@ -82,7 +84,7 @@ impl Index {
     }
 }
 
-/// Readers add lengths to a position, which cannot overflow below `i64::MAX`.
+/// Reads a position. Limiting it to `i64::MAX` ensures that adding a length cannot overflow.
 fn position(reader: &mut Reader<'_>) -> Result<u64, Flaw> {
     u64::try_from(reader.i64()?).map_err(|_| Flaw::Damaged("a position is negative".to_owned()))
 }

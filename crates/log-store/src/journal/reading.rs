@@ -1,4 +1,9 @@
-//! The entries of one partition in a journal.
+//! Reads one partition's entries from a journal.
+//!
+//! A missing or corrupt object may have contained acknowledged records. If a later object has
+//! records for the partition, any loss shows up as an offset gap when they are appended. Otherwise,
+//! loss cannot be ruled out, so failover stops until an operator restores the object or replaces it
+//! with an empty object.
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::pin::pin;
@@ -18,11 +23,12 @@ use crate::rebuild::{Source, Tail};
 use crate::snapshot::{Claim, Manifest};
 use crate::storage::{LogStore, REQUESTS_MAX};
 
-/// Bytes that are asked for to get an index. Small objects come whole.
+/// Size of the initial read for an object's index. Small objects are read completely.
 const FRONT_BYTES: usize = 128 << 10;
-/// Bytes of batches that are kept with the indexes of one journal.
+/// Maximum size of the batches cached with one journal's indexes.
 const CACHED_BYTES_MAX: usize = 64 << 20;
-/// Journals whose batches are kept for rebuilds. Of further journals only the indexes are kept.
+/// Number of journals whose batches are cached for rebuilds. For any others, only the indexes are
+/// cached.
 const CACHED_JOURNALS_MAX: usize = 4;
 
 const WAY_OUT: &str = "it may hold acknowledged records: put it back, or replace it with an empty object to continue without them";
@@ -32,11 +38,11 @@ const WAY_OUT: &str = "it may hold acknowledged records: put it back, or replace
 pub(super) struct Front {
     pub(super) index: std::result::Result<Index, Flaw>,
     index_bytes: u64,
-    /// The first of the batches.
+    /// The batch data that was read along with the index.
     batches: Bytes,
 }
 
-/// The objects of one journal that were read, for all partitions that need them.
+/// A cache of one journal's objects, shared by all partitions that need them.
 #[derive(Debug, Default)]
 pub(super) struct Fronts {
     by_number: BTreeMap<u64, Front>,
@@ -51,7 +57,7 @@ pub(super) struct Rebuilds {
     missing: BTreeMap<PartitionKey, String>,
 }
 
-/// A journal as far as it was listed.
+/// The part of a journal that has been listed so far.
 #[derive(Debug)]
 struct Listed {
     /// The number after the last object with entries.
@@ -69,8 +75,9 @@ impl Rebuilds {
 }
 
 impl LogStore {
-    /// The tail that the claimed journal has now, without a fence. A missing object is not an error here, so that a
-    /// restore can keep the other records: see [`LogStore::missing_journal_object`].
+    /// Reads the current tail of the claimed journal without fencing it. A missing object is not an
+    /// error here, so that a restore can keep the other records; see
+    /// [`LogStore::missing_journal_object`].
     pub(crate) async fn listed_tail(&self, key: PartitionKey, manifest: &Manifest) -> Result<Tail> {
         self.takers.lock().rebuilds.missing.remove(&key);
         let Some(claim) = &manifest.claim else { return Ok(Tail::default()) };
@@ -85,8 +92,8 @@ impl LogStore {
         Ok(tail)
     }
 
-    /// The URL of a journal object that the last [`LogStore::rebuild`] of a partition did not find, and that may have held
-    /// records after the end of the rebuilt log.
+    /// Returns the URL of a journal object that the last [`LogStore::rebuild`] of a partition did
+    /// not find and that may have held records after the end of the rebuilt log.
     #[must_use]
     pub fn missing_journal_object(&self, partition: &PartitionId) -> Option<String> {
         let takers = self.takers.lock();
@@ -94,8 +101,8 @@ impl LogStore {
         Some(self.parts.store.url(object))
     }
 
-    /// Lists the objects of a journal from a number on, and all its starts. In a versioned bucket, a listing of the whole
-    /// folder would have to pass the delete marker of every object that was ever trimmed.
+    /// Lists a journal's objects starting at `first`, and all of its start markers. In a versioned
+    /// bucket, listing the whole prefix would scan the delete marker of every object ever trimmed.
     pub(super) async fn list_journal_from(&self, id: JournalId, first: u64) -> Result<Listing> {
         let after = first.checked_sub(1).map(|before| id.object(before));
         let mut listing = Listing::default();
@@ -107,7 +114,8 @@ impl LogStore {
         Ok(listing)
     }
 
-    /// The records that a claim has moved, and its entries in the objects with these numbers, all of which were written.
+    /// Returns a claim's moved pieces and its entries in the objects in `numbers`, all of which
+    /// must have been written.
     pub(super) async fn tail(
         &self,
         key: PartitionKey,
@@ -124,7 +132,8 @@ impl LogStore {
         }
     }
 
-    /// As [`LogStore::tail`], with the key of a missing object that may have held the last records.
+    /// Like [`LogStore::tail`], but returns the key of a missing object that may have held the last
+    /// records instead of failing.
     async fn read_tail(
         &self,
         key: PartitionKey,
@@ -138,7 +147,8 @@ impl LogStore {
         self.read_fronts(id, numbers.clone(), fronts).await?;
         let sources = claim.moved.iter().map(|piece| Source::piece(key, piece)).collect();
         let mut tail = Tail { sources, log_start: claim.log_start, time_ms: 0 };
-        // Offsets show whether a lost object had records of the partition, but only if a later one has some.
+        // An offset gap reveals whether a lost object had records for this partition, but only if a
+        // later object has some too.
         let mut doubt = None;
         let mut missing = None;
         for number in numbers {
@@ -176,7 +186,8 @@ impl LogStore {
             }
             return Err(self.flawed(&id.object(number), flaw));
         }
-        // The start is raised before objects are trimmed, so a missing object at or after the start was lost.
+        // The start marker advances before objects are trimmed, so a missing object at or after it
+        // was lost.
         if let Some(number) = missing
             && self.list_journal(&id.starts()).await?.start() <= number
         {
@@ -209,7 +220,7 @@ impl LogStore {
         Ok(())
     }
 
-    /// `None` for an object that was deleted.
+    /// Reads an object's index and leading batches. Returns `None` if the object does not exist.
     pub(super) async fn read_front(&self, id: JournalId, number: u64) -> Result<Option<Front>> {
         let (key, mut wanted) = (id.object(number), FRONT_BYTES.min(self.object_bytes));
         loop {
@@ -227,7 +238,8 @@ impl LogStore {
                 continue;
             }
             let batches = bytes.slice(index_bytes.min(bytes.len())..);
-            // An operator gives up the records of a lost or damaged object by putting an empty one in its place.
+            // An operator accepts the loss of a missing or corrupt object by replacing it with an
+            // empty object.
             let index = if bytes.is_empty() { Ok(Index::default()) } else { Index::decode(&bytes) };
             return Ok(Some(Front { index, index_bytes: index_bytes as u64, batches }));
         }

@@ -1,4 +1,9 @@
-//! Deleting the objects of this broker's journal that snapshots cover.
+//! Deletes the objects in this broker's journal that snapshots cover.
+//!
+//! The journal is trimmed up to the first object that any partition still pins. A partition that
+//! pins too much is asked for a snapshot. If a partition has no leader to write one, its records
+//! are copied into snapshot pieces, and the pin is released only after the manifest that lists them
+//! has been committed.
 use std::sync::Arc;
 
 use super::Journal;
@@ -11,17 +16,17 @@ use crate::rebuild::Tail;
 use crate::seams::LeaderLog;
 use crate::snapshot::{Claim, Manifest, PieceWriter};
 
-/// Bytes of the journal that a partition pins before it is asked for a snapshot.
+/// Number of journal bytes that a partition may pin before it is asked for a snapshot.
 const PINNED_BYTES_MAX: u64 = 1 << 30;
-/// Trims that wait for the next leader of a partition before they move its records out of the journal.
+/// Number of trims to wait for a new leader before moving a partition's records out of the journal.
 const PATIENT_TRIMS: u32 = 3;
 
 impl<L: LeaderLog> Journal<L> {
-    /// Deletes the objects that snapshots cover, and asks the partitions for one that pin too many. To be called every
-    /// few seconds; an idle journal asks the store nothing.
+    /// Deletes the objects that snapshots cover, and requests snapshots from partitions that pin
+    /// too many objects. Call this every few seconds. An idle journal makes no requests.
     ///
     /// # Errors
-    /// Failures of the store, and damaged objects.
+    /// Fails if an object storage request fails or an object is corrupt.
     pub async fn trim(&self) -> Result<()> {
         let mut trimmed = self.trimmed.lock().await;
         let (overdue, departed) = self.review();
@@ -39,7 +44,7 @@ impl<L: LeaderLog> Journal<L> {
         outcome
     }
 
-    /// The logs that pin too much, and the pins of the leaders that have left.
+    /// Returns the logs that pin too much, and the pins of departed leaders.
     fn review(&self) -> (Vec<Arc<L>>, Vec<(PartitionKey, u64, Pin)>) {
         let (members, mut overdue, mut departed) = (self.members.lock(), Vec::new(), Vec::new());
         for (key, member) in &members.by_key {
@@ -54,8 +59,8 @@ impl<L: LeaderLog> Journal<L> {
         (overdue, departed)
     }
 
-    /// Drops the pin of a leader that has left once no manifest needs its entries. A partition that stays without a
-    /// leader must not keep the records of all others in the store.
+    /// Releases a departed leader's pin once no manifest needs its entries. A leaderless partition
+    /// must not prevent the whole journal from being trimmed.
     async fn release(
         &self,
         key: PartitionKey,
@@ -85,7 +90,7 @@ impl<L: LeaderLog> Journal<L> {
         Ok(())
     }
 
-    /// Writes a manifest that has the records of `tail` in pieces.
+    /// Copies the records of `tail` into pieces and commits a manifest that lists them.
     async fn move_out(
         &self,
         key: PartitionKey,

@@ -1,4 +1,13 @@
-//! The writer of a journal: one object in flight, with the same bytes on every try.
+//! The journal writer, which has one object in flight at a time.
+//!
+//! A failed request may still reach the object store, so every retry sends identical bytes under
+//! the same sequence number. If the conditional write finds the number taken, the writer reads the
+//! object. Identical bytes mean that an earlier attempt succeeded. A fence ends the claims that it
+//! outranks, and the other members' records go into the next object.
+//!
+//! The writer may have missed a fence if it finds any other object, or if it was idle or paused
+//! long enough for a sweep to have deleted a fence. In both cases, each member must commit a new
+//! manifest before it acknowledges more records, and that commit fails if there is a newer leader.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,19 +27,20 @@ use crate::snapshot::Rank;
 use crate::storage::LogStore;
 use crate::sweep::FENCE_LIFE;
 
-/// A writer that has not written for so long may have slept through the whole life of a fence.
+/// After this long without a write, the writer assumes that a fence may have been written and swept
+/// in the meantime.
 const SILENCE_MAX: Duration = Duration::from_secs(FENCE_LIFE.as_secs() / 2);
 
-/// The journal of this broker in one broker epoch. It asks the store nothing until a partition claims it.
+/// This broker's journal for one broker epoch. It makes no requests until a partition claims it.
 pub struct Journal<L> {
     pub(crate) store: Arc<LogStore>,
     pub(crate) id: JournalId,
     /// Never held while a log is locked or called.
     pub(super) members: Mutex<Members<L>>,
-    /// The start up to which objects were deleted.
+    /// The sequence number below which objects have been deleted.
     pub(super) trimmed: tokio::sync::Mutex<u64>,
     flight: tokio::sync::Mutex<Flight>,
-    /// Time before the first listing.
+    /// The time just before the journal was first listed.
     opened_ms: OnceCell<i64>,
     work: Notify,
 }
@@ -46,7 +56,7 @@ pub struct Uploaded {
 #[derive(Default)]
 struct Flight {
     object: Option<Pending>,
-    /// Time at which the last object was made whose number is passed.
+    /// Creation time of the last object whose sequence number the writer has passed.
     passed_ms: Option<i64>,
 }
 
@@ -54,7 +64,7 @@ struct Pending {
     number: u64,
     made_ms: i64,
     bytes: Bytes,
-    /// The reach of each entry, and whether its log has no more.
+    /// The offsets that each entry reaches, and whether that is the end of its log.
     entries: Vec<(Turn, Journaled, bool)>,
 }
 
@@ -65,7 +75,7 @@ impl<L> std::fmt::Debug for Journal<L> {
 }
 
 impl<L: LeaderLog> Journal<L> {
-    /// A journal without partitions. No other process may write under the same id.
+    /// Creates a journal without members. No other process may write under the same `id`.
     #[must_use]
     pub fn new(store: Arc<LogStore>, id: JournalId) -> Self {
         Self {
@@ -79,24 +89,26 @@ impl<L: LeaderLog> Journal<L> {
         }
     }
 
-    /// Takes note of an append, or of a higher log start. May be called under the log's lock.
+    /// Queues a partition after an append or a change of its log start offset. May be called under
+    /// the log's lock.
     pub fn wake(&self, partition: &PartitionId) {
         if self.members.lock().wake(PartitionKey::of(partition)) {
             self.work.notify_one();
         }
     }
 
-    /// Waits until [`Journal::upload`] may have work. For one task.
+    /// Waits until [`Journal::upload`] may have work. Only one task may call this.
     pub async fn wait(&self) {
         while !self.members.lock().has_work() {
             self.work.notified().await;
         }
     }
 
-    /// Writes the next object, and tells its logs. `None` when there was nothing to write, or a fence had the number.
+    /// Writes the next object and notifies the logs in it. Returns `None` if there was nothing to
+    /// write or a fence had taken the sequence number.
     ///
     /// # Errors
-    /// Failures of the store. The next call sends the same object.
+    /// Fails if an object storage request fails. The next call resends the same object.
     pub async fn upload(&self) -> Result<Option<Uploaded>> {
         let mut flight = self.flight.lock().await;
         if flight.object.is_none() {
@@ -132,7 +144,8 @@ impl<L: LeaderLog> Journal<L> {
             let url = self.store.parts.store.url(&key);
             tracing::warn!(
                 url,
-                "an object in this broker's journal is damaged or foreign: all partitions claim the journal anew"
+                "an object in this broker's journal is damaged or was written by another \
+                 process: all partitions will claim the journal again"
             );
         }
         fenced.iter().for_each(|log| log.fenced());
@@ -159,7 +172,7 @@ impl<L: LeaderLog> Journal<L> {
                 waiting.push(Arc::clone(log));
             }
         }
-        // The logs are dropped without the lock.
+        // Keep the logs so that they are dropped after the lock is released.
         let mut logs = Vec::new();
         for (turn, log, outcome) in outcomes {
             logs.push(log);
@@ -184,7 +197,7 @@ impl<L: LeaderLog> Journal<L> {
         }))
     }
 
-    /// Takes note of an object that was written, and returns the logs to tell.
+    /// Records a successful upload and returns the logs to notify.
     fn apply(members: &mut Members<L>, object: &Pending) -> Vec<(Arc<L>, Journaled)> {
         members.written_bytes += object.bytes.len() as u64;
         let (mut stored, mut served) = (Vec::new(), Vec::new());
@@ -198,7 +211,7 @@ impl<L: LeaderLog> Journal<L> {
         stored
     }
 
-    /// Makes a leader a member, if it is none. From then on a fence ends its claim.
+    /// Adds a leader as a member if necessary. From then on, a fence ends its claim.
     pub(crate) async fn seat(
         &self,
         key: PartitionKey,
@@ -210,7 +223,8 @@ impl<L: LeaderLog> Journal<L> {
         self.members.lock().seat(key, ticket, rank, log)
     }
 
-    /// Finds the first number, and proves that the store refuses to replace an object. Asks the store once.
+    /// Finds the first sequence number and verifies that the object store supports conditional
+    /// writes. Does nothing after the first success.
     pub(crate) async fn open(&self) -> Result<()> {
         self.opened_ms.get_or_try_init(|| self.begin()).await.map(drop)
     }
@@ -230,7 +244,7 @@ impl<L: LeaderLog> Journal<L> {
         Ok(now_ms)
     }
 
-    /// Takes note of a committed manifest that claims this journal from `first` on.
+    /// Records a committed manifest that claims this journal starting at `first`.
     pub(crate) fn cover(
         &self,
         key: PartitionKey,

@@ -1,4 +1,9 @@
-//! The numbered manifests of a partition. The one with the highest number counts, and only a later one replaces it.
+//! The chain of a partition's numbered manifests. The manifest with the highest number is current.
+//!
+//! A writer reads manifest N and commits N + 1 with a conditional write, so only one of several
+//! competing writers succeeds. Replaced manifests are deleted, however, which lets a slow writer
+//! succeed at an obsolete number. A commit therefore lists the manifests afterward and succeeds
+//! only if its number is the highest.
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -9,7 +14,7 @@ use crate::hedging::hedged;
 use crate::keys::{PartitionKey, SnapshotName};
 use crate::storage::{LogStore, TRIES_MAX};
 
-/// The end of a chain.
+/// The latest manifest in a chain.
 #[derive(Clone, Debug)]
 pub(crate) enum Newest {
     None,
@@ -18,7 +23,7 @@ pub(crate) enum Newest {
 }
 
 impl Newest {
-    /// 0 without a manifest.
+    /// Returns the manifest number, or 0 if there is no manifest.
     pub(crate) fn number(&self) -> u64 {
         match self {
             Self::None => 0,
@@ -27,7 +32,7 @@ impl Newest {
         }
     }
 
-    /// The manifest, if it is whole and has a log.
+    /// Returns the manifest unless it is corrupt or a placeholder.
     pub(crate) fn snapshot(&self) -> Option<&Arc<Manifest>> {
         match self {
             Self::Whole(manifest) if manifest.has_log => Some(manifest),
@@ -41,7 +46,8 @@ impl LogStore {
         for _ in 0..TRIES_MAX {
             let mut number = self.newest_number(partition).await?;
             if number == 0 {
-                // The listing of a folder may miss both a manifest and the one that replaces it.
+                // List again, because a directory listing can miss both a manifest and its
+                // concurrent replacement.
                 number = self.newest_number(partition).await?;
             }
             if number == 0 {
@@ -54,7 +60,7 @@ impl LogStore {
         Err(Error::Contended)
     }
 
-    /// The newest manifest, if it has a log.
+    /// Reads the latest manifest. Returns `None` if it is missing or a placeholder.
     pub(crate) async fn newest_snapshot(
         &self,
         partition: PartitionKey,
@@ -65,7 +71,7 @@ impl LogStore {
         }
     }
 
-    /// `None` when it was deleted.
+    /// Reads manifest `number`. Returns `None` if it has been deleted.
     pub(crate) async fn manifest(
         &self,
         partition: PartitionKey,
@@ -80,7 +86,7 @@ impl LogStore {
         }))
     }
 
-    /// 0 without a manifest.
+    /// Returns the highest manifest number, or 0 if there is no manifest.
     pub(crate) async fn newest_number(&self, partition: PartitionKey) -> Result<u64> {
         let prefix = partition.manifests();
         let listed = hedged(0, || self.list(&prefix)).await?;
@@ -105,23 +111,25 @@ impl LogStore {
         Ok(())
     }
 
-    /// Makes a manifest the newest: every later one is written by a broker that has read it.
+    /// Commits a manifest as the latest, so that the writer of the next manifest must have read it.
     ///
     /// # Errors
-    /// [`Error::Contended`] when another was first. After any error it may be in the chain all the same.
+    /// Returns [`Error::Contended`] if another writer won. After any error, the manifest may still
+    /// have been added to the chain.
     pub(crate) async fn commit(&self, partition: PartitionKey, manifest: &Manifest) -> Result<()> {
         let (key, bytes) = (partition.manifest(manifest.number), manifest.encode());
         let is_written = hedged(bytes.len(), || self.put_if_absent(&key, bytes.clone())).await?
             || self.get(&key).await?.is_some_and(|found| found == bytes);
-        // The number is also free when later manifests have replaced the one that had it.
+        // The write also succeeds if a manifest with this number has already been replaced and
+        // deleted.
         if is_written && self.newest_number(partition).await? == manifest.number {
             return Ok(());
         }
         Err(Error::Contended)
     }
 
-    /// Deletes the manifest before a committed one, and the pieces that only that one needs. A sweep makes up for a
-    /// failure.
+    /// Deletes the previous manifest and the pieces that only it needed. If this fails, a later
+    /// sweep deletes them.
     pub(crate) async fn delete_replaced(
         &self,
         partition: PartitionKey,
@@ -134,7 +142,7 @@ impl LogStore {
         let before = (manifest.number > 1).then(|| partition.manifest(manifest.number - 1));
         let keys = pieces.chain(before).collect();
         if let Err(error) = self.delete(keys).await {
-            tracing::debug!(%partition, %error, "a replaced snapshot is left to the next sweep");
+            tracing::debug!(%partition, %error, "cannot delete a replaced snapshot; the next sweep will delete it");
         }
     }
 }

@@ -9,8 +9,8 @@ use crate::error::Result;
 use crate::keys::{PartitionKey, SNAPSHOTS};
 use crate::storage::{LogStore, REQUESTS_MAX};
 
-/// The writer of a partition's newest manifest. A leader with a lower leader epoch cannot write, and neither can one
-/// with the same leader epoch and a lower broker epoch.
+/// The writer of a partition's latest manifest. A leader cannot write if it has a lower leader
+/// epoch, or the same leader epoch and a lower broker epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoredLeader {
     pub topic_id: Uuid,
@@ -22,11 +22,11 @@ pub struct StoredLeader {
 }
 
 impl LogStore {
-    /// Reads the newest manifest of each partition of the topics that `is_wanted` accepts. Damaged manifests and those of
-    /// other clusters are left out.
+    /// Reads the latest manifest of every partition in the topics that `is_wanted` accepts. Skips
+    /// corrupt manifests and manifests from other clusters.
     ///
     /// # Errors
-    /// Failures of the store.
+    /// Fails if an object storage request fails.
     pub async fn stored_leaders(
         &self,
         is_wanted: impl Fn(Uuid) -> bool,

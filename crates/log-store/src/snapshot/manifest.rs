@@ -1,4 +1,4 @@
-//! Pure. The manifest of a snapshot. Its fields are written in the order in which they stand here.
+//! The manifest format. Fields are encoded in declaration order. This module performs no I/O.
 use std::ops::Range;
 
 use bytes::{BufMut, Bytes};
@@ -11,44 +11,46 @@ use crate::lineage::Lineage;
 
 pub(crate) const MAGIC: &[u8; 4] = b"OTSM";
 
-/// The order of a partition's leaders. A broker that starts again may lead in the same leader epoch.
+/// Orders a partition's leaders. The broker epoch breaks ties, because a restarted broker may lead
+/// in the same leader epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Rank {
     pub(crate) leader_epoch: i32,
     pub(crate) broker_epoch: i64,
 }
 
-/// One snapshot.
+/// The description of one snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Manifest {
-    /// Place in the chain, from 1.
+    /// Position in the chain, starting at 1.
     pub(crate) number: u64,
     pub(crate) cluster_id: String,
-    /// Offset of an image of the metadata in which the topic gets snapshots.
+    /// Offset of a metadata image in which the topic has snapshots enabled.
     pub(crate) metadata_offset: i64,
     pub(crate) time_ms: i64,
     pub(crate) rank: Rank,
-    /// False for a manifest that only holds its place in the chain.
+    /// False for a placeholder manifest, which only occupies its number in the chain.
     pub(crate) has_log: bool,
     pub(crate) log_start: i64,
-    /// First offset that is taken from the pieces: the log start, or the end of the remote segments.
+    /// First offset provided by the pieces: the log start offset, or the end of the remote
+    /// segments.
     pub(crate) start: i64,
     pub(crate) end: i64,
     pub(crate) epochs: Vec<EpochStart>,
-    /// Producers at the end, as a `.snapshot` file has them.
+    /// Producer state at `end`, in the `.snapshot` file format.
     pub(crate) producers: Bytes,
-    /// In order and without a gap. The first may begin before `start`.
+    /// Contiguous pieces in offset order. The first may begin before `start`.
     pub(crate) pieces: Vec<Piece>,
     pub(crate) remote: Option<Remote>,
     pub(crate) claim: Option<Claim>,
 }
 
-/// An object with batches as a log has them. One without bytes is not written.
+/// An object that contains batches in log format. Empty pieces are not uploaded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Piece {
     pub(crate) id: PieceId,
     pub(crate) offsets: Range<i64>,
-    /// End of the last offset whose record the cleaner has taken; the start if there is none.
+    /// The offset after the last compaction gap, or the start offset if there are no gaps.
     pub(crate) thinned_to: i64,
     pub(crate) bytes: usize,
     pub(crate) crc: u32,
@@ -57,7 +59,7 @@ pub(crate) struct Piece {
 /// The part of a tiered log before the pieces.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Remote {
-    /// Producers at the manifest's `start`.
+    /// Producer state at the manifest's `start`.
     pub(crate) producers: Bytes,
     /// An object that lists the remote segments.
     pub(crate) segments: Piece,
@@ -67,16 +69,16 @@ pub(crate) struct Remote {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Claim {
     pub(crate) journal: JournalId,
-    /// No object before this number adds to the manifest.
+    /// The first journal sequence number that may contain records not covered by the manifest.
     pub(crate) first: u64,
     /// Records after the snapshot, moved out of the journal when the partition had no leader.
     pub(crate) moved: Vec<Piece>,
-    /// The log start that came with them.
+    /// The log start offset as of the moved records.
     pub(crate) log_start: i64,
 }
 
 impl Manifest {
-    /// A manifest without a log, by the same leader.
+    /// Returns a placeholder manifest from the same leader.
     pub(crate) fn blank(&self, number: u64) -> Self {
         let Self { metadata_offset, time_ms, rank, .. } = *self;
         let cluster_id = self.cluster_id.clone();
@@ -87,12 +89,12 @@ impl Manifest {
         Lineage::up_to(&self.epochs, self.end)
     }
 
-    /// End of the last offset whose record the cleaner has taken; -1 if there is none.
+    /// Returns the offset after the last compaction gap, or -1 if there are no gaps.
     pub(crate) fn thinned_to(&self) -> i64 {
         self.pieces.iter().rfind(|piece| piece.is_thinned()).map_or(-1, |piece| piece.thinned_to)
     }
 
-    /// All objects that it needs.
+    /// Returns all objects that the manifest references.
     pub(crate) fn objects(&self) -> impl Iterator<Item = PieceId> {
         let segments = self.remote.iter().map(|remote| &remote.segments);
         let moved = self.claim.iter().flat_map(|claim| &claim.moved);

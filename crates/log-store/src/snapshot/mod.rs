@@ -1,10 +1,12 @@
-//! Snapshots of a partition.
+//! Partition snapshots in object storage.
 //!
 //! # Layout
-//! - `manifest`: the format; `chain`: the newest manifest, and the next one
-//! - `plan`: the pieces that stay, decided under the log's lock; `pieces`: writing the others
-//! - `segments`: the remote segments that the snapshot of a tiered log lists
-//! - `leaders`: the writers of the newest manifests
+//! - `manifest`: the manifest format
+//! - `chain`: reads the latest manifest and commits the next
+//! - `plan`: decides, under the log's lock, which pieces can be reused
+//! - `pieces`: uploads new pieces
+//! - `segments`: the list of remote segments in a tiered log's snapshot
+//! - `leaders`: the writers of the latest manifests
 mod chain;
 mod leaders;
 mod manifest;

@@ -1,4 +1,4 @@
-//! Writing the pieces of one manifest.
+//! Uploads the pieces of one manifest.
 use ottla_wire::records::crc32c;
 
 use super::Piece;
@@ -7,7 +7,8 @@ use crate::error::Result;
 use crate::keys::{PartitionKey, PieceId};
 use crate::storage::LogStore;
 
-/// The pieces that were written for one number of the chain. A try after a failure does not write them again.
+/// Uploads pieces for one manifest number and remembers them, so that a retry does not upload them
+/// again.
 #[derive(Debug)]
 pub(crate) struct PieceWriter {
     partition: PartitionKey,
@@ -22,14 +23,16 @@ impl PieceWriter {
         Self { partition, number, written: Vec::new(), bytes: 0 }
     }
 
-    /// Goes on for the manifest with this number. Once a number is taken, a sweep deletes its unlisted pieces.
+    /// Switches to manifest `number`. Earlier uploads cannot be reused, because a sweep deletes
+    /// unlisted pieces once their number is taken.
     pub(crate) fn aim_at(&mut self, number: u64) {
         if number != self.number {
             *self = Self::new(self.partition, number);
         }
     }
 
-    /// The pieces of a plan: the old ones that equal the log, and new ones in place of the others and for the rest.
+    /// Returns the pieces for a plan. Old pieces that still match the log are reused, and new
+    /// pieces are uploaded for everything else.
     pub(crate) async fn write_all(
         &mut self,
         store: &LogStore,
@@ -43,7 +46,7 @@ impl PieceWriter {
                 None => false,
             });
         }
-        // Compaction shrinks pieces, so the small neighbours of a stale one are merged with it.
+        // Compaction shrinks pieces, so merge a stale piece with its small neighbors.
         let is_small = |index: usize| kept[index].0.bytes < store.object_bytes / 4;
         for index in 1..kept.len() {
             are_stale[index] |= are_stale[index - 1] && is_small(index);
@@ -106,7 +109,8 @@ fn joined(before: Option<Batches>, batches: Batches) -> Batches {
     all
 }
 
-/// Two replicas may have lost different records of the same size to their cleaners, so sizes prove nothing.
+/// Compares a piece with the log by checksum. Equal sizes prove nothing, because compaction may
+/// have removed different records of the same size on two replicas.
 async fn is_equal(store: &LogStore, piece: &Piece, mut batches: Batches) -> Result<bool> {
     let Piece { bytes, crc, .. } = *piece;
     if batches.bytes() != bytes {

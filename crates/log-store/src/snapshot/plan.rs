@@ -1,8 +1,10 @@
-//! The plan of a snapshot, made under the log's lock: its offsets, the pieces that may stay, and the batches to write.
+//! Plans a snapshot under the log's lock: its offsets, the pieces to reuse, and the batches to
+//! upload.
 //!
-//! Old pieces followed by all later records are a valid log, however much the cleaner has taken from the local one.
-//! Once a new piece lacks records, every old piece has to be compared with the log: the tombstone of a record that it
-//! still has may be among the missing ones.
+//! Old pieces followed by all later records form a valid log, no matter how much the local log has
+//! been compacted. If a new piece has compaction gaps, however, every old piece must be compared
+//! with the log. An old piece could otherwise keep a record whose tombstone was removed from the
+//! new piece.
 use std::path::PathBuf;
 
 use ottla_log::{EpochStart, Log, ProducersAt};
@@ -12,28 +14,29 @@ use crate::batches::Batches;
 use crate::error::{Error, Result};
 use crate::lineage::{Lineage, end_in_epoch};
 
-/// Tells the states of a log apart between which the cleaner has run. A log that moves counts anew.
+/// A value that changes whenever a log is compacted. It includes the path because the count resets
+/// when the log moves.
 pub(crate) type Compactions = (PathBuf, u64);
 
-/// The demands of a leader on its next snapshot.
+/// A leader's options for its next snapshot.
 #[derive(Debug)]
 pub(crate) struct Wish<'a> {
     pub(crate) previous: Option<&'a Manifest>,
-    /// The previous snapshot was made of this log by this leader.
+    /// True if this leader made the previous snapshot from this log.
     pub(crate) is_own: bool,
     pub(crate) leader_epoch: i32,
-    /// Takes the records above the high watermark too.
+    /// Whether to include records above the high watermark.
     pub(crate) reaches_log_end: bool,
-    /// State of the log when the previous pieces were known to equal it.
+    /// The log's compaction state when the previous pieces were last known to match it.
     pub(crate) compared: Option<&'a Compactions>,
-    /// Compares the old pieces whatever the log's policy.
+    /// Whether to compare the old pieces regardless of the cleanup policy.
     pub(crate) must_compare: bool,
-    /// Puts the comparison off if it can: acknowledgements wait.
+    /// Whether to defer the comparison if possible, because acknowledgments are waiting.
     pub(crate) is_urgent: bool,
     pub(crate) piece_bytes: usize,
 }
 
-/// A log at one moment.
+/// A point-in-time view of a log from which a snapshot is written.
 #[derive(Debug)]
 pub(crate) struct Plan {
     pub(crate) log_start: i64,
@@ -41,15 +44,15 @@ pub(crate) struct Plan {
     pub(crate) end: i64,
     pub(crate) epochs: Vec<EpochStart>,
     pub(crate) producers: ProducersAt,
-    /// Producers at `start`, if that follows remote segments.
+    /// Producer state at `start`, if remote segments precede it.
     pub(crate) remote_producers: Option<ProducersAt>,
     /// Old pieces, with the log's batches if they are to be compared.
     pub(crate) kept: Vec<(Piece, Option<Batches>)>,
     pub(crate) rest: Batches,
     pub(crate) compactions: Compactions,
-    /// The pieces will equal the log.
+    /// True if the pieces will match the log exactly.
     pub(crate) is_exact: bool,
-    /// The previous snapshot has records that the log should have, and has not.
+    /// True if the previous snapshot has records that are unexpectedly missing from the log.
     pub(crate) drops_records: bool,
 }
 
@@ -110,7 +113,7 @@ impl Plan {
     }
 }
 
-/// The first offset that no remote segment holds.
+/// Returns the first offset that is not in a remote segment.
 fn first_in_pieces(log: &Log, previous: Option<&Manifest>, shared: i64) -> i64 {
     let remote_end = match log.highest_remote_offset() {
         Some(highest) => Some(highest + 1),
@@ -122,7 +125,7 @@ fn first_in_pieces(log: &Log, previous: Option<&Manifest>, shared: i64) -> i64 {
     remote_end.unwrap_or(0).max(log.local_log_start_offset())
 }
 
-/// The old pieces that hold the log's records from `start` on.
+/// Returns the old pieces that contain the log's records starting at `start`.
 fn usable_pieces(previous: Option<&Manifest>, start: i64, shared: i64) -> Vec<Piece> {
     let all = previous.iter().flat_map(|previous| &previous.pieces);
     let usable = all.filter(|piece| start < piece.offsets.end && piece.offsets.end <= shared);
@@ -134,8 +137,9 @@ fn usable_pieces(previous: Option<&Manifest>, start: i64, shared: i64) -> Vec<Pi
     }
 }
 
-/// Number of pieces that stay before so many new bytes. A piece is written again only into one that is at least half
-/// as large again, so both the copies of a record and the small pieces are logarithmic in number.
+/// Returns how many pieces are kept rather than merged with `new_bytes` of new data. A piece is
+/// merged only into a piece at least 1.5 times its size, so both the number of times a record is
+/// uploaded and the number of small pieces are logarithmic.
 fn unmerged_count(pieces: &[Piece], new_bytes: usize, piece_bytes: usize) -> usize {
     let (mut count, mut bytes) = (pieces.len(), new_bytes);
     while let Some(last) = pieces[..count].last()

@@ -1,4 +1,5 @@
-//! The remote segments that a snapshot lists, each as the record of `__remote_log_metadata` that adds it.
+//! The list of remote segments in a snapshot. Each is encoded as the `__remote_log_metadata` record
+//! that adds it.
 use std::collections::BTreeSet;
 use std::ops::Range;
 
@@ -18,10 +19,10 @@ use crate::storage::LogStore;
 const MAGIC: &[u8; 4] = b"OTSR";
 
 impl LogStore {
-    /// The remote segments that the newest snapshot lists, without those that have expired since.
+    /// Returns the remote segments in the latest snapshot, excluding any that have since expired.
     ///
     /// # Errors
-    /// Failures of the store, and damaged objects.
+    /// Fails if an object storage request fails or an object is corrupt.
     pub async fn remote_segments(&self, partition: &PartitionId) -> Result<Vec<RemoteSegment>> {
         let key = PartitionKey::of(partition);
         let manifest = self.newest_snapshot(key).await?;
@@ -37,7 +38,8 @@ impl LogStore {
         Ok(segments)
     }
 
-    /// The list of the segments that hold these offsets; written unless the previous manifest has it.
+    /// Returns the piece that lists the segments covering `offsets`, uploading it unless the
+    /// previous manifest already has it.
     pub(crate) async fn segment_list(
         &self,
         partition: &PartitionId,
@@ -53,7 +55,7 @@ impl LogStore {
             .map(|(segment, _)| segment)
             .filter(|it| it.start_offset < offsets.end && it.end_offset >= offsets.start)
             .collect();
-        // The catalogue of a new leader may be behind that of the previous one.
+        // A new leader's catalog may lag behind the previous leader's.
         let is_behind = segments.iter().all(|segment| segment.next_offset() < offsets.end);
         match before.filter(|before| is_behind && before.offsets.end == offsets.end) {
             Some(before) => return Ok(before.clone()),
@@ -84,7 +86,7 @@ fn decode(bytes: &Bytes) -> std::result::Result<Vec<RemoteSegment>, Flaw> {
     list(&mut Reader::new(&body(MAGIC, bytes)?), |reader| {
         match Event::decode(&reader.bytes(false)?).map_err(Flaw::Damaged)? {
             Some(Event { change: Change::Added(segment), .. }) => Ok(segment),
-            _ => Err(Flaw::Damaged("a record in it adds no segment".to_owned())),
+            _ => Err(Flaw::Damaged("it contains a record that does not add a segment".to_owned())),
         }
     })
 }

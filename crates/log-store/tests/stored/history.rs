@@ -1,4 +1,4 @@
-//! The acknowledged batches of a partition, and logs against them.
+//! A model of a partition's acknowledged batches, against which logs are checked.
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -16,15 +16,15 @@ pub struct Batch {
 
 #[derive(Debug, Default)]
 pub struct History {
-    /// Without a gap from offset 0, each with the epoch in which it was first acknowledged.
+    /// Contiguous batches from offset 0, each with the epoch in which it was first acknowledged.
     batches: Vec<(Batch, i32)>,
-    /// The highest log start that any replica had a reason for.
+    /// The highest log start offset that any replica could legitimately have.
     pub floor: i64,
     /// The last log start that a journal has confirmed, with the epoch of its leader.
     pub deleted_before: (i64, i32),
 }
 
-/// The local batches of these offsets.
+/// Reads the local batches in `offsets`.
 pub fn batches_of(log: &Log, offsets: Range<i64>) -> ottla_log::Result<Vec<Batch>> {
     let mut batches = Vec::new();
     for slice in log.slices(offsets)? {
@@ -50,7 +50,7 @@ impl History {
         self.end_in(i32::MAX)
     }
 
-    /// End of what the leaders up to this epoch have acknowledged.
+    /// Returns the end offset acknowledged by the leaders up to and including `epoch`.
     pub fn end_in(&self, epoch: i32) -> i64 {
         let last = self.batches.iter().rfind(|(_, acknowledged)| *acknowledged <= epoch);
         last.map_or(0, |(batch, _)| batch.header.next_offset())
@@ -77,7 +77,8 @@ impl History {
         assert!(batch.records.iter().all(|it| known.records.contains(it)), "{batch:?} {known:?}");
     }
 
-    /// Checks a log up to its end, or that of the history. An error is that of a disk that has stopped.
+    /// Checks a log against the history, up to the end of whichever is shorter. Returns an error
+    /// only if the disk has stopped.
     pub fn check(&self, log: &Log) -> ottla_log::Result<()> {
         let (start, end) = (log.local_log_start_offset(), log.log_end_offset().min(self.end()));
         assert!(log.log_start_offset() <= self.floor, "records are deleted without a reason");
@@ -129,7 +130,8 @@ impl History {
         Ok(())
     }
 
-    /// A log that starts again forgets the producers whose batches are all gone, as in Kafka.
+    /// Checks the producer state. As in Kafka, a restarted log forgets producers whose batches have
+    /// all been removed.
     fn check_producers<'a>(&self, log: &Log, all: impl Iterator<Item = &'a Batch>) {
         let mut expected = BTreeMap::new();
         for header in all.map(|batch| batch.header).filter(|it| it.base_offset >= self.floor) {
@@ -150,7 +152,7 @@ impl History {
     }
 }
 
-/// The committed value of each key that has one from an offset on.
+/// Returns the latest committed value of each key, starting at offset `from`.
 fn values<'a>(batches: impl Iterator<Item = &'a Batch>, from: i64) -> BTreeMap<Vec<u8>, Vec<u8>> {
     let (mut committed, mut open) = (Vec::new(), BTreeMap::<i64, Vec<&Record>>::new());
     for batch in batches {

@@ -1,4 +1,4 @@
-//! The way of one process to the store. A paused process sends nothing and hears nothing.
+//! One process's connection to the object store. A paused process neither sends nor receives.
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

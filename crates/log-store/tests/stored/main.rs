@@ -1,9 +1,13 @@
-//! Snapshots and journals on disks and a store in memory, under a paused clock.
+//! Tests of snapshots and journals with in-memory disks, an in-memory object store, and a paused
+//! clock.
 //!
 //! # Layout
-//! - `node`: a broker's process with its replicas; `link`: its way to the store; `topic`: `__remote_log_metadata`
-//! - `history`: the acknowledged batches, and logs against them
-//! - `scenarios`: one rule each; `simulation`: three brokers under all faults, from a seed
+//! - `node`: a broker process and its replicas
+//! - `link`: its connection to the object store
+//! - `topic`: `__remote_log_metadata`
+//! - `history`: the model of acknowledged batches
+//! - `scenarios`: tests of individual rules
+//! - `simulation`: a seeded simulation of three brokers with fault injection
 #![cfg(test)]
 mod history;
 mod link;

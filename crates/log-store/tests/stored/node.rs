@@ -1,4 +1,4 @@
-//! One process of a broker with its replicas, in place of the replica manager.
+//! A broker process and its replicas, standing in for the replica manager.
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -33,13 +33,13 @@ pub const HOUR: Duration = Duration::from_secs(3600);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Plain,
-    /// Keeps few bytes.
+    /// Has a small retention size.
     Expiring,
     Compacted,
     Tiered,
 }
 
-/// The parts that all nodes share. Each partition has a topic of its own.
+/// The state shared by all nodes. Each partition belongs to a separate topic.
 #[derive(Clone)]
 pub struct World {
     pub store: Arc<MemoryStore>,
@@ -72,12 +72,12 @@ pub struct Node {
 
 pub struct Replica {
     pub log: Log,
-    /// The epoch in which it leads.
+    /// The leader epoch, if this replica is the leader.
     pub epoch: Option<i32>,
     pub is_serving: bool,
-    /// Acknowledges by the journal, not by the disk.
+    /// True if acknowledgments wait for the journal rather than the disk.
     pub is_diskless: bool,
-    /// The recovery point that the directory has noted.
+    /// The checkpointed recovery point.
     checkpoint: i64,
     journaled: Option<Journaled>,
     acknowledged: i64,
@@ -121,7 +121,7 @@ impl World {
         }
     }
 
-    /// The store as a program without a broker has it.
+    /// Returns a store that is not attached to a broker, as an offline tool would use.
     pub fn log_store(&self) -> LogStore {
         LogStore::simulated(self.parts(), self.object_bytes)
     }
@@ -254,7 +254,7 @@ impl Node {
         work(&mut self.replicas[index].lock().log)
     }
 
-    /// Begins a leader epoch. The replica goes on serving if it did.
+    /// Starts a leader epoch. A replica that was serving continues to serve.
     pub fn lead(
         &self,
         index: usize,
@@ -334,7 +334,7 @@ impl Node {
         self.replicas[index].lock().commit(&mut self.world.histories[index].lock());
     }
 
-    /// Retention and the cleaner. Errors are those of a disk that has stopped.
+    /// Runs retention and compaction. These fail only if the disk has stopped.
     pub fn maintain(&self, index: usize) {
         let (now_ms, mut history) = (self.world.now_ms(), self.world.histories[index].lock());
         self.feed.read_to_end();
@@ -348,7 +348,8 @@ impl Node {
             }
             deleted?;
             log.remove_deleted_files(now_ms)?;
-            // No checkpoint has the log start, so a crash must not bring single segments back.
+            // The log start offset is not checkpointed, so a crash must not bring back individual
+            // segments.
             let _ = self.disk.sync_dir(log.directory());
             let memory =
                 CleanerMemory { dedupe_bytes: 4096, io_bytes: 1024, ..CleanerMemory::default() };
@@ -412,7 +413,8 @@ impl Handle {
         let offsets = replica.log.offsets();
         assert!(offsets.log_end >= history.end_in(self.epoch), "acknowledged records are lost");
         let (deleted_before, deleted_in) = history.deleted_before;
-        // A log that went on after the claim keeps its own start, and these disks have no checkpoint of it.
+        // A log that continued after the claim keeps its own start offset, which these disks do not
+        // checkpoint.
         let went_on = (replica.log.leader_epochs().iter())
             .any(|at| at.leader_epoch > deleted_in && at.start_offset < offsets.log_end);
         let may_lack_start = !replica.is_diskless || deleted_in > self.epoch || went_on;

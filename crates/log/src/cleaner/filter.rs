@@ -1,4 +1,4 @@
-//! Selection of the records of a batch that compaction keeps.
+//! Selects the records of a batch that compaction retains.
 use std::collections::HashMap;
 
 use bytes::Bytes;
@@ -9,16 +9,18 @@ use super::rewrite::LastSafe;
 use super::transactions::CleanedTransactions;
 use crate::producers::{LastBatch, Marker};
 
-/// Decides by key, by transaction and by time.
+/// Filters records by key, transaction outcome and age.
 pub(super) struct Filter<'a> {
     pub(super) map: &'a OffsetMap,
     pub(super) transactions: CleanedTransactions,
     pub(super) last_batches: &'a HashMap<i64, LastBatch>,
-    /// Last batches in the compacted part, of producers whose very last one a crash or a truncation may take.
+    /// The last batch in the compacted range for each producer whose latest batch could still be
+    /// lost in a crash or truncation.
     pub(super) last_safe: HashMap<i64, LastSafe>,
-    /// End of the compacted part.
+    /// End offset of the range being compacted.
     pub(super) end_offset: i64,
-    /// The batch that ends here is kept, empty if need be, so that the log does not end before it.
+    /// The batch that ends at this offset is retained, even if empty, so that the log never ends
+    /// below the high watermark.
     pub(super) high_watermark: i64,
     /// `max.decompressed.message.bytes`.
     pub(super) record_bytes_max: usize,
@@ -26,19 +28,20 @@ pub(super) struct Filter<'a> {
     pub(super) delete_retention_ms: i64,
 }
 
-/// Result for a batch.
+/// The outcome of filtering a batch.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Fate {
-    /// Stays as it is.
+    /// The batch is retained unchanged.
     Kept,
-    /// Stays with fewer records, or with a delete horizon.
+    /// The batch is retained with fewer records or with a delete horizon.
     Rewritten(Bytes),
-    /// Goes.
+    /// The batch is removed.
     Dropped,
 }
 
 impl Filter<'_> {
-    /// Decides about a batch; `marker` is that of a control batch.
+    /// Decides what happens to a batch. `marker` is the transaction marker if it is a control
+    /// batch.
     pub(super) fn judge(
         &mut self,
         batch: &BatchView<'_>,
@@ -60,8 +63,9 @@ impl Filter<'_> {
         self.filtered(batch, is_void, needless_marker, keeps_empty)
     }
 
-    /// A producer's last batch stays, if empty: from it sequences are known after a restart. So does the one
-    /// that will be the last after a crash or a truncation.
+    /// Returns true for a producer's last batch, and for the batch that would become its last after
+    /// a crash or truncation. Both are retained, even if empty, because sequence numbers are
+    /// recovered from them after a restart.
     fn is_last_of_producer(&self, batch: &BatchView<'_>) -> bool {
         if !batch.has_producer_id() {
             return false;
@@ -111,11 +115,11 @@ impl Filter<'_> {
     }
 
     fn stays(&self, batch: &BatchView<'_>, record: &RecordView<'_>) -> bool {
-        // Where memory did not last nothing is known of the keys.
+        // The offset map filled up before this offset, so the remaining keys are unknown.
         if record.offset >= self.end_offset {
             return true;
         }
-        // A record without a key has no successor, and no place in a compacted log.
+        // A record without a key can never be superseded and is invalid in a compacted log.
         let Some(key) = record.key else { return false };
         if self.map.get(key).is_some_and(|last| record.offset < last) {
             return false;

@@ -1,13 +1,13 @@
-//! Limits of a compaction: memory, and speed of the disk.
+//! Memory and I/O throughput limits for compaction.
 
-/// Memory that one run may take.
+/// Memory limits for one compaction run.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct CleanerMemory {
-    /// `log.cleaner.dedupe.buffer.size` of one thread.
+    /// One thread's share of `log.cleaner.dedupe.buffer.size`.
     pub dedupe_bytes: usize,
     /// `log.cleaner.io.buffer.load.factor`.
     pub load_factor: f64,
-    /// `log.cleaner.io.buffer.size` of one thread. A batch that is larger is read all the same.
+    /// One thread's share of `log.cleaner.io.buffer.size`. Larger batches are still read.
     pub io_bytes: usize,
 }
 
@@ -17,9 +17,9 @@ impl Default for CleanerMemory {
     }
 }
 
-/// Throttle of a compaction. Called for the bytes that it reads and writes, before it goes on.
+/// An I/O throttle that a compaction calls before it reads or writes more bytes.
 pub trait Pace {
-    /// Accounts for more bytes, and may wait. False stops the compaction.
+    /// Accounts for `bytes`, blocking if necessary. Returns false to abort the compaction.
     fn spend(&self, bytes: u64) -> bool;
 }
 

@@ -1,13 +1,17 @@
-//! Compaction: of the records with equal keys, only the last is kept.
+//! Log compaction, which retains only the latest record for each key.
 //!
-//! [`crate::Log::plan_compaction`] selects segments, [`Compaction::run`] compacts them beside the log without
-//! its lock (closed segments never change), [`crate::Log::install_compaction`] puts the result in place.
+//! [`crate::Log::plan_compaction`] selects the segments. [`Compaction::run`] compacts them without
+//! the log's lock, which is safe because closed segments are immutable.
+//! [`crate::Log::install_compaction`] then swaps in the result.
 //!
 //! # Layout
-//! - `need`: dirty ratio and delay; `limits`: memory and throttle
-//! - `offset_map`: the last offset of each key; `transactions`: aborted transactions and their markers
-//! - `filter`: selection of records; `rewrite`: segments into fewer and smaller ones
-//! - `swap`: replacement of the old segments, which survives a crash
+//! - `need`: dirty ratio and compaction delay
+//! - `limits`: memory limits and throttling
+//! - `offset_map`: the latest offset of each key
+//! - `transactions`: aborted transactions and their markers
+//! - `filter`: selects the records to retain
+//! - `rewrite`: rewrites and merges segments
+//! - `swap`: crash-safe replacement of the old segments
 
 mod filter;
 mod limits;

@@ -1,25 +1,26 @@
-//! Need of a log for compaction.
+//! Measures how urgently a log needs compaction.
 
-/// Dirty part of a log.
+/// The size and age of a log's dirty section.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct CompactionNeed {
     /// Bytes of closed segments that are not compacted.
     pub dirty_bytes: u64,
     /// Bytes of closed segments.
     pub total_bytes: u64,
-    /// Milliseconds that compaction is overdue by `max.compaction.lag.ms`; 0 when it is not.
+    /// Milliseconds by which `max.compaction.lag.ms` has been exceeded, or 0.
     pub delay_ms: i64,
     /// `min.cleanable.dirty.ratio`.
     pub(crate) ratio_min: f64,
 }
 
 impl CompactionNeed {
-    /// Bytes that are not compacted, as part of all that could be: the more, the more urgent.
+    /// Returns the dirty ratio: dirty bytes as a fraction of all cleanable bytes. A higher ratio is
+    /// more urgent.
     pub fn ratio(&self) -> f64 {
         if self.total_bytes == 0 { 0.0 } else { self.dirty_bytes as f64 / self.total_bytes as f64 }
     }
 
-    /// True when the dirty ratio or the delay asks for a compaction.
+    /// Returns true if the dirty ratio or the delay makes the log eligible for compaction.
     pub fn is_enough(&self) -> bool {
         self.delay_ms > 0 || self.ratio() > self.ratio_min
     }

@@ -1,12 +1,14 @@
-//! The last offset of each key.
+//! A map from each key to its latest offset.
 //!
-//! Keys are known by 128 bits of hash, as in Kafka: two that collide would need 10¹⁸ others.
+//! As in Kafka, keys are identified by a 128-bit hash. A collision is unlikely with fewer than
+//! about 10¹⁸ keys.
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hasher};
 
 use super::CleanerMemory;
 
-/// Size of an entry in Kafka's map, in which `log.cleaner.dedupe.buffer.size` is counted.
+/// Size of an entry in Kafka's offset map, used to convert `log.cleaner.dedupe.buffer.size` to a
+/// number of entries.
 const ENTRY_BYTES: usize = 24;
 
 #[derive(Debug)]
@@ -22,7 +24,7 @@ impl OffsetMap {
         OffsetMap { offsets: HashMap::new(), entries_max: entries_max.max(1) }
     }
 
-    /// Notes that `key` is at `offset`, later than any before. False when there is no room for it.
+    /// Records `offset` as the latest offset of `key`. Returns false if the map is full.
     pub(super) fn put(&mut self, key: &[u8], offset: i64) -> bool {
         let hash = hash(key);
         if self.offsets.len() >= self.entries_max && !self.offsets.contains_key(&hash) {
@@ -32,12 +34,12 @@ impl OffsetMap {
         true
     }
 
-    /// Used part of the memory, between 0 and 1.
+    /// Returns the fraction of the capacity in use, between 0 and 1.
     pub(super) fn utilization(&self) -> f64 {
         self.offsets.len() as f64 / self.entries_max as f64
     }
 
-    /// The last offset of `key`.
+    /// Returns the latest offset of `key`.
     pub(super) fn get(&self, key: &[u8]) -> Option<i64> {
         self.offsets.get(&hash(key)).copied()
     }

@@ -1,4 +1,4 @@
-//! Segments into fewer and smaller ones.
+//! A compaction run, which rewrites segments into fewer, smaller segments.
 use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::names::{CLEANED_SUFFIX, SWAP_SUFFIX};
 use crate::producers::LastBatch;
 use crate::segment::{AbortedRange, AppendedBatch, Home, LazyFile, Located, Scan, Segment};
 
-/// A closed segment, as a run reads it.
+/// A closed segment that is an input to compaction.
 #[derive(Debug)]
 pub(crate) struct Source {
     pub(crate) base_offset: i64,
@@ -29,16 +29,16 @@ pub(crate) struct Source {
     pub(crate) index_bytes: u64,
 }
 
-/// Segments to compact; made by [`crate::Log::plan_compaction`].
+/// A planned compaction, created by [`crate::Log::plan_compaction`].
 #[derive(Debug)]
 pub struct Compaction {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) directory: PathBuf,
     pub(crate) descriptors: Arc<Descriptors>,
     pub(crate) config: Arc<LogConfig>,
-    /// Closed segments from the start of the log on.
+    /// Closed segments, beginning with the first segment of the log.
     pub(crate) sources: Vec<Source>,
-    /// Offsets before are compacted already.
+    /// First dirty offset. Everything below it is already compacted.
     pub(crate) first_dirty: i64,
     pub(crate) high_watermark: i64,
     pub(crate) aborted: Vec<AbortedRange>,
@@ -46,41 +46,42 @@ pub struct Compaction {
     pub(crate) truncations: u64,
 }
 
-/// The last batch of a producer that a crash or a truncation leaves.
+/// A producer's last batch that is certain to survive a crash or truncation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LastSafe {
     epoch: i16,
     pub(super) last_offset: i64,
 }
 
-/// Segments that are to take the place of others; put there by [`crate::Log::install_compaction`].
+/// Compacted segments, ready to be swapped in by [`crate::Log::install_compaction`].
 #[derive(Debug)]
 pub struct Cleaned {
-    /// Base offsets of what each new segment was made from; the new one has the first of them.
+    /// For each new segment, the base offsets of the segments it replaces. The first is also the
+    /// new segment's base offset.
     pub(crate) groups: Vec<Vec<i64>>,
     pub(crate) cleaned_to: i64,
     pub(crate) truncations: u64,
     stats: CleanerStats,
 }
 
-/// Figures of a compaction.
+/// Statistics of a compaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct CleanerStats {
     /// Bytes of the segments that were rewritten.
     pub bytes_read: u64,
     /// Bytes of the records that replace them.
     pub bytes_written: u64,
-    /// Used part of the offset map, between 0 and 1.
+    /// Fraction of the offset map that was used, between 0 and 1.
     pub map_utilization: f64,
 }
 
 impl Cleaned {
-    /// The log is compacted up to here, once installed.
+    /// Returns the offset up to which the log is compacted once the result is installed.
     pub fn cleaned_to(&self) -> i64 {
         self.cleaned_to
     }
 
-    /// Figures of the compaction.
+    /// Returns the statistics of the compaction.
     pub fn stats(&self) -> CleanerStats {
         self.stats
     }
@@ -94,15 +95,16 @@ struct Budget<'a> {
 }
 
 impl Compaction {
-    /// First offset that was not compacted before.
+    /// Returns the first offset that has not been compacted yet.
     pub fn first_dirty(&self) -> i64 {
         self.first_dirty
     }
 
-    /// Writes the new segments beside the old ones, and syncs them.
+    /// Writes and syncs the new segments, leaving the old segments in place.
     ///
     /// # Errors
-    /// [`Error::Stopped`] when `pace` stops it. Any error leaves no files behind.
+    /// Returns [`Error::Stopped`] if `pace` aborts the run. The new files are removed after any
+    /// error.
     pub fn run(&self, memory: &CleanerMemory, now_ms: i64, pace: &dyn Pace) -> Result<Cleaned> {
         let mut map = OffsetMap::new(memory);
         let budget = Budget { pace, piece_bytes: memory.io_bytes.max(1) };
@@ -136,19 +138,21 @@ impl Compaction {
         Ok(Cleaned { groups, cleaned_to, truncations: self.truncations, stats })
     }
 
-    /// Removes the files of a failed run. Files that can't be removed are deleted at the next start.
+    /// Removes the files of a failed run. Any that cannot be removed are deleted at the next
+    /// startup.
     fn discard(&self, bases: impl Iterator<Item = i64>) {
         for base_offset in bases {
             for suffix in [SWAP_SUFFIX, CLEANED_SUFFIX] {
                 let removed = discard(self.disk.as_ref(), &self.directory, base_offset, suffix);
                 if let Err(error) = removed {
-                    tracing::warn!(%error, "files of a failed compaction not removed; the next start removes them");
+                    tracing::warn!(%error, "cannot remove the files of a failed compaction; they will be removed at \
+                         the next startup");
                 }
             }
         }
     }
 
-    /// Goes on after so many bytes, or stops.
+    /// Charges `bytes` to the throttle, and fails if the throttle aborts the run.
     fn spend(&self, budget: Budget<'_>, bytes: usize) -> Result<()> {
         if budget.pace.spend(bytes as u64) {
             return Ok(());
@@ -156,7 +160,8 @@ impl Compaction {
         Err(Error::Stopped { path: self.directory.clone() })
     }
 
-    /// Finds the last batch in the sources, of each producer whose very last one is not safe.
+    /// Finds the last batch in the source segments for each producer whose latest batch could still
+    /// be lost.
     fn last_safe(&self) -> Result<HashMap<i64, LastSafe>> {
         let mut last: HashMap<i64, LastSafe> = HashMap::new();
         if self.last_batches.values().all(|last| last.is_safe) {
@@ -171,7 +176,7 @@ impl Compaction {
                 }
                 let epoch = header.producer_epoch;
                 let before = last.get(&header.producer_id);
-                // A marker counts only for an epoch without data.
+                // A marker is used only if its producer epoch has no data batches.
                 if !header.is_control() || before.is_none_or(|before| before.epoch != epoch) {
                     let batch = LastSafe { epoch, last_offset: header.last_offset() };
                     last.insert(header.producer_id, batch);
@@ -181,7 +186,8 @@ impl Compaction {
         Ok(last)
     }
 
-    /// Notes the keys of the dirty part, as far as memory goes; returns where that ends.
+    /// Builds the offset map from the dirty section until the map is full. Returns the offset
+    /// reached.
     fn fill(&self, map: &mut OffsetMap, budget: Budget<'_>) -> Result<i64> {
         let dirty = || self.sources.iter().filter(|source| source.next_base > self.first_dirty);
         let start = dirty().next().map_or(self.first_dirty, |source| source.base_offset);
@@ -205,7 +211,7 @@ impl Compaction {
         Ok(end)
     }
 
-    /// Notes a batch's keys; false when they don't fit.
+    /// Adds a batch's keys to the offset map. Returns false if the map is full.
     fn note(
         &self,
         map: &mut OffsetMap,
@@ -239,7 +245,7 @@ impl Compaction {
         Ok(true)
     }
 
-    /// Neighbours that fit into one segment, up to the one that holds `end`.
+    /// Groups adjacent segments that fit into one segment, up to the segment that contains `end`.
     fn groups(&self, end: i64) -> impl Iterator<Item = &[Source]> {
         let mut rest = &self.sources[..];
         std::iter::from_fn(move || {
@@ -263,7 +269,7 @@ impl Compaction {
         })
     }
 
-    /// Returns how many bytes were written.
+    /// Compacts a group of segments into one segment and returns the number of bytes written.
     fn rewrite(
         &self,
         group: &[Source],
@@ -344,7 +350,7 @@ fn append(cleaned: &mut Segment, header: &BatchHeader, bytes: &[u8], interval: u
         max_timestamp: header.max_timestamp,
         bytes: bytes.len() as u64,
     };
-    // Written in one go, and sealed at its end: as if no time passed.
+    // The segment is written in one pass and then sealed, so the current time does not matter.
     cleaned.append([bytes, &[]], &[batch], interval, 0)
 }
 

@@ -1,8 +1,9 @@
-//! Replacement of segments by a compacted one.
+//! Crash-safe replacement of segments with a compacted segment.
 //!
-//! The new segment is written as `.cleaned`, synced, and renamed to `.swap`, the records last: from then on it
-//! is complete, and a start after a crash finishes the replacement. The old segments are removed, and `.swap`
-//! is dropped from the name.
+//! The new segment is written with the suffix `.cleaned`, synced, and renamed to `.swap`. The
+//! `.log` file is renamed last, and that rename is the commit point: after it, crash recovery
+//! completes the replacement. Finally, the old segments are deleted and the `.swap` suffix is
+//! removed.
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
@@ -13,8 +14,8 @@ use crate::error::{Error, Result};
 use crate::names::{CLEANED_SUFFIX, FileKind, SWAP_SUFFIX, with_suffix};
 use crate::segment::{Home, LazyFile, Scan};
 
-/// Renames a segment's files from one suffix to another, the records last; those that are not there
-/// are passed over. Makes the names durable before and after the records' turn.
+/// Changes the suffix of a segment's files, skipping missing files. The `.log` file is renamed
+/// last, with a directory sync before and after.
 pub(crate) fn rename_all(
     disk: &dyn Disk,
     directory: &Path,
@@ -38,8 +39,8 @@ pub(crate) fn rename_all(
     disk.sync_dir(directory).map_err(Error::io("sync", directory))
 }
 
-/// Removes a segment that replaces none, the records first: without them a crash leaves nothing that looks
-/// complete.
+/// Deletes a compacted segment that will not be installed. The `.log` file is deleted first, so a
+/// crash cannot leave a segment that looks complete.
 pub(crate) fn discard(
     disk: &dyn Disk,
     directory: &Path,
@@ -53,9 +54,9 @@ pub(crate) fn discard(
     Ok(())
 }
 
-/// Finishes what a crash interrupted. Records that are named `.swap` are complete and take the place
-/// of the segments they cover. Index files of a completed swap are renamed as well; `.swap` files of a swap that never
-/// began are deleted.
+/// Completes a swap that a crash interrupted. A `.log.swap` file is complete and replaces the
+/// segments that it covers. The index files of a committed swap are renamed too, and the `.swap`
+/// files of an uncommitted swap are deleted.
 pub(crate) fn complete_swap(home: &Home, names: &[String]) -> Result<()> {
     let Home { disk, directory, .. } = home;
     let swapping = Arc::new(Home {
@@ -69,7 +70,8 @@ pub(crate) fn complete_swap(home: &Home, names: &[String]) -> Result<()> {
     };
     let segments: Vec<i64> =
         parsed("").into_iter().filter(is_records).map(|(base, _)| base).collect();
-    // Of several new segments, Kafka renames the last one first: none counts before all are renamed.
+    // Kafka renames multiple new segments in descending order, and none is valid until all are
+    // renamed.
     let first_unready = parsed(CLEANED_SUFFIX).into_iter().map(|(base, _)| base).min();
     let is_void = |(base, _): &(i64, FileKind)| first_unready.is_some_and(|first| *base >= first);
     let (void, swapped): (Vec<_>, Vec<_>) = parsed(SWAP_SUFFIX).into_iter().partition(is_void);
@@ -89,11 +91,11 @@ pub(crate) fn complete_swap(home: &Home, names: &[String]) -> Result<()> {
     for (base_offset, kind) in swapped.into_iter().filter(|swapped| !is_records(swapped)) {
         let path = kind.path(directory, base_offset);
         let left = with_suffix(&path, SWAP_SUFFIX);
-        let exists = |path: &Path| disk.exists(path).map_err(Error::io("look at", path));
+        let exists = |path: &Path| disk.exists(path).map_err(Error::io("stat", path));
         if !exists(&left)? {
             continue;
         }
-        // Kafka renames the records first, and may have come no further.
+        // Kafka renames the `.log` file first and may have crashed before renaming the indexes.
         if segments.contains(&base_offset) && !exists(&path)? {
             disk.rename(&left, &path).map_err(Error::io("rename", &left))?;
         } else {
@@ -107,7 +109,7 @@ fn is_records((_, kind): &(i64, FileKind)) -> bool {
     *kind == FileKind::Records
 }
 
-/// The offset after the last record of complete records.
+/// Returns the offset after the last record in a complete `.log` file.
 fn end_of(records: LazyFile, base_offset: i64) -> Result<i64> {
     let mut end = base_offset + 1;
     let mut scan = Scan::headers(&records, 0, records.len()?);

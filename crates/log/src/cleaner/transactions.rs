@@ -1,7 +1,7 @@
-//! Aborted transactions and markers during a compaction.
+//! Tracks aborted transactions and markers during compaction.
 //!
-//! Every batch is passed in order. Records of an aborted transaction are removed. Markers may go once no record
-//! of their transaction is left.
+//! The caller passes in every batch in offset order. Records of aborted transactions are removed,
+//! and a marker can be removed once no records of its transaction remain.
 use std::collections::{HashMap, HashSet, VecDeque};
 
 use ottla_wire::records::BatchHeader;
@@ -11,13 +11,13 @@ use crate::segment::AbortedRange;
 
 #[derive(Debug, Default)]
 pub(super) struct CleanedTransactions {
-    /// Aborted transactions that have not begun, by first offset.
+    /// Aborted transactions that the scan has not reached yet, sorted by first offset.
     coming: VecDeque<AbortedRange>,
-    /// By producer: the aborted transaction it is in, and whether a batch of it was seen.
+    /// Each producer's current aborted transaction, and whether any of its batches has been seen.
     aborted: HashMap<i64, (AbortedRange, bool)>,
     /// Producers in a transaction that was not aborted.
     committed: HashSet<i64>,
-    /// Aborted transactions of which batches are left, for the new index.
+    /// Aborted transactions that still have batches and belong in the new transaction index.
     kept: Vec<AbortedRange>,
 }
 
@@ -33,7 +33,7 @@ impl CleanedTransactions {
         }
     }
 
-    /// True when the records of a data batch were aborted.
+    /// Returns true if a data batch belongs to an aborted transaction.
     pub(super) fn is_void(&mut self, header: &BatchHeader) -> bool {
         self.begin_up_to(header.last_offset());
         if !header.is_transactional() {
@@ -47,7 +47,7 @@ impl CleanedTransactions {
         false
     }
 
-    /// True when no batch is left of the transaction that the marker ends.
+    /// Returns true if no batches remain of the transaction that the marker ends.
     pub(super) fn is_needless(&mut self, header: &BatchHeader, marker: Option<Marker>) -> bool {
         self.begin_up_to(header.last_offset());
         let Some(marker) = marker else { return true };
@@ -63,7 +63,7 @@ impl CleanedTransactions {
         }
     }
 
-    /// Aborted transactions that the index has to name, since the last call.
+    /// Returns the aborted transactions found since the last call that must be added to the index.
     pub(super) fn take_kept(&mut self) -> Vec<AbortedRange> {
         std::mem::take(&mut self.kept)
     }

@@ -1,8 +1,9 @@
-//! The checkpoint files of a folder.
+//! The checkpoint files of a log directory.
 //!
-//! Kafka's format identifies a partition by its name, which the next topic of that name shares, and so does a replica that is
-//! reassigned away and back. The offsets of an earlier log would hide records of the new log or keep them from recovery. A name
-//! is therefore removed from every checkpoint, durably, before a log is created under it.
+//! Kafka's format identifies a partition only by name. The name is reused when a topic is
+//! recreated, and when a replica is reassigned away and back. Stale offsets of the earlier log
+//! would hide records of the new log or exclude them from recovery. A name is therefore durably
+//! removed from every checkpoint before a log is created under it.
 use std::collections::{BTreeMap, HashSet};
 use std::path::Path;
 
@@ -26,7 +27,7 @@ pub type OffsetsByPartition = BTreeMap<TopicPartition, i64>;
 pub(super) type CheckpointedNames = BTreeMap<&'static str, HashSet<TopicPartition>>;
 
 impl LogDirectory {
-    /// High watermarks as they were checkpointed when the folder was opened.
+    /// Returns the high watermarks that were in the checkpoint when the directory was opened.
     pub fn high_watermarks(&self) -> &OffsetsByPartition {
         &self.high_watermarks
     }
@@ -77,13 +78,14 @@ impl LogDirectory {
         Ok(())
     }
 
-    /// Reads a checkpoint at the start, and rewrites it if it has offsets of earlier logs.
+    /// Reads a checkpoint at startup, and rewrites it if it contains offsets of earlier logs.
     pub(super) fn repaired_offsets(&self, file: &'static str) -> Result<OffsetsByPartition> {
         let mut offsets = lenient_offsets(self.disk.as_ref(), &self.path.join(file))?;
         if self.drop_stale_offsets(file, &mut offsets)
             && let Err(error) = self.checkpoint(file, &offsets)
         {
-            // A node has to start on a full disk. The next periodic checkpoint replaces the file.
+            // A node must be able to start on a full disk. The next periodic checkpoint replaces
+            // the file.
             tracing::warn!(%error, "cannot remove stale offsets from a checkpoint");
         }
         Ok(offsets)
@@ -110,7 +112,7 @@ impl LogDirectory {
         offsets.len() < count
     }
 
-    /// The partitions that have a log or a future log here.
+    /// Returns the partitions that have a log or a future log in this directory.
     fn present_partitions(&self) -> Result<HashSet<TopicPartition>> {
         let entries = self.disk.read_dir(&self.path).map_err(Error::io("list", &self.path))?;
         Ok(entries
@@ -141,7 +143,7 @@ fn names_with_offsets(offsets: &OffsetsByPartition) -> HashSet<TopicPartition> {
     offsets.iter().filter(|(_, offset)| **offset > 0).map(|(name, _)| name.clone()).collect()
 }
 
-/// Reads a checkpoint. One that holds no offsets is as good as none: more is recovered then.
+/// Reads a checkpoint, treating a corrupt file as empty. Recovery then has to scan more data.
 pub(super) fn lenient_offsets(disk: &dyn Disk, path: &Path) -> Result<OffsetsByPartition> {
     match read_offsets(disk, path) {
         Err(error @ Error::Corrupt { .. }) => {

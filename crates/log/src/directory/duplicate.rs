@@ -1,4 +1,5 @@
-//! Logs that another folder has as well: looked at and set aside before any is opened.
+//! Inspects and sets aside logs that also exist in another log directory, before either copy is
+//! opened.
 use std::path::{Path, PathBuf};
 
 use ottla_journal::LogKey;
@@ -12,12 +13,12 @@ use crate::error::{Error, Result};
 use crate::log::topic_id_in;
 use crate::names::{FileKind, TopicPartition};
 
-/// Contents of a log, as its files show them before it is opened.
+/// A summary of an unopened log, read from its files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogContents {
-    /// The topic that it belongs to, where a file says so.
+    /// The topic ID, if it is stored on disk.
     pub topic_id: Option<Uuid>,
-    /// True if it has records, or had some.
+    /// True if the log has ever contained records.
     pub has_records: bool,
 }
 
@@ -39,7 +40,7 @@ impl LogDirectory {
         Ok(LogContents { topic_id, has_records })
     }
 
-    /// False for a file that is empty, or has nothing but room for records (`preallocate`).
+    /// Returns false if the file is empty or contains only preallocated space.
     fn begins_with_a_batch(&self, path: &Path) -> Result<bool> {
         let mut header = [0; HEADER_BYTES];
         let file = self.disk.open(path, OpenMode::Read).map_err(Error::io("open", path))?;
@@ -47,7 +48,7 @@ impl LogDirectory {
         Ok(header.iter().any(|byte| *byte != 0))
     }
 
-    /// Sets a log aside that was not opened: another folder has the one that counts. It was listed.
+    /// Sets aside a listed but unopened log because another directory has the authoritative copy.
     pub fn set_aside_unopened(&self, partition: &TopicPartition, unique: &str) -> Result<PathBuf> {
         let aside = self.set_aside_failed(partition, unique)?;
         self.one_less()?;

@@ -1,4 +1,4 @@
-//! An open folder: its lock, its end in order, logs created and given up.
+//! An open log directory: locking, the clean shutdown marker, and log creation and deletion.
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,12 +20,12 @@ const LOCK: &str = ".lock";
 const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
 /// The suffix of a deleted log's directory.
 pub(super) const DELETE_SUFFIX: &str = "-delete";
-/// The suffix of the directory of a log that the metadata does not know.
+/// The directory suffix of a stray log, which is a log that is not in the cluster metadata.
 pub(super) const STRAY_SUFFIX: &str = "-stray";
-/// The longest name a file may have.
+/// The maximum length of a file name.
 pub(super) const NAME_BYTES_MAX: usize = 255;
 
-/// An open folder of logs; holds its lock.
+/// An open, locked log directory.
 #[derive(Debug)]
 pub struct LogDirectory {
     pub(super) disk: Arc<dyn Disk>,
@@ -34,7 +34,7 @@ pub struct LogDirectory {
     /// Held while a checkpoint is written.
     pub(super) checkpointed: Mutex<CheckpointedNames>,
     pub(super) inventory: Arc<Inventory>,
-    /// Broker epoch in the clean-shutdown marker, taken when the folder was opened.
+    /// Broker epoch from the clean shutdown marker, read when the directory was opened.
     pub(super) clean_shutdown: Option<i64>,
     pub(super) descriptors: Arc<Descriptors>,
     pub(super) journal: Option<FolderJournal>,
@@ -43,11 +43,11 @@ pub struct LogDirectory {
 }
 
 impl LogDirectory {
-    /// Opens the folder, creating it when absent, and takes its `.lock`. The clean-shutdown marker is
-    /// read and removed: from now on a crash is a crash.
+    /// Opens the directory, creating it if necessary, and acquires its `.lock`. Reads and removes
+    /// the clean shutdown marker, so that any later crash triggers recovery.
     ///
     /// # Errors
-    /// [`Error::Locked`] when another process has it.
+    /// Returns [`Error::Locked`] if another process holds the lock.
     pub fn open(disk: Arc<dyn Disk>, path: &Path) -> Result<LogDirectory> {
         create(disk.as_ref(), path)?;
         let lock_path = path.join(LOCK);
@@ -72,7 +72,8 @@ impl LogDirectory {
         };
         directory.clean_shutdown = directory.take_clean_shutdown()?;
         if directory.clean_shutdown.is_none() {
-            // The process that created the folder may have ended before it synced the name.
+            // The process that created the directory may have crashed before syncing the parent
+            // directory.
             keep_name(directory.disk.as_ref(), path)?;
         }
         directory.drop_stale_offsets(HIGH_WATERMARKS, &mut high_watermarks);
@@ -80,27 +81,28 @@ impl LogDirectory {
         Ok(directory)
     }
 
-    /// Has its logs share a limit on open files with the logs of other folders.
+    /// Makes this directory's logs share an open file limit with the logs of other directories.
     pub fn share_descriptors(&mut self, descriptors: &Arc<Descriptors>) {
         self.descriptors = Arc::clone(descriptors);
     }
 
-    /// The folder.
+    /// Returns the path of the directory.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The disk it is on.
+    /// Returns the disk that the directory is on.
     pub fn disk(&self) -> &Arc<dyn Disk> {
         &self.disk
     }
 
-    /// The logs that have held records here.
+    /// Returns the inventory of logs that have held records in this directory.
     pub fn inventory(&self) -> &Inventory {
         &self.inventory
     }
 
-    /// The id in the `partition.metadata` of a log that need not be open; `None` if the file is absent or damaged.
+    /// Reads the topic ID from the `partition.metadata` of a log, which need not be open. Returns
+    /// `None` if the file is missing or corrupt.
     pub fn topic_id_of(&self, partition: &TopicPartition) -> Result<Option<Uuid>> {
         topic_id_in(self.disk.as_ref(), &self.log_path(partition))
     }
@@ -109,7 +111,8 @@ impl LogDirectory {
         self.path.join(partition.to_string())
     }
 
-    /// The broker epoch that the last process left when it shut down in order; `None` when it did not.
+    /// Returns the broker epoch recorded at the last shutdown, or `None` if the shutdown was
+    /// unclean.
     pub fn clean_shutdown_broker_epoch(&self) -> Option<i64> {
         self.clean_shutdown
     }
@@ -124,13 +127,15 @@ impl LogDirectory {
         if contents.is_some() {
             self.disk.remove_file(&path).map_err(Error::io("remove", &path))?;
         }
-        // Who removed it may have been killed before this: a loss of power would bring it back, and with it the
-        // belief that nothing has to be recovered.
+        // Sync even if the marker is missing: an earlier process may have removed it and been
+        // killed before syncing. A power failure would then restore the marker, and recovery would
+        // be skipped.
         self.disk.sync_dir(&self.path).map_err(Error::io("sync", &self.path))?;
         Ok(contents.as_deref().map(broker_epoch_of))
     }
 
-    /// Leaves `.kafka_cleanshutdown`: every log was closed and the recovery points are checkpointed.
+    /// Writes `.kafka_cleanshutdown`. Every log must be closed and the recovery points checkpointed
+    /// first.
     pub fn mark_clean_shutdown(&self, broker_epoch: i64) -> Result<()> {
         let path = self.path.join(CLEAN_SHUTDOWN);
         let contents = format!(r#"{{"version":0,"brokerEpoch":{broker_epoch}}}"#);
@@ -165,17 +170,19 @@ impl LogDirectory {
         Ok(log)
     }
 
-    /// True unless another log has the partition's directory. Opening that log would recover it while it is being written.
+    /// Returns true unless the partition's directory belongs to another log. Opening that log would
+    /// recover it while it is being written.
     fn is_free_for(&self, partition: &TopicPartition, topic_id: Option<Uuid>) -> Result<bool> {
         let path = self.log_path(partition);
-        if !self.disk.exists(&path).map_err(Error::io("look at", &path))? {
+        if !self.disk.exists(&path).map_err(Error::io("stat", &path))? {
             return Ok(true);
         }
         let contents = self.contents_of(partition)?;
         if contents.topic_id.is_some() {
             return Ok(contents.topic_id == topic_id);
         }
-        // A file system that ignores case finds a directory under spellings that it does not list.
+        // On a case-insensitive file system, the existing directory may belong to a name that
+        // differs only in case.
         let entries = self.disk.read_dir(&self.path).map_err(Error::io("list", &self.path))?;
         let name = partition.to_string();
         Ok(!contents.has_records && entries.iter().any(|entry| entry.name == name))
@@ -187,18 +194,19 @@ impl LogDirectory {
         self.rename_log(log, unique, DELETE_SUFFIX)
     }
 
-    /// Renames a log's directory to `<topic>-<partition>.<unique>-stray`: the metadata has no such partition,
-    /// and has not deleted it either. The files stay until a person removes them.
+    /// Renames a log's directory to `<topic>-<partition>.<unique>-stray`. Used when the partition
+    /// is missing from the metadata but is not known to have been deleted. The files remain until
+    /// an operator removes them.
     pub fn set_aside(&self, log: Log, unique: &str) -> Result<PathBuf> {
         self.rename_log(log, unique, STRAY_SUFFIX)
     }
 
-    /// As [`LogDirectory::delete_log`], for a log that could not be opened.
+    /// Like [`LogDirectory::delete_log`], but for a log that could not be opened.
     pub fn delete_failed(&self, partition: &TopicPartition, unique: &str) -> Result<PathBuf> {
         self.rename_directory(&self.log_path(partition), partition, unique, DELETE_SUFFIX)
     }
 
-    /// As [`LogDirectory::set_aside`], for a log that could not be opened.
+    /// Like [`LogDirectory::set_aside`], but for a log that could not be opened.
     pub fn set_aside_failed(&self, partition: &TopicPartition, unique: &str) -> Result<PathBuf> {
         self.rename_directory(&self.log_path(partition), partition, unique, STRAY_SUFFIX)
     }
@@ -233,12 +241,12 @@ impl LogDirectory {
     }
 }
 
-/// Creates a folder that is absent. The names of the parents that are made on the way are on disk then; its own
-/// is seen to at every start.
+/// Creates a directory if it is missing, and makes any newly created ancestors durable. `open`
+/// syncs the directory's own entry.
 fn create(disk: &dyn Disk, path: &Path) -> Result<()> {
     let mut made = Vec::new();
     for folder in path.ancestors().filter(|folder| *folder != Path::new("")) {
-        if disk.exists(folder).map_err(Error::io("look at", folder))? {
+        if disk.exists(folder).map_err(Error::io("stat", folder))? {
             break;
         }
         made.push(folder);
@@ -250,20 +258,21 @@ fn create(disk: &dyn Disk, path: &Path) -> Result<()> {
     made.iter().skip(1).try_for_each(|folder| keep_name(disk, folder))
 }
 
-/// Makes a folder's own name durable.
+/// Makes a directory's entry durable by syncing its parent.
 fn keep_name(disk: &dyn Disk, folder: &Path) -> Result<()> {
-    // A path of one name has an empty parent: the current directory.
+    // A single-component path has an empty parent, which means the current directory.
     let parent = (folder.parent())
         .map(|parent| if parent == Path::new("") { Path::new(".") } else { parent });
     let Some(parent) = parent else { return Ok(()) };
     match disk.sync_dir(parent) {
-        // The parent belongs to another user, who has given us this folder.
+        // The parent belongs to another user, who created this directory for us.
         Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(()),
         synced => synced.map_err(Error::io("sync", parent)),
     }
 }
 
-/// `<topic>-<partition>.<unique>` and a kind, cut where it would be too long.
+/// Returns `<topic>-<partition>.<unique>` followed by `kind`, truncating the partition name if the
+/// result would be too long.
 fn aside_name(partition: &TopicPartition, unique: &str, kind: &str) -> String {
     let suffix = format!(".{unique}{kind}");
     let mut name = partition.to_string();
@@ -271,7 +280,8 @@ fn aside_name(partition: &TopicPartition, unique: &str, kind: &str) -> String {
     name + &suffix
 }
 
-/// The number after `"brokerEpoch":`; -1 when there is none, as in markers of old versions.
+/// Parses the number after `"brokerEpoch":`. Returns -1 if it is missing, as in markers written by
+/// older versions.
 fn broker_epoch_of(contents: &[u8]) -> i64 {
     let text = String::from_utf8_lossy(contents);
     let Some((_, after)) = text.split_once("\"brokerEpoch\":") else { return -1 };

@@ -1,11 +1,14 @@
-//! `ottla-inventory`: the logs of a directory that have held records, each with its topic id.
+//! The `ottla-inventory` file, which lists the logs in a directory that have held records, with
+//! their topic IDs.
 //!
-//! The file answers two questions that the logs themselves cannot answer. If a log is missing, were records lost with it, or
-//! did the process end before it wrote any? If `partition.metadata` is unreadable, which topic does the log belong to?
+//! The file answers two questions that the logs themselves cannot. If a log is missing, were
+//! records lost with it, or did the process exit before writing any? If `partition.metadata` is
+//! unreadable, which topic does the log belong to?
 //!
-//! A log is listed with its first record, before that record is acknowledged. The line is not synced: it survives the end of
-//! the process, and a power failure can take it only along with other recent writes. A log that is present is listed again
-//! when it is opened. A directory without the file proves nothing, so the file is removed when it cannot be kept complete.
+//! A log is added when its first record is appended, before that record is acknowledged. The entry
+//! is not synced: it survives a process crash, and a power failure can lose it only along with
+//! other recent writes. An existing log is added again when it is opened. Nothing is inferred from
+//! a missing inventory, so the file is removed if it cannot be kept complete.
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, IoSlice};
 use std::path::{Path, PathBuf};
@@ -43,7 +46,7 @@ struct State {
 }
 
 impl Inventory {
-    /// Reads the inventory of a directory. A file that cannot be read counts as absent.
+    /// Reads the inventory of a directory. An unreadable file is treated as missing.
     pub(super) fn read(disk: Arc<dyn Disk>, directory: &Path) -> Self {
         let path = directory.join(FILE_NAME);
         let bytes = read_file(disk.as_ref(), &path, FILE_BYTES_MAX).unwrap_or_else(|error| {
@@ -62,18 +65,19 @@ impl Inventory {
         Self { disk, path, was_found: entries.is_some(), state: Mutex::new(state) }
     }
 
-    /// True if an earlier process kept the inventory, so that a log which it does not list never had records here.
+    /// Returns true if an earlier process maintained the inventory, in which case an unlisted log
+    /// never had records here.
     pub fn is_complete(&self) -> bool {
         self.was_found
     }
 
-    /// The id of the topic whose records were last stored under this name.
+    /// Returns the ID of the topic whose records were last stored under this name.
     pub fn topic_id(&self, partition: &TopicPartition) -> Option<Uuid> {
         self.state.lock().topic_ids.get(partition).copied()
     }
 
-    /// Creates the file if it is absent. The file vouches for the directory at the next start, so call this only after the
-    /// logs that are missing now have been reported as lost.
+    /// Creates the file if it is missing. The next startup trusts the file to be complete, so call
+    /// this only after any currently missing logs have been reported as lost.
     pub fn begin(&self) {
         let mut state = self.state.lock();
         if state.lines.is_none() {
@@ -81,7 +85,7 @@ impl Inventory {
         }
     }
 
-    /// Lists a log that has records, or may have some.
+    /// Adds a log that has, or may have, records.
     pub fn add(&self, partition: &TopicPartition, topic_id: Uuid) {
         let mut state = self.state.lock();
         if state.topic_ids.insert(partition.clone(), topic_id) == Some(topic_id) {

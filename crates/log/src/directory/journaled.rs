@@ -1,4 +1,4 @@
-//! The journal of a folder, and what its logs still take from it.
+//! Opens a log directory's write-ahead log (WAL) and replays it into the logs.
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -9,22 +9,23 @@ use super::LogDirectory;
 use crate::error::{Error, Result};
 use crate::log::Log;
 
-/// The journal of a folder.
+/// The WAL of a log directory and its recovery state.
 #[derive(Debug)]
 pub(super) struct FolderJournal {
     journal: Arc<Journal>,
     /// Records that the segments may lack.
     replay: Replay,
-    /// Logs that have not been opened since the start.
+    /// Number of logs that have not been opened since startup.
     unopened: AtomicUsize,
 }
 
 impl LogDirectory {
-    /// Opens the folder's journal. It comes before the logs, which restore missing records from it. `directory_id`
-    /// is that of `meta.properties`. Files are made once a log needs them.
+    /// Opens the directory's WAL. Call this before opening the logs, which restore missing records
+    /// from it. `directory_id` comes from `meta.properties`. The WAL files are created when a log
+    /// first needs them.
     ///
     /// # Errors
-    /// When the disk refuses.
+    /// Fails on an I/O error.
     pub fn open_journal(&mut self, directory_id: Uuid, size: JournalSize) -> Result<Arc<Journal>> {
         let is_settled = self.clean_shutdown.is_some();
         let replay = Replay::read(self.disk.as_ref(), &self.path, directory_id, is_settled)?;
@@ -38,19 +39,20 @@ impl LogDirectory {
         Ok(journal)
     }
 
-    /// The folder's journal, if it was opened.
+    /// Returns the directory's WAL, if it has been opened.
     pub fn journal(&self) -> Option<&Arc<Journal>> {
         self.journal.as_ref().map(|folder| &folder.journal)
     }
 
-    /// Announces the logs that will be opened; the journal begins after the last of them.
+    /// Sets the number of logs to be opened. The WAL starts writing once the last one is open.
     pub(super) fn expect_logs(&self, count: usize) -> Result<()> {
         let Some(folder) = self.journal.as_ref() else { return Ok(()) };
         folder.unopened.store(count, Ordering::Release);
         if count == 0 { folder.begin() } else { Ok(()) }
     }
 
-    /// Restores missing records of an opened log from the journal, and journals its appends from then on.
+    /// Restores an opened log's missing records from the WAL, and attaches the WAL for future
+    /// appends.
     pub(super) fn restore(&self, opened: Result<Log>, synced_to: i64, now_ms: i64) -> Result<Log> {
         let Some(folder) = self.journal.as_ref() else { return opened };
         let restored = opened.and_then(|mut log| {
@@ -66,31 +68,32 @@ impl LogDirectory {
         restored
     }
 
-    /// Stops the journal after a log could not be opened: it may have the only copy of the log's last records, which must
-    /// not be overwritten.
+    /// Stops the WAL after a log has failed to open. The WAL may hold the only copy of that log's
+    /// latest records, which must not be overwritten.
     pub(super) fn one_failed(&self) {
         let Some(folder) = self.journal.as_ref().filter(|folder| !folder.replay.is_empty()) else {
             return;
         };
         tracing::error!(
             directory = %self.path.display(),
-            "cannot open a log that may have records in the journal: writes with ottla.durability=fsync are refused \
-             until the node starts with that log repaired or removed"
+            "cannot open a log that may have records in the write-ahead log: writes with \
+             ottla.durability=fsync are rejected until that log is repaired or removed and the \
+             node is restarted"
         );
         folder.journal.fail();
     }
 
-    /// True if the journal has records of a log that its segments may lack.
+    /// Returns true if the WAL has records that may be missing from the log's segments.
     pub(super) fn is_journaled(&self, key: LogKey) -> bool {
         self.journal.as_ref().is_some_and(|folder| folder.replay.log(key).is_some())
     }
 
-    /// Notes that a listed log is not going to be opened.
+    /// Records that a listed log will not be opened.
     pub(super) fn one_less(&self) -> Result<()> {
         self.journal.as_ref().map_or(Ok(()), FolderJournal::one_is_open)
     }
 
-    /// Connects a new log with the inventory and the journal.
+    /// Attaches the inventory and the WAL to a new log.
     pub(super) fn attach(&self, log: &mut Log) {
         log.attach_inventory(Arc::clone(&self.inventory));
         if let Some(folder) = &self.journal {
@@ -106,7 +109,7 @@ impl FolderJournal {
     }
 
     fn begin(&self) -> Result<()> {
-        // One that had nothing to give has begun already.
+        // A WAL with nothing to replay has already been started.
         if self.replay.is_empty() || self.journal.has_failed() {
             return Ok(());
         }

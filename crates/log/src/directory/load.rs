@@ -1,4 +1,4 @@
-//! The logs of a folder: listing them, and opening each or all of them.
+//! Lists and opens the logs in a log directory.
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -13,17 +13,17 @@ use crate::error::{Error, Result};
 use crate::log::{Log, OpenLog, RecoveryWatch, UnopenedLog};
 use crate::names::{FUTURE_SUFFIX, TopicPartition};
 
-/// The metadata log is the node's.
+/// The metadata log, which the node manages separately.
 const METADATA_TOPIC: &str = "__cluster_metadata";
 
-/// Contents of a folder, by its names and checkpoints.
+/// The contents of a log directory, according to its entries and checkpoints.
 #[derive(Debug, Default)]
 pub struct Listing {
     /// Partitions that have a log, in name order.
     pub partitions: Vec<TopicPartition>,
     /// Directories of deleted logs, for [`LogDirectory::remove`].
     pub deleted: Vec<PathBuf>,
-    /// Copies of logs that were moving here.
+    /// Future logs of partitions that were being moved to this directory.
     pub futures: Vec<FutureLog>,
     /// `recovery-point-offset-checkpoint`.
     pub recovery_points: OffsetsByPartition,
@@ -33,30 +33,30 @@ pub struct Listing {
     pub cleaned: OffsetsByPartition,
 }
 
-/// Options of loading a folder.
+/// Options for loading a log directory.
 pub struct LoadOptions<'a> {
     /// The settings of a partition's log.
     pub config_for: &'a (dyn Fn(&TopicPartition) -> Arc<LogConfig> + Sync),
     /// `num.recovery.threads.per.data.dir`.
     pub threads: usize,
-    /// Kafka timestamp.
+    /// Wall-clock time in milliseconds since the Unix epoch.
     pub now_ms: i64,
 }
 
-/// Logs of a folder.
+/// The result of loading a log directory.
 #[derive(Debug, Default)]
 pub struct LoadedLogs {
-    /// Logs that opened, in name order.
+    /// Logs that were opened, sorted by name.
     pub logs: Vec<Log>,
-    /// Logs that did not.
+    /// Logs that failed to open.
     pub failed: Vec<(TopicPartition, Error)>,
     /// Directories of deleted logs, for [`LogDirectory::remove`].
     pub deleted: Vec<PathBuf>,
 }
 
 impl LogDirectory {
-    /// Lists the logs without looking into them. `__cluster_metadata` is the node's and is left
-    /// alone, as is any directory that is no partition's.
+    /// Lists the logs without opening them. Skips `__cluster_metadata`, which the node manages, and
+    /// any directory that does not belong to a partition.
     pub fn list(&self) -> Result<Listing> {
         let mut listing = Listing {
             recovery_points: self.repaired_offsets(RECOVERY_POINTS)?,
@@ -71,7 +71,7 @@ impl LogDirectory {
             } else if entry.name.ends_with(STRAY_SUFFIX) {
                 tracing::warn!(
                     directory = entry.name,
-                    "directory of an unknown partition kept; remove it if it is not needed"
+                    "keeping the directory of an unknown partition; remove it if it is not needed"
                 );
             } else if let Some(partition) = TopicPartition::from_directory_name(&entry.name)
                 && partition.topic != METADATA_TOPIC
@@ -88,7 +88,7 @@ impl LogDirectory {
         Ok(listing)
     }
 
-    /// Lists the files of a log, which shows how much opening it will read.
+    /// Lists a log's files, from which the caller can estimate the cost of opening it.
     pub fn find_log(
         &self,
         partition: &TopicPartition,
@@ -107,10 +107,10 @@ impl LogDirectory {
         found.inspect_err(|_| self.one_failed())
     }
 
-    /// Opens a log that was found, recovering it when a crash interrupted it.
+    /// Opens a log returned by `find_log`, recovering it after an unclean shutdown.
     ///
     /// # Errors
-    /// [`Error::Stopped`] when `watch` stopped the recovery.
+    /// Returns [`Error::Stopped`] if the recovery was canceled through `watch`.
     pub fn open_log(&self, found: UnopenedLog, watch: &RecoveryWatch) -> Result<Log> {
         let (now_ms, synced_to) = (found.now_ms(), found.recovery_point());
         let mut log = self.restore(found.open(watch), synced_to, now_ms)?;
@@ -121,7 +121,7 @@ impl LogDirectory {
         Ok(log)
     }
 
-    /// Lists and opens every log before it returns.
+    /// Lists and opens all logs, blocking until they are loaded.
     pub fn load(&self, options: &LoadOptions<'_>) -> Result<LoadedLogs> {
         let mut listing = self.list()?;
         let partitions = std::mem::take(&mut listing.partitions);
@@ -145,7 +145,7 @@ impl LogDirectory {
     }
 }
 
-/// Runs `work` for each item on a few threads; the results come in the items' order.
+/// Runs `work` for each item on up to `threads` threads and returns the results sorted by item.
 fn in_parallel<K: Clone + Ord + Send, V: Send>(
     items: Vec<K>,
     threads: usize,

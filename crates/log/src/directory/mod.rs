@@ -1,10 +1,13 @@
-//! A folder of logs: its lock, its checkpoints, and loading what it holds.
+//! A log directory: its lock, its checkpoints, and the loading of its logs.
 //!
 //! # Layout
-//! - `folder`: the folder itself; `checkpoints`: its checkpoint files
+//! - `folder`: the directory itself
+//! - `checkpoints`: the checkpoint files
 //! - `inventory`: the logs that have held records
-//! - `load`: listing the logs, and opening them; `journaled`: with what the journal has of them
-//! - `moving`: copies of logs that move to another folder; `duplicate`: logs that another folder has as well
+//! - `load`: lists and opens logs
+//! - `journaled`: restores records from the write-ahead log (WAL)
+//! - `moving`: future logs, for moves between directories
+//! - `duplicate`: logs that also exist in another directory
 mod checkpoints;
 mod duplicate;
 mod folder;

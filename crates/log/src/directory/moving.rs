@@ -1,5 +1,5 @@
-//! Logs that move from one folder to another: a copy grows under a name that ends with `-future`, and
-//! takes the log's name once it holds everything.
+//! Moves of logs between log directories. Records are copied to a future log, whose name ends in
+//! `-future`. Once it has caught up, the future log is renamed to replace the original.
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -11,16 +11,16 @@ use crate::error::{Error, Result};
 use crate::log::{Log, OpenLog, topic_id_in};
 use crate::names::{FUTURE_SUFFIX, TopicPartition};
 
-/// A copy of a log that an earlier process left behind.
+/// A future log left by an earlier process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FutureLog {
-    /// Of which partition.
+    /// The partition being moved.
     pub partition: TopicPartition,
-    /// Its directory.
+    /// The directory of the future log.
     pub path: PathBuf,
 }
 
-/// Offsets of a log that was closed in order.
+/// Offsets of a cleanly closed log.
 #[derive(Clone, Copy, Debug, Default)]
 struct Closed {
     /// End of the synced records.
@@ -28,7 +28,8 @@ struct Closed {
     log_start: i64,
 }
 
-/// True when the name of a partition's copy fits into a file name. `unique` has 32 digits.
+/// Returns true if the name of the partition's future log, including its 32-digit unique ID, fits
+/// in a file name.
 pub fn can_move(partition: &TopicPartition) -> bool {
     const UNIQUE_BYTES: usize = 32;
     let suffix_bytes = 1 + UNIQUE_BYTES + FUTURE_SUFFIX.len();
@@ -36,7 +37,8 @@ pub fn can_move(partition: &TopicPartition) -> bool {
 }
 
 impl LogDirectory {
-    /// Creates the empty copy of a log in this folder. `unique` is 32 hexadecimal digits, as in Kafka.
+    /// Creates an empty future log in this directory. `unique` is 32 hexadecimal digits, as in
+    /// Kafka.
     pub fn create_future(
         &self,
         partition: &TopicPartition,
@@ -53,12 +55,13 @@ impl LogDirectory {
         Ok(log)
     }
 
-    /// The topic id of a copy that is not open; `None` if its `partition.metadata` is absent or damaged.
+    /// Reads the topic ID of an unopened future log. Returns `None` if its `partition.metadata` is
+    /// missing or corrupt.
     pub fn topic_id_of_future(&self, future: &FutureLog) -> Result<Option<Uuid>> {
         topic_id_in(self.disk.as_ref(), &future.path)
     }
 
-    /// Opens a copy that an earlier process left, recovering it unless that one stopped in order.
+    /// Opens a future log left by an earlier process, recovering it after an unclean shutdown.
     pub fn open_future(
         &self,
         future: &FutureLog,
@@ -69,8 +72,8 @@ impl LogDirectory {
         self.open_moved(future.path.clone(), config, now_ms, closed)
     }
 
-    /// Has a copy take the log's name. What it holds is on disk before it does. The copy is closed and
-    /// opened under its new name.
+    /// Promotes a future log to the current log. It is synced and closed, renamed, and then
+    /// reopened.
     pub fn promote(&self, mut future: Log, now_ms: i64) -> Result<Log> {
         let high_watermark = future.high_watermark();
         let log_start = future.log_start_offset();
@@ -89,16 +92,16 @@ impl LogDirectory {
         Ok(log)
     }
 
-    /// The path that a copy gets when it is promoted. It must not exist.
+    /// Returns the path that a future log gets on promotion, or an error if that path exists.
     fn free_log_path(&self, partition: &TopicPartition) -> Result<PathBuf> {
         let path = self.log_path(partition);
-        if self.disk.exists(&path).map_err(Error::io("look at", &path))? {
+        if self.disk.exists(&path).map_err(Error::io("stat", &path))? {
             return Err(Error::Occupied { path });
         }
         Ok(path)
     }
 
-    /// Opens a log of this folder: as it was closed in order, or recovering it.
+    /// Opens a log in this directory, recovering it if `closed` is `None`.
     fn open_moved(
         &self,
         path: PathBuf,

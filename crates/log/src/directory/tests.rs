@@ -1,4 +1,4 @@
-//! A folder of logs, on a disk in memory.
+//! Tests of a log directory on an in-memory disk.
 use std::path::Path;
 use std::sync::Arc;
 
@@ -116,7 +116,7 @@ fn unloadable_log_does_not_affect_others() {
     for number in 0..2 {
         append(&mut directory.create_log(&partition(number), None, config(), NOW).unwrap());
     }
-    // A whole message of format 1.
+    // A complete message in format v1.
     let mut old = vec![0; 34];
     old[8..12].copy_from_slice(&22i32.to_be_bytes());
     old[12..16].copy_from_slice(&0xcc2f_79d9_u32.to_be_bytes());
@@ -159,7 +159,7 @@ fn new_folder_and_parents_survive_a_power_loss() {
     }
 }
 
-/// Else a log that a start after a kill has changed would pass for one that was closed in order.
+/// Otherwise, a log that was modified after a kill and restart would appear to be cleanly closed.
 #[test]
 fn clean_shutdown_marker_is_used_once() {
     let (mut killed, mut used_up) = (0, 0);

@@ -1,4 +1,4 @@
-//! Writing records at the end.
+//! Appends records to the log as leader or follower.
 use bytes::Bytes;
 use ottla_wire::ErrorCode;
 use ottla_wire::records::{HEADER_BYTES, NO_PARTITION_LEADER_EPOCH, TimestampType};
@@ -11,12 +11,12 @@ use crate::producers::verification::Verifying;
 use crate::producers::{Check, ProducerAppend, RememberedBatch, Verification, VerificationGuard};
 use crate::segment::{AppendedBatch, LogPosition};
 
-/// Options of an append as leader.
+/// Options for an append as leader.
 #[derive(Clone, Copy, Debug)]
 pub struct LeaderAppend {
-    /// Goes into every batch.
+    /// The leader epoch to write into every batch.
     pub leader_epoch: i32,
-    /// Kafka timestamp.
+    /// Wall-clock time in milliseconds since the Unix epoch.
     pub now_ms: i64,
     /// `transaction.version` of the coordinator that writes a marker (0, 1 or 2); 0 for anything else.
     pub transaction_version: i16,
@@ -27,12 +27,12 @@ pub struct LeaderAppend {
 /// Result of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Appended {
-    /// Offset of the first record. For a duplicate: the one it got when it was first appended.
+    /// Offset of the first record. For a duplicate, this is the originally assigned offset.
     pub base_offset: i64,
     /// Offset of the last record.
     pub last_offset: i64,
-    /// The broker's time when `message.timestamp.type` is `LogAppendTime`, else -1. For a duplicate,
-    /// as in Kafka, the first one's largest timestamp.
+    /// The broker's time if `message.timestamp.type` is `LogAppendTime`, otherwise -1. For a
+    /// duplicate, this is the original batch's maximum timestamp, as in Kafka.
     pub log_append_time_ms: i64,
     /// First offset of the log.
     pub log_start_offset: i64,
@@ -42,16 +42,17 @@ pub struct Appended {
     pub bytes: u64,
     /// The producer had sent this batch before; nothing was written.
     pub duplicate: bool,
-    /// Leader epoch in which it was appended, or found; -1 when nothing was.
+    /// Leader epoch in which the batch was appended or detected as a duplicate, or -1 if there was
+    /// nothing to append.
     pub leader_epoch: i32,
 }
 
 impl Log {
-    /// Appends checked records. Records of a client or coordinator get offsets and the leader epoch; records of the
-    /// quorum's leader have them already.
+    /// Appends validated records. Records from a client or coordinator are assigned offsets and the
+    /// leader epoch; records from the quorum leader already have both.
     ///
     /// # Errors
-    /// A refusal changes nothing; a fault takes the log offline.
+    /// A rejection leaves the log unchanged. A storage error takes the log offline.
     pub fn append_as_leader(
         &mut self,
         batches: ValidatedBatches,
@@ -68,10 +69,10 @@ impl Log {
         }
     }
 
-    /// Checks whether a batch of a client or coordinator would be appended. Appends nothing.
+    /// Checks whether a batch from a client or coordinator would be accepted, without appending it.
     ///
     /// # Errors
-    /// As [`Log::append_as_leader`].
+    /// The same as for [`Log::append_as_leader`].
     pub fn would_append(
         &mut self,
         batches: &ValidatedBatches,
@@ -86,13 +87,15 @@ impl Log {
         }
     }
 
-    /// A guard for a producer that may be about to begin a transaction here, to be shown with its first batch once the
-    /// transaction coordinator has confirmed it. `None`: its transaction is open already.
+    /// Starts verification for a producer that may be about to begin a transaction on this
+    /// partition. Once the transaction coordinator confirms the transaction, pass the returned
+    /// guard with the first batch. Returns `None` if the transaction is already open.
     pub fn verify(&mut self, wanted: Verifying, now_ms: i64) -> Option<VerificationGuard> {
         self.producers.verify(wanted, now_ms)
     }
 
-    /// Checks and appends: for coordinators and tests, where the lock does not matter.
+    /// Validates and appends in one call. Intended for coordinators and tests, where lock
+    /// contention does not matter.
     pub fn append(
         &mut self,
         records: Bytes,
@@ -103,8 +106,8 @@ impl Log {
         self.append_as_leader(batches, options)
     }
 
-    /// Appends records with the offsets of their leader. An incomplete last batch is left out, and so are
-    /// batches of a newer epoch than `leader_epoch`: the next leader has to confirm them.
+    /// Appends records with the offsets that the leader assigned. Drops a partial last batch, and
+    /// any batches from an epoch newer than `leader_epoch`, which the next leader must confirm.
     pub fn append_as_follower(
         &mut self,
         records: Bytes,
@@ -230,7 +233,8 @@ impl Log {
         if first.header.base_offset >= self.log_end {
             return Ok(self.append_kept(&batches, kept)?);
         }
-        // Records were deleted up to an offset within this batch: an empty log has to begin with the whole of it.
+        // The log start offset falls inside this batch, so an empty log must restart at the batch's
+        // base offset.
         let start = self.log_start;
         if start != self.log_end || first.header.last_offset() < start {
             return Err(self.unexpected_offset(&first.header, &last.header));
@@ -241,7 +245,7 @@ impl Log {
         Ok(Appended { log_start_offset: start, ..appended })
     }
 
-    /// Appends batches that the log has lost, whatever its segments take by now.
+    /// Appends batches that the log has lost, ignoring the current segment size limit.
     pub(super) fn append_restored(&mut self, batches: &ValidatedBatches) -> Result<Appended> {
         self.append_kept(batches, &batches.batches)
     }
@@ -319,7 +323,7 @@ impl Log {
         }
     }
 
-    /// Writes batches that lie one after the other in `bytes`, as many at once as a segment takes.
+    /// Writes the consecutive batches in `bytes`, using one write for as many as fit in a segment.
     fn write_in_chunks(
         &mut self,
         bytes: &Bytes,
@@ -348,7 +352,7 @@ impl Log {
         Ok(position as u64)
     }
 
-    /// Writes batches whose headers are complete; rolls first when they do not fit.
+    /// Writes batches whose headers are final, first rolling the segment if they do not fit.
     fn write(&mut self, pieces: [&[u8]; 2], batches: &[ValidatedBatch], now_ms: i64) -> Result<()> {
         let (Some(first), Some(last)) = (batches.first(), batches.last()) else { return Ok(()) };
         for batch in batches {

@@ -1,4 +1,4 @@
-//! Selection of segments for compaction, and installation of the result.
+//! Selects segments for compaction and installs the result.
 use std::sync::Arc;
 
 use super::Log;
@@ -9,7 +9,8 @@ use crate::names::SWAP_SUFFIX;
 use crate::segment::{AbortedRange, Segment};
 
 impl Log {
-    /// Dirty part of the log, if there is any. `cleaned_to` is the end of the last compaction.
+    /// Measures the dirty section, or returns `None` if there is nothing to compact. `cleaned_to`
+    /// is the end offset of the last compaction.
     pub fn compaction_need(
         &self,
         cleaned_to: Option<i64>,
@@ -34,8 +35,8 @@ impl Log {
         Ok((need.dirty_bytes > 0).then_some(need))
     }
 
-    /// Segments to compact, if the dirty part exceeds `min.cleanable.dirty.ratio` or is older than
-    /// `max.compaction.lag.ms`. `cleaned_to` is the end of the last compaction.
+    /// Plans a compaction if the dirty section exceeds `min.cleanable.dirty.ratio` or is older than
+    /// `max.compaction.lag.ms`. `cleaned_to` is the end offset of the last compaction.
     pub fn plan_compaction(
         &self,
         cleaned_to: Option<i64>,
@@ -49,7 +50,8 @@ impl Log {
         if let Some((_, end_offset)) = self.whole_segments(bound).last() {
             self.warn_if_table_is_overtaken("compaction", end_offset);
         }
-        // Includes transactions whose marker comes later: the index of the marker's segment has them.
+        // Read all segments, because a transaction is indexed in the segment of its marker, which
+        // may be past `bound`.
         let mut aborted = Vec::new();
         for segment in self.segments.values() {
             aborted.extend(segment.aborted()?);
@@ -69,8 +71,8 @@ impl Log {
         }))
     }
 
-    /// The first offset that is not compacted, and the first one that must not be. The second is lower if a new table has
-    /// yet to read records that were compacted before.
+    /// Returns the first dirty offset and the first uncleanable offset. The latter can be lower if
+    /// a new Iceberg table has yet to read records that are already compacted.
     fn cleanable_range(&self, cleaned_to: Option<i64>, now_ms: i64) -> Result<(i64, i64)> {
         let bound = self.first_uncleanable(now_ms)?;
         Ok((self.first_dirty(cleaned_to, bound), bound.min(self.first_held(0, now_ms)?)))
@@ -79,16 +81,18 @@ impl Log {
     fn first_dirty(&self, cleaned_to: Option<i64>, bound: i64) -> i64 {
         match cleaned_to {
             Some(offset) if offset <= bound => offset.max(self.log_start),
-            // The log was cut since, or the checkpoint is another log's.
+            // The log has been truncated since, or the checkpoint belongs to another log.
             Some(_) | None => self.log_start,
         }
     }
 
-    /// Segments from here on are left alone: the active one, what is not stable or not yet on disk,
-    /// what is younger than `min.compaction.lag.ms`. A transaction counts as open as long as its marker is
-    /// not on disk: a crash may take that, and nothing of the transaction then. The same goes for a marker above
-    /// the high watermark, which a cut may take; where those are not known, the cleaner waits until the high
-    /// watermark has come past them, as it does soon after a start.
+    /// Returns the first offset that must not be compacted. Compaction excludes the active segment
+    /// and records that are unstable, unflushed, or newer than `min.compaction.lag.ms`.
+    ///
+    /// A transaction is treated as open until its marker is on disk, because a crash could lose the
+    /// marker and keep the records. The same applies to a marker above the high watermark, which
+    /// could be truncated. If those markers are unknown, the cleaner waits for the high watermark
+    /// to pass them, which happens soon after startup.
     fn first_uncleanable(&self, now_ms: i64) -> Result<i64> {
         if !self.producers.knows_ends_from(self.high_watermark) {
             return Ok(0);
@@ -108,7 +112,7 @@ impl Log {
         Ok(bound)
     }
 
-    /// Closed segments before `bound`, each with the offset at which the next one begins.
+    /// Returns the closed segments below `bound`, each with the base offset of the next segment.
     fn whole_segments(&self, bound: i64) -> impl Iterator<Item = (&Segment, i64)> {
         let bases = self.segments.keys().skip(1).copied();
         let segments = self.segments.values().map(|segment| &**segment);
@@ -128,7 +132,8 @@ impl Log {
         self.whole_segments(bound).map(source).collect()
     }
 
-    /// Milliseconds since the oldest dirty record of a closed segment was due by `max.compaction.lag.ms`.
+    /// Returns the milliseconds by which the oldest dirty record in a closed segment has exceeded
+    /// `max.compaction.lag.ms`.
     fn compaction_delay_ms(&self, first_dirty: i64, now_ms: i64) -> Result<i64> {
         let lag_ms = self.config.max_compaction_lag_ms;
         if lag_ms == i64::MAX {
@@ -143,7 +148,8 @@ impl Log {
         Ok(now_ms.saturating_sub(lag_ms).saturating_sub(oldest).max(0))
     }
 
-    /// Puts compacted segments in place. False when the log was truncated meanwhile: the result is discarded.
+    /// Swaps in compacted segments. If the log was truncated in the meantime, discards them and
+    /// returns false.
     pub fn install_compaction(&mut self, cleaned: Cleaned, now_ms: i64) -> Result<bool> {
         self.change(Needs::Records, |log| {
             let present =

@@ -1,18 +1,19 @@
-//! Availability of a log, and its change by a failed write.
+//! The availability of a log, and how a failed write changes it.
 //!
-//! A disk without room stops what needs room and nothing else, and `full_disk` ends that without a
-//! start. Any other fault takes the log offline until the next start recovers it.
+//! A full disk blocks only operations that need space, and `full_disk` resumes them without a
+//! restart. Any other storage error takes the log offline until it is recovered at the next
+//! startup.
 use super::Log;
 use crate::error::{Error, Result};
 
-/// State of a log between its opening and its end.
+/// The state of an open log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Condition {
     /// Reads and writes are served.
     Online,
     /// The disk is full. Files hold exactly the records before the log end.
     OutOfRoom,
-    /// The disk is full, and a sync failed for it: the page cache may have dropped records behind the
+    /// A sync failed because the disk is full. The page cache may have dropped records after the
     /// recovery point.
     OutOfRoomUnsynced,
     /// A write or flush failed.
@@ -31,22 +32,22 @@ pub(super) enum Needs {
 }
 
 impl Log {
-    /// True when the log serves neither reads nor writes: a write or flush failed. Unless
-    /// [`Log::is_out_of_room`] holds as well, that lasts until the next start.
+    /// Returns true if the log rejects reads and writes because a write or flush failed. This lasts
+    /// until the next restart, unless [`Log::is_out_of_room`] is also true.
     pub fn is_offline(&self) -> bool {
         matches!(self.condition, Condition::Offline | Condition::OutOfRoomUnsynced)
     }
 
-    /// True while the log takes no writes because its disk is full (`ENOSPC`, `EDQUOT`).
+    /// Returns true while the log rejects writes because its disk is full (`ENOSPC`, `EDQUOT`).
     ///
-    /// Meanwhile retention, DeleteRecords, [`Log::remove_deleted_files`], flushes, truncation, compaction and
-    /// reads go on, the last four unless [`Log::is_offline`] holds, too. Appends get
-    /// [`Error::OutOfRoom`]. [`Log::try_resume`] ends it.
+    /// Appends fail with [`Error::OutOfRoom`] until [`Log::try_resume`] succeeds. Retention,
+    /// DeleteRecords and [`Log::remove_deleted_files`] keep working. So do flushes, truncation,
+    /// compaction and reads, unless [`Log::is_offline`] is also true.
     pub fn is_out_of_room(&self) -> bool {
         matches!(self.condition, Condition::OutOfRoom | Condition::OutOfRoomUnsynced)
     }
 
-    /// Takes the log offline because its directory or its journal has failed.
+    /// Takes the log offline because its directory or WAL has failed.
     pub fn go_offline(&mut self) {
         self.condition = Condition::Offline;
     }
@@ -65,8 +66,8 @@ impl Log {
         Err(if self.is_out_of_room() { Error::OutOfRoom { path } } else { Error::Offline { path } })
     }
 
-    /// Runs an operation that changes the log. A full disk takes the log out of writing, any other fault takes it
-    /// offline, for memory and files may differ then.
+    /// Runs an operation that modifies the log. A full disk suspends writes. Any other error takes
+    /// the log offline, because the in-memory state may no longer match the files.
     pub(super) fn change<T>(
         &mut self,
         needs: Needs,
@@ -85,7 +86,7 @@ impl Log {
     pub(super) fn fail(&mut self, error: &Error) {
         let is_unsynced = self.condition == Condition::OutOfRoomUnsynced;
         self.condition = Condition::Offline;
-        tracing::error!(partition = %self.name, error = error as &dyn std::error::Error, "the log goes offline until the next start");
+        tracing::error!(partition = %self.name, error = error as &dyn std::error::Error, "taking the log offline until the next restart");
         self.leave_to_journal(error, is_unsynced);
     }
 }

@@ -1,9 +1,9 @@
-//! A disk that is full, and has room again.
+//! Suspends writes when the disk is full and resumes them when space is available.
 //!
-//! An append that fails for want of room leaves parts of itself: bytes behind the records, index
-//! entries, a segment that was closed for it. They are taken back at once, which takes no room. Before the
-//! log takes writes again that is synced: a crash must not put a batch that failed in the place of one
-//! that was acknowledged at the same offset. The journal keeps what it has of the log all the while.
+//! An append that fails for lack of space can leave partial state: trailing bytes, index entries,
+//! or a newly rolled segment. This state is rolled back immediately, which needs no space. The
+//! rollback is synced before writes resume, so that a crash cannot replace an acknowledged batch
+//! with a failed batch at the same offset. The WAL retains its entries for the log throughout.
 use std::sync::Arc;
 
 use super::Log;
@@ -11,14 +11,14 @@ use super::condition::Condition;
 use crate::error::{Error, Result};
 
 impl Log {
-    /// Takes the log out of writing until there is room. False when that can't be: it has to go offline.
+    /// Suspends writes until space is available. Returns false if the log must go offline instead.
     pub(super) fn runs_out_of_room(&mut self, error: &Error) -> bool {
         if self.condition == Condition::Offline {
             return false;
         }
         let is_unsynced = error.is_failed_sync() || self.condition == Condition::OutOfRoomUnsynced;
         if !is_unsynced && let Err(error) = self.take_back_failed_append() {
-            tracing::warn!(partition = %self.name, error = &error as &dyn std::error::Error, "cannot remove a failed append");
+            tracing::warn!(partition = %self.name, error = &error as &dyn std::error::Error, "cannot roll back a failed append");
             return false;
         }
         self.stop_writing(error);
@@ -28,8 +28,8 @@ impl Log {
         true
     }
 
-    /// Passes over a full disk in an operation that has to be possible without room, such as opening the log. The
-    /// log takes no writes then, and [`Log::try_resume`] writes what is missing.
+    /// Tolerates a full disk in an operation that must work without free space, such as opening the
+    /// log. Writes are suspended, and [`Log::try_resume`] later writes whatever was skipped.
     pub(super) fn go_on_without_room<T>(&mut self, outcome: Result<T>) -> Result<Option<T>> {
         match outcome {
             Err(error) if error.is_out_of_room() && !error.is_failed_sync() => {
@@ -40,12 +40,13 @@ impl Log {
         }
     }
 
-    /// Notes that a sync that covered `partition.metadata` and the leader epochs may have failed.
+    /// Records that a sync of `partition.metadata` and the leader epoch checkpoint may have failed.
     pub(super) fn doubt_small_files(&mut self) {
         self.doubted_files = Some(self.doubt.raise_for_sync());
     }
 
-    /// Writes those files again, unless that is done. A full disk may have no room for it when the log is opened.
+    /// Rewrites those two files if that is still pending. A full disk may have prevented it when
+    /// the log was opened.
     pub(super) fn write_doubted_files(&mut self) -> Result<()> {
         if self.doubted_files.is_some() {
             self.write_topic_id_again()?;
@@ -59,13 +60,14 @@ impl Log {
         if self.condition == Condition::Online {
             tracing::error!(
                 partition = %self.name, error = error as &dyn std::error::Error,
-                "the disk is full: the log takes no writes until there is room; retention and DeleteRecords go on"
+                "the disk is full: the log rejects writes until space is available; retention \
+                 and DeleteRecords still work"
             );
             self.condition = Condition::OutOfRoom;
         }
     }
 
-    /// Brings memory and files back to the log end.
+    /// Rolls the in-memory state and the files back to the log end offset.
     fn take_back_failed_append(&mut self) -> Result<()> {
         let (log_end, config) = (self.log_end, Arc::clone(&self.config));
         while self.segments.len() > 1 && self.active().base_offset() > log_end {
@@ -74,20 +76,22 @@ impl Log {
         }
         self.active_mut().take_back_from(log_end, &config)?;
         self.recent.clear();
-        // No time has passed for producers.
+        // Do not expire any producers.
         self.reload_producers(i64::MIN)?;
         self.producers.release_before(self.high_watermark);
         Ok(())
     }
 
-    /// Takes writes again if the disk has room for a batch of `max.message.bytes`. True when the log takes
-    /// writes afterwards.
+    /// Resumes writes if the disk has space for a batch of `max.message.bytes`. Returns true if the
+    /// log now accepts writes.
     ///
-    /// Cheap while the disk is full, so a timer may call it every second. With room it syncs what is not on disk
-    /// yet; after a sync that had failed it reads and writes again everything behind the recovery point.
+    /// This is cheap while the disk is full, so it can be called every second. Once there is space,
+    /// it syncs all unsynced data. If a sync had failed, it first rereads and rewrites everything
+    /// after the recovery point.
     ///
     /// # Errors
-    /// When the disk fails otherwise, or has lost records: the log is offline then, until the next start.
+    /// Fails on any other disk error, or if records were lost. The log is then offline until the
+    /// next restart.
     pub fn try_resume(&mut self, now_ms: i64) -> Result<bool> {
         if !self.is_out_of_room() {
             return Ok(self.condition == Condition::Online);
@@ -100,10 +104,10 @@ impl Log {
         match resumed {
             Ok(()) => {
                 self.condition = Condition::Online;
-                tracing::info!(partition = %self.name, log_end = self.log_end, "the disk has room again: the log takes writes");
+                tracing::info!(partition = %self.name, log_end = self.log_end, "disk space is available again: the log accepts writes");
                 Ok(true)
             }
-            // Half of a recovery is of no use: only a start can repeat it.
+            // A partial recovery cannot be retried without a restart.
             Err(error)
                 if error.is_out_of_room()
                     && self.condition != Condition::OutOfRoomUnsynced
@@ -129,7 +133,7 @@ impl Log {
             self.condition = Condition::OutOfRoom;
         }
         self.write_doubted_files()?;
-        // A truncation may have found no room for its mark.
+        // A truncation may have had no space to write its marker.
         let recovery_point = self.recovery_point();
         self.doubt.raise_for_cut(recovery_point)?;
         self.epochs.write_announced()?;

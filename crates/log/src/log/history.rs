@@ -1,4 +1,5 @@
-//! Producers and leader epochs at an offset: taken from one log, and given to another that is built from its batches.
+//! Exports a log's producer state and leader epochs at an offset, and imports them into a log that
+//! was rebuilt from its batches.
 use bytes::Bytes;
 use ottla_wire::records::BatchView;
 
@@ -9,25 +10,25 @@ use crate::epochs::{EpochStart, epochs_within};
 use crate::error::{Error, Result};
 use crate::producers::Producers;
 
-/// The producers of a log at one offset, read without the log's lock.
+/// The producer state of a log at an offset, which can be read without the log's lock.
 #[derive(Debug)]
 pub struct ProducersAt(Found);
 
 #[derive(Debug)]
 enum Found {
     Snapshot(Bytes),
-    /// An earlier state, and the batches since.
+    /// An earlier state and the batches to replay on top of it.
     Earlier(Box<Producers>, Vec<FileSlice>),
 }
 
 impl Log {
-    /// Number of compactions that were installed since the log was opened.
+    /// Returns the number of compactions installed since the log was opened.
     pub fn compactions(&self) -> u64 {
         self.compactions
     }
 
-    /// Finds the producers after the batches before `offset`. `known` is an earlier result with its offset: it spares
-    /// reading the batches before it.
+    /// Locates the producer state that results from the batches below `offset`. `known` is an
+    /// earlier result and its offset, which avoids rereading the batches before it.
     pub fn producers_at(&self, offset: i64, known: Option<(i64, &Bytes)>) -> Result<ProducersAt> {
         if offset >= self.log_end {
             return Ok(ProducersAt(Found::Snapshot(self.producers.snapshot_bytes()?)));
@@ -41,12 +42,14 @@ impl Log {
         Ok(ProducersAt(Found::Earlier(Box::new(earlier), slices)))
     }
 
-    /// Completes a log that was given all batches of another up to `end`. Batches do not tell of the epochs and
-    /// producers whose records retention or the cleaner has taken. A log that goes on after `end` only learns the
-    /// producers that it lacks, and `epochs` have to reach to its end.
+    /// Imports the history of another log after its batches up to `end` have been copied. Batches
+    /// alone do not reveal the epochs and producers whose records were removed by retention or
+    /// compaction. If this log extends past `end`, only unknown producers are added, and `epochs`
+    /// must reach the log end offset.
     ///
     /// # Errors
-    /// [`Error::Corrupt`] for a damaged snapshot, which changes nothing; faults of the disk.
+    /// Returns [`Error::Corrupt`] for a corrupt snapshot, leaving the log unchanged. Also fails on
+    /// I/O errors.
     pub fn adopt_history(
         &mut self,
         end: i64,
@@ -62,7 +65,7 @@ impl Log {
         }
         self.change(Needs::Records, |log| {
             if !log.producers.agrees_with(&producers) {
-                // Only a snapshot at the base of a segment outlasts every start.
+                // Only a snapshot at a segment's base offset survives every restart.
                 if log.active().bytes() > 0 {
                     log.roll_at(log.next_base(), now_ms)?;
                 }
@@ -76,13 +79,13 @@ impl Log {
         })
     }
 
-    /// Joins the epochs of another log with this one's. A log that was filled with compacted batches has
-    /// each epoch from the first batch that it got, so the earlier start counts.
+    /// Merges another log's epochs into this log's. In a log filled with compacted batches, each
+    /// epoch starts at its first surviving batch, so the earlier start offset wins.
     fn adopt_epochs(&mut self, theirs: &[EpochStart]) -> Result<()> {
         let end = self.log_end;
         let theirs = epochs_within(theirs, self.kept_start()..end);
         let Some(last) = theirs.last().map(|last| last.leader_epoch) else { return Ok(()) };
-        // An epoch that was announced while the log was shorter has no records there.
+        // An epoch that was announced when the log was shorter has no records at that start offset.
         let is_real = |own: &&EpochStart| own.leader_epoch <= last || own.start_offset >= end;
         let mut all: Vec<EpochStart> =
             self.epochs.entries().iter().filter(is_real).copied().collect();
@@ -102,7 +105,7 @@ impl Log {
 }
 
 impl ProducersAt {
-    /// The producers as a `.snapshot` file has them. Blocks.
+    /// Returns the producer state in the `.snapshot` file format. Blocks on disk I/O.
     pub fn read(self, now_ms: i64) -> Result<Bytes> {
         let (mut producers, slices) = match self.0 {
             Found::Snapshot(bytes) => return Ok(bytes),
@@ -120,7 +123,7 @@ impl ProducersAt {
                         Error::corrupt(producers.directory(), format!("offset {offset}: {detail}"))
                     })?;
                 }
-                // The transaction index has the aborted ones already.
+                // Aborted transactions are already in the transaction index.
                 let _ = producers.apply(&batch.header, marker);
             }
         }

@@ -1,4 +1,4 @@
-//! `partition.metadata`: the id of the topic that the log belongs to.
+//! The `partition.metadata` file, which stores the log's topic ID.
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
@@ -16,12 +16,13 @@ const FILE_NAME: &str = "partition.metadata";
 const FILE_BYTES_MAX: u64 = 4096;
 
 impl Log {
-    /// The topic id from `partition.metadata`.
+    /// Returns the topic ID from `partition.metadata`.
     pub fn topic_id(&self) -> Option<Uuid> {
         self.topic_id
     }
 
-    /// Writes `partition.metadata`; fails when another id is there. The next flush makes it durable.
+    /// Writes `partition.metadata`, or fails if the log has a different topic ID. The next flush
+    /// makes the file durable.
     pub fn assign_topic_id(&mut self, topic_id: Uuid) -> Result<()> {
         if let Some(known) = self.topic_id {
             if known == topic_id {
@@ -45,7 +46,7 @@ impl Log {
         })
     }
 
-    /// Lists the log in its directory's inventory as soon as it has records and a topic id.
+    /// Adds the log to its directory's inventory as soon as it has records and a topic ID.
     pub(crate) fn attach_inventory(&mut self, inventory: Arc<Inventory>) {
         self.inventory = Some(inventory);
         self.update_inventory();
@@ -60,8 +61,8 @@ impl Log {
         }
     }
 
-    /// Writes the file again, if there is an id. A crash must leave the old file or the new one: journal
-    /// entries are found by the id.
+    /// Rewrites the file if the log has a topic ID. The write must be atomic, because WAL entries
+    /// are looked up by that ID.
     pub(super) fn write_topic_id_again(&self) -> Result<()> {
         let Some(topic_id) = self.topic_id else { return Ok(()) };
         let path = self.directory.join(FILE_NAME);
@@ -69,7 +70,8 @@ impl Log {
             .map_err(Error::io("write", &path))
     }
 
-    /// Reads the file. One that a crash tore is removed: the metadata has the id.
+    /// Reads the file. A file torn by a crash is removed, since the ID is also in the cluster
+    /// metadata.
     pub(super) fn read_topic_id(&mut self, clean: bool) -> Result<()> {
         let path = self.directory.join(FILE_NAME);
         let Some(bytes) = read(self.disk.as_ref(), &path)? else { return Ok(()) };
@@ -77,14 +79,14 @@ impl Log {
             Some(topic_id) => {
                 self.topic_id = (topic_id != Uuid::ZERO).then_some(topic_id);
                 if !clean {
-                    // The last process may have ended before it synced the file, and journal entries are found
-                    // by it.
+                    // The previous process may have exited before syncing the file, and WAL replay
+                    // depends on it.
                     self.unsynced.paths.push(path);
                 }
             }
-            None if clean => return Err(Error::corrupt(&path, "it names no topic id")),
+            None if clean => return Err(Error::corrupt(&path, "it does not contain a topic ID")),
             None => {
-                tracing::warn!(partition = %self.name, "partition.metadata removed: a crash has torn it");
+                tracing::warn!(partition = %self.name, "removing partition.metadata, which a crash left incomplete");
                 self.disk.remove_file(&path).map_err(Error::io("remove", &path))?;
             }
         }
@@ -92,18 +94,18 @@ impl Log {
     }
 }
 
-/// The topic id in a log's directory, if there is a whole one.
+/// Reads the topic ID in a log's directory, if a valid one exists.
 pub(crate) fn topic_id_in(disk: &dyn Disk, directory: &Path) -> Result<Option<Uuid>> {
     let bytes = read(disk, &directory.join(FILE_NAME))?;
     Ok(bytes.and_then(|bytes| parse(&bytes)).filter(|topic_id| *topic_id != Uuid::ZERO))
 }
 
-/// The time at which a log's directory got its topic id, if it has one.
+/// Returns the modification time of `partition.metadata`, if the file exists.
 pub(crate) fn topic_id_written_ms(disk: &dyn Disk, directory: &Path) -> Option<i64> {
     disk.metadata(&directory.join(FILE_NAME)).ok().map(|metadata| metadata.modified_ms)
 }
 
-/// The file's bytes, if there is one.
+/// Reads the file, or returns `None` if it does not exist.
 fn read(disk: &dyn Disk, path: &Path) -> Result<Option<Vec<u8>>> {
     match read_file(disk, path, FILE_BYTES_MAX) {
         Ok(bytes) => Ok(Some(bytes)),

@@ -1,4 +1,5 @@
-//! Records in memory as a slice, so that those from remote storage leave as local ones do.
+//! Wraps in-memory records in a file slice, so that records from remote storage are sent in the
+//! same way as local records.
 use std::io::{self, ErrorKind, IoSlice};
 use std::os::fd::BorrowedFd;
 use std::sync::Arc;
@@ -10,7 +11,8 @@ use super::read::Range;
 use super::{FileSlice, Log};
 
 impl Log {
-    /// A slice of records of this log that are in memory. It has no descriptor, and reading it never fails.
+    /// Wraps in-memory records of this log in a slice. The slice has no file descriptor, and
+    /// reading it never fails.
     pub fn slice_of(&self, records: Bytes) -> FileSlice {
         let (name, len) = (self.active().records().name().clone(), records.len());
         let range = Range { file: Arc::new(InMemory(records)), name, position: 0, len };

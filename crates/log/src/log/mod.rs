@@ -1,18 +1,23 @@
-//! One partition's records.
+//! The log of one partition.
 //!
 //! # Layout
 //! - `state`: fields and simple accessors
-//! - `open`: loading and recovering; `replay`: producers from batches
-//! - `append`: writing; `recent`: the batches written last; `read`: finding;
-//!   `slice_batches`: headers of what was found
-//! - `offsets`: high watermark, last stable offset, log start, epochs, timestamps
-//! - `roll`: new segments; `retention`: old ones; `truncate`: the end cut off
-//! - `compact`: selection for the cleaner; `identity`: `partition.metadata`
-//! - `table_hold`: records that retention and compaction keep for the topic's Iceberg table
-//! - `condition`: online, out of room or offline; `full_disk`: recovery from a full disk
-//! - `durability`: flushes, the journal, and records that a failed sync may have lost
-//! - `history`: producers and epochs for a log that is built from another's batches
-//! - `tiering`: records that are in remote storage; `memory_slice`: those that were read from there
+//! - `open`: loading and recovery
+//! - `replay`: rebuilds producer state from batches
+//! - `append`, `read`: the write and read paths
+//! - `recent`: positions of the most recent batches
+//! - `slice_batches`: iterates over the batch headers in a slice
+//! - `offsets`: high watermark, last stable offset, log start offset, epochs and timestamps
+//! - `roll`, `retention`, `truncate`: create, delete and truncate segments
+//! - `compact`: selects segments for the cleaner
+//! - `identity`: `partition.metadata`
+//! - `table_hold`: holds back retention and compaction for the topic's Iceberg table
+//! - `condition`: whether the log is online, out of space or offline
+//! - `full_disk`: recovery from a full disk
+//! - `durability`: flushes, the write-ahead log (WAL), and failed syncs
+//! - `history`: producer state and epochs for a log rebuilt from another log's batches
+//! - `tiering`: records in remote storage
+//! - `memory_slice`: slices of records read from remote storage
 mod append;
 mod compact;
 mod condition;

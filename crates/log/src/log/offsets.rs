@@ -1,4 +1,5 @@
-//! High watermark, last stable offset, log start, leader epochs, and offsets by time.
+//! The high watermark, last stable offset and log start offset, and lookups by leader epoch and
+//! timestamp.
 use ottla_journal::Event;
 use ottla_wire::ErrorCode;
 
@@ -16,18 +17,18 @@ pub struct Offsets {
     pub log_start: i64,
     /// First offset that is not committed.
     pub high_watermark: i64,
-    /// First offset that an open transaction holds back, at most the high watermark.
+    /// The first offset of the earliest open transaction, capped at the high watermark.
     pub last_stable: i64,
     /// Offset that the next record will get.
     pub log_end: i64,
 }
 
-/// A record found by time.
+/// The result of a lookup by timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimestampOffset {
-    /// Its timestamp.
+    /// The record's timestamp.
     pub timestamp: i64,
-    /// Its offset.
+    /// The record's offset.
     pub offset: i64,
     /// The leader epoch it was written in, or -1.
     pub leader_epoch: i32,
@@ -41,7 +42,7 @@ impl From<TimestampedRecord> for TimestampOffset {
 }
 
 impl Log {
-    /// The four offsets.
+    /// Returns the log's current offsets.
     pub fn offsets(&self) -> Offsets {
         Offsets {
             log_start: self.log_start_offset(),
@@ -51,22 +52,22 @@ impl Log {
         }
     }
 
-    /// First offset a consumer may read, remote records included.
+    /// Returns the first offset that a consumer can read, including remote records.
     pub fn log_start_offset(&self) -> i64 {
         self.remote.tiering.and(self.remote.start).unwrap_or(self.log_start)
     }
 
-    /// Offset that the next record will get.
+    /// Returns the offset that the next record will get.
     pub fn log_end_offset(&self) -> i64 {
         self.log_end
     }
 
-    /// First offset that is not committed.
+    /// Returns the first uncommitted offset.
     pub fn high_watermark(&self) -> i64 {
         self.high_watermark
     }
 
-    /// First offset that an open transaction holds back, at most the high watermark.
+    /// Returns the first offset of the earliest open transaction, capped at the high watermark.
     pub fn last_stable_offset(&self) -> i64 {
         match self.producers.first_unstable_offset() {
             Some(unstable) => unstable.max(self.log_start_offset()).min(self.high_watermark),
@@ -74,8 +75,8 @@ impl Log {
         }
     }
 
-    /// Sets the high watermark, kept within [local log start, log end]; returns what it is now. A log that
-    /// is offline commits nothing more.
+    /// Sets the high watermark, clamped between the local log start offset and the log end offset,
+    /// and returns the new value. Fails if the log is offline.
     pub fn update_high_watermark(&mut self, offset: i64) -> Result<i64> {
         self.require(Needs::Records)?;
         self.high_watermark = offset.clamp(self.log_start, self.log_end);
@@ -83,10 +84,11 @@ impl Log {
         Ok(self.high_watermark)
     }
 
-    /// Raises the log start offset (DeleteRecords). False when it was there already.
+    /// Advances the log start offset, as for DeleteRecords. Returns false if it is already at or
+    /// above `offset`.
     ///
     /// # Errors
-    /// Refused with `OFFSET_OUT_OF_RANGE` above the high watermark.
+    /// An offset above the high watermark is rejected with `OFFSET_OUT_OF_RANGE`.
     pub fn increment_log_start_offset(
         &mut self,
         offset: i64,
@@ -122,21 +124,22 @@ impl Log {
         Ok(())
     }
 
-    /// True when the log starts in the middle of its first segment, as DeleteRecords leaves it: only
-    /// then has the start offset to be checkpointed.
+    /// Returns true if the log starts in the middle of its first segment, as after DeleteRecords.
+    /// Only then does the start offset need to be checkpointed.
     pub fn log_start_is_within_segment(&self) -> bool {
         self.has_segment_before(self.log_start)
     }
 
-    /// True when the first segment begins before `offset`.
+    /// Returns true if the first segment begins before `offset`.
     pub fn has_segment_before(&self, offset: i64) -> bool {
         self.segments.keys().next().is_some_and(|first| *first < offset)
     }
 
-    /// The first local record with `timestamp` or a later one.
+    /// Finds the first local record whose timestamp is at least `timestamp`.
     ///
     /// # Errors
-    /// [`crate::Error::RecordTooLarge`] when `max.decompressed.message.bytes` was lowered below a record on the way.
+    /// Returns [`crate::Error::RecordTooLarge`] if the search reads a record that exceeds a lowered
+    /// `max.decompressed.message.bytes`.
     pub fn offset_for_timestamp(&self, timestamp: i64) -> Result<Option<TimestampOffset>> {
         let record_bytes_max = self.config.record_bytes_max();
         for segment in self.segments.values() {
@@ -151,10 +154,10 @@ impl Log {
         Ok(None)
     }
 
-    /// The local record with the largest timestamp (the first, among equals).
+    /// Finds the first local record with the maximum timestamp.
     ///
     /// # Errors
-    /// As [`Log::offset_for_timestamp`].
+    /// The same as for [`Log::offset_for_timestamp`].
     pub fn max_timestamp_offset(&self) -> Result<Option<TimestampOffset>> {
         let mut latest = None;
         for segment in self.segments.values() {
@@ -169,7 +172,7 @@ impl Log {
             .map(TimestampOffset::from))
     }
 
-    /// End of a leader epoch; `None` when the log has no such epoch.
+    /// Returns the end of a leader epoch, or `None` if the epoch is unknown.
     pub fn end_offset_for_epoch(&self, leader_epoch: i32) -> Option<EpochEnd> {
         let end = self.epochs.end_of(leader_epoch, self.log_end)?;
         let first_shown = self.hides_remote_start().then(|| self.epochs.epoch_of(self.log_start));
@@ -181,24 +184,24 @@ impl Log {
         })
     }
 
-    /// The leader epoch that wrote `offset`.
+    /// Returns the leader epoch in which `offset` was written.
     pub fn epoch_for_offset(&self, offset: i64) -> Option<i32> {
         self.epochs
             .epoch_of(offset)
             .filter(|_| offset >= self.log_start || !self.hides_remote_start())
     }
 
-    /// The newest leader epoch in the log.
+    /// Returns the latest leader epoch in the log.
     pub fn latest_epoch(&self) -> Option<i32> {
         self.epochs.latest().map(|latest| latest.leader_epoch)
     }
 
-    /// The leader epoch that the log start offset is in, if the log knows it.
+    /// Returns the leader epoch of the log start offset, if known.
     pub fn earliest_epoch(&self) -> Option<i32> {
         self.epochs.epoch_of(self.log_start_offset())
     }
 
-    /// Notes that `leader_epoch` starts at the log end (becoming leader).
+    /// Records that `leader_epoch` starts at the log end offset. Called on becoming leader.
     pub fn assign_epoch_start(&mut self, leader_epoch: i32) -> Result<()> {
         self.require(Needs::Records)?;
         self.epochs.announce(leader_epoch, self.log_end);

@@ -1,4 +1,4 @@
-//! Finds records. Their bytes are read later, without the log's lock.
+//! The read path, which only locates records. Their bytes are read later, without the log's lock.
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -12,33 +12,33 @@ use crate::segment::{AbortedRange, FileName, LogPosition, Segment};
 /// Upper bound of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Isolation {
-    /// The log end (followers).
+    /// Up to the log end offset, for followers.
     LogEnd,
-    /// To the high watermark (`read_uncommitted`).
+    /// Up to the high watermark (`read_uncommitted`).
     HighWatermark,
-    /// To the last stable offset (`read_committed`), with the aborted transactions.
+    /// Up to the last stable offset (`read_committed`). Also returns the aborted transactions.
     TransactionCommitted,
 }
 
-/// Options of a read.
+/// Options for a read.
 #[derive(Clone, Copy, Debug)]
 pub struct ReadOptions {
-    /// First offset wanted; the slice starts with the batch that holds it.
+    /// The first offset to read. The slice starts with the batch that contains it.
     pub start_offset: i64,
-    /// At most so many bytes; the last batch may be cut, the first one is left out instead.
+    /// Size limit. The last batch may be partial, but a first batch that does not fit is omitted.
     pub max_bytes: usize,
-    /// At least one whole batch, however large.
+    /// Whether to return at least one complete batch, even if it exceeds `max_bytes`.
     pub min_one_batch: bool,
-    /// Upper bound.
+    /// The upper bound of the read.
     pub isolation: Isolation,
 }
 
-/// Result of a read: records of one segment at most.
+/// The result of a read, which covers at most one segment.
 #[derive(Debug)]
 pub struct LogRead {
     /// The records; `len` is 0 when there are none yet.
     pub slice: FileSlice,
-    /// The four offsets at the time of the read.
+    /// The log's offsets at the time of the read.
     pub offsets: Offsets,
     /// Aborted transactions in the range, for [`Isolation::TransactionCommitted`] only.
     pub aborted_transactions: Option<Vec<AbortedTransaction>>,
@@ -54,7 +54,8 @@ pub struct AbortedTransaction {
 }
 
 impl AbortedTransaction {
-    /// Adds the entries of a transaction index that overlap the offsets that were read. True when no later entry can.
+    /// Adds the transaction index entries that overlap `read`. Returns true if no later entry can
+    /// overlap it.
     pub(crate) fn collect(
         ranges: &[AbortedRange],
         read: std::ops::Range<i64>,
@@ -65,7 +66,7 @@ impl AbortedTransaction {
                 let (producer_id, first_offset) = (range.producer_id, range.first_offset);
                 aborted.push(AbortedTransaction { producer_id, first_offset });
             }
-            // Every later entry is of a transaction that began after what was read.
+            // All later entries belong to transactions that began after the range.
             range.last_stable_offset >= read.end
         })
     }
@@ -84,30 +85,30 @@ pub(super) struct Range {
 }
 
 impl FileSlice {
-    /// A slice of nothing.
+    /// An empty slice.
     pub const EMPTY: FileSlice = FileSlice(None);
 
-    /// The file, for `sendfile`; `None` when the slice is empty.
+    /// Returns the file for `sendfile`, or `None` if the slice is empty.
     pub fn file(&self) -> Option<&Arc<dyn File>> {
         self.0.as_ref().map(|range| &range.file)
     }
 
-    /// Position of the slice in the file.
+    /// Returns the position of the slice in the file.
     pub fn position(&self) -> u64 {
         self.0.as_ref().map_or(0, |range| range.position)
     }
 
-    /// Bytes.
+    /// Returns the length in bytes.
     pub fn len(&self) -> usize {
         self.0.as_ref().map_or(0, |range| range.len)
     }
 
-    /// True when there is nothing in it.
+    /// Returns true if the slice is empty.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// The first `len` bytes of it.
+    /// Returns the first `len` bytes of the slice.
     #[must_use]
     pub fn truncated(mut self, len: usize) -> FileSlice {
         match &mut self.0 {
@@ -117,7 +118,7 @@ impl FileSlice {
         self
     }
 
-    /// The slice without its first `bytes` bytes.
+    /// Returns the slice without its first `bytes` bytes.
     #[must_use]
     pub fn after(mut self, bytes: usize) -> FileSlice {
         match &mut self.0 {
@@ -130,7 +131,8 @@ impl FileSlice {
         self
     }
 
-    /// Reads the bytes. Fewer than [`FileSlice::len`] only when the log was truncated meanwhile.
+    /// Reads the bytes. The result is shorter than [`FileSlice::len`] only if the log has been
+    /// truncated in the meantime.
     pub fn read(&self) -> Result<Bytes> {
         let Some(range) = &self.0 else { return Ok(Bytes::new()) };
         let mut bytes = vec![0; range.len];
@@ -166,8 +168,9 @@ impl Log {
         Ok(LogRead { slice, offsets, aborted_transactions })
     }
 
-    /// The local batches from the one that holds the first of these offsets, up to the one that holds their end and
-    /// without it: a slice for each segment. Neither retention nor the cleaner changes what the slices read.
+    /// Returns one slice per segment, from the local batch that contains `offsets.start` up to but
+    /// excluding the batch that contains `offsets.end`. Retention and compaction do not affect the
+    /// contents of the slices.
     pub fn slices(&self, offsets: std::ops::Range<i64>) -> Result<Vec<FileSlice>> {
         let mut slices = Vec::new();
         if offsets.is_empty() {
@@ -187,7 +190,8 @@ impl Log {
         Ok(slices)
     }
 
-    /// The records from the start offset to `bound`, and the base offset of the segment they are in.
+    /// Returns the records from the start offset up to `bound`, and the base offset of their
+    /// segment.
     fn find_slice(&self, options: &ReadOptions, bound: i64) -> Result<(FileSlice, i64)> {
         let start = options.start_offset;
         let first = self.floor_base(start);
@@ -200,7 +204,7 @@ impl Log {
         }
         for (base_offset, segment) in self.segments.range(first..) {
             let Some(place) = self.find_in(segment, start)? else { continue };
-            // A part of the first batch would be of no use.
+            // A partial first batch would be useless.
             if !options.min_one_batch && options.max_bytes < place.bytes as usize {
                 return Ok((FileSlice::EMPTY, *base_offset));
             }
@@ -235,7 +239,7 @@ impl Log {
         segment.find_offset(offset)
     }
 
-    /// Position in the segment after the records before `bound`.
+    /// Returns the position in the segment at which the records below `bound` end.
     fn position_of(&self, segment: &Segment, bound: i64) -> Result<u64> {
         let is_active = segment.base_offset() == self.active().base_offset();
         if is_active && bound >= self.log_end {

@@ -1,9 +1,9 @@
-//! Positions of the batches appended last, for readers at the end of the log.
+//! A cache of the positions of the most recent batches, for readers at the tail of the log.
 use std::collections::VecDeque;
 
 use crate::segment::LogPosition;
 
-/// Largest number of batches kept.
+/// Maximum number of cached batches.
 const BATCHES_MAX: usize = 64;
 
 #[derive(Clone, Copy, Debug)]
@@ -29,7 +29,7 @@ impl RecentBatches {
         self.0.clear();
     }
 
-    /// The first batch whose last offset is `offset` or later, if it is among these.
+    /// Finds the first batch whose last offset is at least `offset`, if it is cached.
     pub(super) fn find(&self, offset: i64) -> Option<LogPosition> {
         if self.0.front()?.base_offset > offset {
             return None;

@@ -1,4 +1,4 @@
-//! Producer state from batches: the part that snapshots lack.
+//! Rebuilds the producer state that snapshots do not cover by replaying batches.
 use ottla_wire::records::BatchView;
 
 use super::Log;
@@ -7,14 +7,14 @@ use crate::error::{Error, Result};
 use crate::producers::Producers;
 use crate::segment::{Scan, Segment};
 
-/// Bytes of records before a snapshot that are read for batches that may be repeated. A producer's batches in
-/// flight lie close together, with those of others between them.
+/// How far to read back from a snapshot to find batches that a producer may retry. A producer's
+/// in-flight batches are close together, although interleaved with other producers' batches.
 const READ_BACK_BYTES: u64 = 64 << 20;
 
 impl Log {
-    /// Loads the newest snapshot and replays the batches after it up to the log end. Producers that are
-    /// complete up to the log end are kept: a snapshot may have only the last batch of each, and a producer may
-    /// repeat several after a crash.
+    /// Loads the latest snapshot and replays the following batches up to the log end offset. State
+    /// that is already current is kept, because a snapshot may hold only each producer's last
+    /// batch, and a producer may retry several batches after a crash.
     pub(super) fn reload_producers(&mut self, now_ms: i64) -> Result<()> {
         let start = self.kept_start();
         if self.producers.end_offset() == self.log_end {
@@ -35,12 +35,12 @@ impl Log {
         Ok(())
     }
 
-    /// Reads the batches before the snapshot at `end`, for producers with several batches in flight. That is
-    /// seldom needed, so it is done once, on demand.
+    /// Reads the batches before the snapshot at `end`, for producers with several batches in
+    /// flight. This is rarely needed, so it is done once, on demand.
     pub(super) fn read_back_producers(&mut self, end: i64) -> Result<()> {
         let earlier = match self.read_back(end) {
             Err(error @ Error::Corrupt { .. }) => {
-                tracing::warn!(partition = %self.name, %error, "cannot read earlier batches of producers: repeated batches may be refused");
+                tracing::warn!(partition = %self.name, %error, "cannot read the producers' earlier batches: retried batches may be rejected");
                 self.producers.beginning_at(end)
             }
             read => read?,
@@ -49,7 +49,7 @@ impl Log {
         Ok(())
     }
 
-    /// Producer state from the records before `end`.
+    /// Builds producer state from the records shortly before `end`.
     fn read_back(&self, end: i64) -> Result<Producers> {
         let start = self.read_back_from(end, READ_BACK_BYTES)?;
         let mut earlier = self.producers.beginning_at(start);
@@ -60,7 +60,7 @@ impl Log {
         Ok(earlier)
     }
 
-    /// Offset with about this many bytes of records between it and `end`.
+    /// Returns the offset that is about `bytes_max` bytes before `end`.
     pub(super) fn read_back_from(&self, end: i64, bytes_max: u64) -> Result<i64> {
         let (mut start, mut left) = (end, bytes_max);
         for (base_offset, segment) in self.segments.range(..end).rev() {
@@ -76,7 +76,7 @@ impl Log {
     }
 }
 
-/// Takes the batches of a segment into account that the producers have not seen, up to `end`.
+/// Applies a segment's batches below `end` that the producer state does not include yet.
 pub(super) fn replay(producers: &mut Producers, segment: &Segment, end: i64) -> Result<()> {
     let start = producers.end_offset().max(segment.base_offset());
     let Some(place) = segment.find_offset(start)? else { return Ok(()) };
@@ -95,7 +95,7 @@ pub(super) fn replay(producers: &mut Producers, segment: &Segment, end: i64) -> 
         } else {
             None
         };
-        // The transaction index has the aborted ones already.
+        // Aborted transactions are already in the transaction index.
         let _ = producers.apply(&header, marker);
     }
     Ok(())

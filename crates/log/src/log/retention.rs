@@ -1,7 +1,7 @@
-//! Retention: selection and removal of old segments.
+//! Retention, which selects and deletes old segments.
 //!
-//! A segment leaves the log at once. Its files are renamed, and removed after `file.delete.delay.ms`, when no
-//! reader has them open.
+//! A segment is removed from the log immediately. Its files are renamed, and then deleted after
+//! `file.delete.delay.ms`, by which time readers have finished with them.
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
@@ -30,11 +30,13 @@ pub(super) enum Reason {
 }
 
 impl Log {
-    /// Retention: drops segments that are too old, too many bytes, or before the log start offset.
-    /// Their files are renamed now and removed by [`Log::remove_deleted_files`]. Returns how many.
+    /// Deletes segments that exceed the time or size limit or are below the log start offset, and
+    /// returns their number. The files are renamed now and removed later by
+    /// [`Log::remove_deleted_files`].
     ///
-    /// A log that is copied to remote storage goes by `local.retention.*`, drops only segments that are remote, and
-    /// keeps its start. It closes an active segment that is due, so that it can be copied.
+    /// A log that is copied to remote storage uses `local.retention.*`, deletes only segments that
+    /// have been copied, and keeps its log start offset. An expired active segment is rolled so
+    /// that it can be copied.
     pub fn delete_old_segments(&mut self, now_ms: i64) -> Result<usize> {
         self.change(Needs::Names, |log| {
             let mut deleted = log.delete_for(Reason::LogStart, now_ms)?;
@@ -70,11 +72,11 @@ impl Log {
             return Ok(0);
         }
         if deletable.len() == self.segments.len() {
-            // There is always a segment; an empty one at the end is as good as a new one.
+            // A log always has a segment. An empty active segment can be kept instead of rolling.
             if self.active().bytes() == 0 {
                 deletable.pop();
             } else if let Err(error) = self.roll_to_delete(now_ms) {
-                // A full disk may have no place for another file before the old ones are gone.
+                // A full disk may have no space for a new file until the old files are deleted.
                 if !self.is_out_of_room() || !error.is_out_of_room() || deletable.len() == 1 {
                     return Err(error);
                 }
@@ -100,19 +102,21 @@ impl Log {
         Ok(deletable.len())
     }
 
-    /// Starts an empty segment, so that all others can go.
+    /// Rolls an empty segment so that all other segments can be deleted.
     fn roll_to_delete(&mut self, now_ms: i64) -> Result<()> {
         let next_base = self.next_base();
         if !self.is_out_of_room() {
             return self.roll_at(next_base, now_ms);
         }
-        // Neither complete indexes nor a snapshot: both take room, for records that are about to go.
+        // Skip sealing the indexes and taking a snapshot: both need space, and the records are
+        // about to be deleted.
         self.recovery_point = self.recovery_point.min(next_base);
         self.producers.set_end_offset(next_base);
         self.add_segment(next_base, now_ms)
     }
 
-    /// Segments from the oldest on for which the reason holds; none that reaches the high watermark.
+    /// Returns the oldest segments to which `reason` applies. Only segments entirely below the high
+    /// watermark qualify.
     pub(super) fn deletable(&self, reason: Reason) -> Result<Vec<i64>> {
         let mut deletable = Vec::new();
         let mut reason = reason;
@@ -131,7 +135,7 @@ impl Log {
 
     fn holds(&self, reason: &mut Reason, segment: &Segment, next: Option<i64>) -> Result<bool> {
         Ok(match reason {
-            // No append closes the active segment of a log without room, so all of it may go.
+            // On a full disk no append will roll the active segment, so it can be deleted too.
             Reason::LogStart => match next {
                 None => self.is_out_of_room() && self.log_end <= self.log_start,
                 Some(next) => next <= self.log_start,
@@ -149,15 +153,15 @@ impl Log {
         })
     }
 
-    /// Takes a segment out of the log; its files stay under another name for a while.
+    /// Removes a segment from the log and renames its files for later deletion.
     pub(super) fn retire_segment(&mut self, base_offset: i64, now_ms: i64) -> Result<()> {
-        // Else the next start would bring it back as a run of the cleaner has left it.
+        // Otherwise, the next startup would restore the segment from the cleaner's swap files.
         discard(self.disk.as_ref(), &self.directory, base_offset, SWAP_SUFFIX)?;
         self.retire_compacted(base_offset, true, now_ms)
     }
 
-    /// Takes a segment out of the log. Without `with_snapshot` its producer snapshot stays for the segment that
-    /// replaces it.
+    /// Removes a segment from the log. If `with_snapshot` is false, its producer snapshot is kept
+    /// for the replacement segment.
     pub(super) fn retire_compacted(
         &mut self,
         base_offset: i64,
@@ -168,8 +172,8 @@ impl Log {
         self.unsynced.names_given_up = true;
         let mut paths = Vec::new();
         for (index, path) in segment.paths().into_iter().enumerate() {
-            // The records go first, and for good. A crash must not bring them back before a hole or without their
-            // aborted transactions: they would be read in place of the remote ones.
+            // Durably remove the `.log` file first. If a crash brought it back followed by a gap,
+            // or without its transaction index, it would be read instead of the remote copy.
             if index == 1 && self.remote.tiering.is_some() {
                 self.sync_names()?;
             }
@@ -177,7 +181,7 @@ impl Log {
             match self.disk.rename(&path, &retired) {
                 Ok(()) => paths.push(retired),
                 Err(error) if error.kind() == ErrorKind::NotFound => {}
-                // The directory has no place for a longer name.
+                // The directory has no space for a longer name.
                 Err(error) if is_without_room(&error) => self.remove_file(&path)?,
                 Err(error) => return Err(Error::io("rename", &path)(error)),
             }
@@ -212,8 +216,8 @@ impl Log {
         self.remove_retired(|_| true)
     }
 
-    /// Removes deleted files at once where the disk is full. Fetches hold theirs open; the cleaner does not, so a
-    /// compacted log keeps them for `file.delete.delay.ms`.
+    /// Removes deleted files immediately if the disk is full. Fetches hold their files open, but
+    /// the cleaner does not, so a compacted log still waits for `file.delete.delay.ms`.
     fn free_room(&mut self) -> Result<()> {
         if self.is_out_of_room() && !self.config.cleanup_policy.compact {
             self.remove_all_retired()?;
@@ -221,13 +225,14 @@ impl Log {
         Ok(())
     }
 
-    /// Deletes segments before the log start offset where the disk is full. Else the next run of retention does it.
+    /// Deletes the segments below the log start offset if the disk is full. Otherwise, the next
+    /// retention check deletes them.
     pub(super) fn delete_before_start_if_full(&mut self) -> Result<()> {
         if !self.is_out_of_room() {
             return Ok(());
         }
         match self.delete_for(Reason::LogStart, self.last_flush_ms) {
-            // No room for the name of a new segment: retention tries again.
+            // There is no space to create a new segment. Retention will retry.
             Err(error) if error.is_out_of_room() => Ok(()),
             deleted => deleted.and_then(|_| self.free_room()),
         }

@@ -1,4 +1,4 @@
-//! New segments.
+//! Rolls new segments.
 use std::sync::Arc;
 
 use super::Log;
@@ -8,7 +8,7 @@ use crate::names::FileKind;
 use crate::segment::{AppendedBatch, Segment};
 
 impl Log {
-    /// Closes the active segment and starts a new one, if it holds anything.
+    /// Rolls a new segment unless the active segment is empty.
     pub fn roll(&mut self, now_ms: i64) -> Result<()> {
         self.change(Needs::Room, |log| {
             if log.active().bytes() == 0 {
@@ -18,13 +18,13 @@ impl Log {
         })
     }
 
-    /// Base offset of the next segment: the end of the records. A gap may lie between it and the log end, and
-    /// recovery has to tell a gap from a segment that has lost its end.
+    /// Returns the base offset for the next segment, which is the offset after the last record. The
+    /// log end offset may be higher, but recovery would mistake that gap for a lost tail.
     pub(super) fn next_base(&self) -> i64 {
         self.records_end.min(self.log_end)
     }
 
-    /// Rolls when the batches that come next do not fit, or the active segment has waited long enough.
+    /// Rolls if `batches` do not fit in the active segment or the segment is too old.
     pub(super) fn roll_for(
         &mut self,
         batches: &[AppendedBatch],
@@ -46,7 +46,7 @@ impl Log {
         Ok(())
     }
 
-    /// The next segment starts at `base_offset`.
+    /// Rolls a new segment at `base_offset`.
     pub(super) fn roll_at(&mut self, base_offset: i64, now_ms: i64) -> Result<()> {
         self.active_mut().seal()?;
         let replaced = self.segments.get(&base_offset).is_some_and(|segment| segment.bytes() > 0);
@@ -57,10 +57,10 @@ impl Log {
         if self.is_kept_whole {
             self.sync_to_stay_whole()?;
         }
-        // With a gap after the records the recovery point may lie beyond them; the closed segment has to be
-        // synced.
+        // If a gap follows the records, the recovery point may be past them. Lower it so that the
+        // closed segment is synced.
         self.recovery_point = self.recovery_point.min(base_offset);
-        // The snapshot lies at the new segment's base, so that its recovery can start from there.
+        // Take the snapshot at the new segment's base offset, so that recovery can start there.
         self.producers.set_end_offset(base_offset);
         if let Some(snapshot) = self.producers.take_snapshot()? {
             self.unsynced.paths.push(snapshot);
@@ -68,21 +68,23 @@ impl Log {
         self.add_segment(base_offset, now_ms)
     }
 
-    /// True when zeros lie behind the records of the active segment, because it is written fast.
+    /// Returns true if the active segment has zero padding after its records, which is added at
+    /// high write rates.
     pub fn has_room(&self) -> bool {
         self.active().has_room()
     }
 
-    /// Cuts those zeros off, unless the log is still being written. False once there are none.
+    /// Trims the zero padding unless the log is still being written. Returns true if padding
+    /// remains.
     pub fn trim_room(&mut self, now_ms: i64) -> Result<bool> {
         self.change(Needs::Records, |log| log.active_mut().trim_room(now_ms))
     }
 
-    /// Makes an empty segment the active one.
+    /// Creates an empty active segment.
     pub(super) fn add_segment(&mut self, base_offset: i64, now_ms: i64) -> Result<()> {
         let created = Segment::create(&self.home, base_offset, &self.config, now_ms);
         if created.is_err() && !self.segments.contains_key(&base_offset) {
-            // A start would take them for a segment.
+            // The next startup would mistake leftover files for a segment.
             let paths =
                 Segment::without_files(&self.home, base_offset, &self.config, now_ms).paths();
             paths.iter().try_for_each(|path| self.remove_file(path))?;
@@ -101,7 +103,8 @@ impl Log {
     }
 }
 
-/// Part of `segment.jitter.ms`, differing between partitions and segments so that not all roll at once.
+/// Returns a jitter below `segment.jitter.ms` that varies by partition and segment, so that logs do
+/// not all roll at once.
 fn jitter_ms(config: &crate::config::LogConfig, name: &str, base_offset: i64, now_ms: i64) -> i64 {
     let most = config.segment_jitter_ms.min(config.roll_ms());
     if most <= 0 {

@@ -1,25 +1,25 @@
-//! The batches of a slice, read header by header.
+//! Iterates over the batch headers in a file slice.
 use ottla_wire::records::{BatchHeader, HEADER_BYTES};
 use ottla_world::disk::read_up_to;
 
 use super::FileSlice;
 use crate::error::Result;
 
-/// Bytes read at once: small batches lie close together.
+/// Read size. One read covers several small batches.
 const PIECE_BYTES: usize = 4 * 1024;
 
-/// The header of a batch in a slice, and the place of the batch there.
+/// A batch's header and its byte range in a slice.
 #[derive(Clone, Copy, Debug)]
 pub struct SliceBatch {
     /// The batch's header.
     pub header: BatchHeader,
     /// Position of its first byte.
     pub start: usize,
-    /// Position behind it.
+    /// Position after its last byte.
     pub end: usize,
 }
 
-/// Iterates over the whole batches of a slice. An error is the file's.
+/// An iterator over the complete batches in a slice. It fails only on I/O errors.
 #[derive(Debug)]
 pub struct SliceBatches<'a> {
     slice: &'a FileSlice,
@@ -29,7 +29,7 @@ pub struct SliceBatches<'a> {
 }
 
 impl FileSlice {
-    /// The whole batches of the slice. Their records are not read.
+    /// Iterates over the complete batches in the slice without reading their records.
     #[must_use]
     pub fn batches(&self) -> SliceBatches<'_> {
         SliceBatches { slice: self, next: 0, piece: Vec::new(), piece_start: 0 }
@@ -45,7 +45,8 @@ impl Iterator for SliceBatches<'_> {
 }
 
 impl SliceBatches<'_> {
-    /// `None` at the end, which is also a batch that is cut, or a log that was truncated meanwhile.
+    /// Returns the next batch, or `None` at the end of the slice, at a partial batch, or if the log
+    /// has been truncated.
     fn find(&mut self) -> Result<Option<SliceBatch>> {
         let start = self.next;
         if start + HEADER_BYTES > self.slice.len() {

@@ -1,4 +1,4 @@
-//! Fields and simple accessors of a log.
+//! The `Log` struct and its simple accessors.
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use crate::names::TopicPartition;
 use crate::producers::{ActiveProducer, Producers};
 use crate::segment::{Home, Segment};
 
-/// Records of one partition; belongs behind a mutex.
+/// The log of one partition. Callers guard it with a mutex.
 #[derive(Debug)]
 pub struct Log {
     pub(super) disk: Arc<dyn Disk>,
@@ -32,8 +32,8 @@ pub struct Log {
     pub(super) name: Arc<str>,
     pub(super) topic_id: Option<Uuid>,
     pub(super) config: Arc<LogConfig>,
-    /// By base offset; never empty, the last one is active. Boxed, since a map has room for eleven values from its first one
-    /// on, and most logs have one.
+    /// Segments by base offset. Never empty, and the last segment is active. They are boxed because
+    /// a B-tree node reserves space for eleven values, and most logs have only one segment.
     pub(super) segments: BTreeMap<i64, Box<Segment>>,
     pub(super) epochs: LeaderEpochs,
     pub(super) producers: Producers,
@@ -43,7 +43,7 @@ pub struct Log {
     pub(super) table_position: TablePosition,
     pub(super) high_watermark: i64,
     pub(super) log_end: i64,
-    /// End of the records: before the log end where a truncation left a gap.
+    /// Offset after the last record. Lower than the log end offset if a truncation left a gap.
     pub(super) records_end: i64,
     pub(super) recovery_point: i64,
     pub(super) last_flush_ms: i64,
@@ -53,7 +53,7 @@ pub struct Log {
     pub(super) compactions: u64,
     pub(super) recent: RecentBatches,
     pub(super) retired: Vec<Retired>,
-    /// True when the names of the log's files and directory are on disk.
+    /// True if the log's directory and its entries are durable.
     pub(super) is_settled: bool,
     /// Set by [`Log::keep_whole`].
     pub(super) is_kept_whole: bool,
@@ -61,23 +61,24 @@ pub struct Log {
     /// The inventory of the directory, until this log is listed there.
     pub(super) inventory: Option<Arc<Inventory>>,
     pub(super) doubt: Doubt,
-    /// Held while the small files have to be written again, since a sync that covered them may have failed: the mark stays.
+    /// Keeps the `ottla-doubt` marker in place until the topic ID and leader epoch files have been
+    /// rewritten after a possibly failed sync.
     pub(super) doubted_files: Option<Arc<()>>,
     pub(super) condition: Condition,
 }
 
 impl Log {
-    /// The partition.
+    /// Returns the log's partition.
     pub fn partition(&self) -> &TopicPartition {
         &self.partition
     }
 
-    /// The log's directory.
+    /// Returns the log's directory.
     pub fn directory(&self) -> &Path {
         &self.directory
     }
 
-    /// Current settings.
+    /// Returns the current settings.
     pub fn config(&self) -> &Arc<LogConfig> {
         &self.config
     }
@@ -86,38 +87,39 @@ impl Log {
     pub fn update_config(&mut self, config: Arc<LogConfig>) {
         self.producers.set_expiration(config.producer_id_expiration_ms);
         if config.table_hold_ms == 0 {
-            // The table may be dropped before it is turned on again.
+            // The table may be dropped before it is re-enabled.
             self.table_position = TablePosition::default();
         }
         self.config = config;
     }
 
-    /// Settings for [`AppendPolicy::validate`]; take them under the lock, validate without.
+    /// Returns the settings for [`AppendPolicy::validate`]. Call this under the lock, and validate
+    /// after releasing it.
     pub fn append_policy(&self) -> AppendPolicy {
         AppendPolicy { partition: Arc::clone(&self.name), config: Arc::clone(&self.config) }
     }
 
-    /// Bytes of local records.
+    /// Returns the size of the local segments in bytes.
     pub fn size(&self) -> u64 {
         self.segments.values().map(|segment| segment.bytes()).sum()
     }
 
-    /// Number of segments.
+    /// Returns the number of segments.
     pub fn segment_count(&self) -> usize {
         self.segments.len()
     }
 
-    /// Producers with state in the log, by id.
+    /// Returns the producers that have state in the log, sorted by ID.
     pub fn active_producers(&self) -> Vec<ActiveProducer> {
         self.producers.active()
     }
 
-    /// True when `producer_id` has a transaction open in this epoch.
+    /// Returns true if `producer_id` has an open transaction in `producer_epoch`.
     pub fn has_open_transaction(&self, producer_id: i64, producer_epoch: i16) -> bool {
         self.producers.has_open_transaction(producer_id, producer_epoch)
     }
 
-    /// Forgets producers silent for `producer.id.expiration.ms`.
+    /// Expires producers that have been idle for `producer.id.expiration.ms`.
     pub fn expire_producers(&mut self, now_ms: i64) {
         self.producers.expire(now_ms);
     }
@@ -130,7 +132,8 @@ impl Log {
         self.segments.values_mut().next_back().expect("a log has at least one segment")
     }
 
-    /// The segment that holds `offset`, or the first one after it.
+    /// Returns the base offset of the segment that contains `offset`, or of the first segment if
+    /// `offset` precedes it.
     pub(super) fn floor_base(&self, offset: i64) -> i64 {
         let floor = self.segments.range(..=offset).next_back();
         let found = floor.or_else(|| self.segments.first_key_value());

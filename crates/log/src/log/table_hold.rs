@@ -1,7 +1,9 @@
-//! Records that retention and compaction keep because the topic's Iceberg table does not have them yet.
+//! Holds back retention and compaction for records that the topic's Iceberg table does not have
+//! yet.
 //!
-//! The position of the table is not stored with the log. Until it is set, as after a restart, all records are kept. The wait is
-//! measured from the last write to a segment and not from the timestamps of its records, which producers choose.
+//! The table's position is not stored with the log. Until it is set, for example after a restart,
+//! all records are kept. The hold is measured from a segment's last write rather than from record
+//! timestamps, which producers control.
 use super::Log;
 use super::retention::Reason;
 use crate::error::Result;
@@ -15,7 +17,7 @@ pub struct TablePosition {
     pub last_record: Option<(i64, i32)>,
 }
 
-/// The records that wait for a table.
+/// A hold on the records that a table does not have yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TableHold {
     /// The first offset that the table does not have.
@@ -24,7 +26,8 @@ pub struct TableHold {
 }
 
 impl TableHold {
-    /// True if a segment that ends before `next_offset` has to be kept. The wait for it has begun at `since_ms`.
+    /// Returns true if the segment that ends before `next_offset` must be kept. Its hold began at
+    /// `since_ms`.
     pub fn keeps(&self, next_offset: i64, since_ms: i64, now_ms: i64) -> bool {
         next_offset > self.offset && now_ms.saturating_sub(since_ms) < self.wait_ms
     }
@@ -36,8 +39,9 @@ impl Log {
         self.table_position = position;
     }
 
-    /// The first offset of this log that the table does not have. If the log was truncated and has grown again, the table
-    /// lacks the records after the truncation, although its own offset is higher.
+    /// Returns the first offset of this log that the table does not have. If the log was truncated
+    /// and has grown again, the table lacks the records after the truncation point, even though its
+    /// own offset is higher.
     pub fn table_offset(&self) -> i64 {
         let TablePosition { next_offset, last_record } = self.table_position;
         let truncated_at = last_record.and_then(|(offset, leader_epoch)| {
@@ -47,7 +51,7 @@ impl Log {
         truncated_at.unwrap_or(next_offset).max(self.log_start_offset())
     }
 
-    /// The records that wait; `None` if the topic has no table, or does not wait for it.
+    /// Returns the current hold, or `None` if the topic has no table or holds are disabled.
     pub fn table_hold(&self) -> Option<TableHold> {
         let wait_ms = match self.config.table_hold_ms {
             0 => return None,
@@ -57,7 +61,8 @@ impl Log {
         Some(TableHold { offset: self.table_offset(), wait_ms })
     }
 
-    /// The base offset of the oldest segment that retention has to keep for the table. A full disk does not wait.
+    /// Returns the base offset of the oldest segment that retention must keep for the table. The
+    /// hold does not apply on a full disk.
     pub(super) fn first_held_from_retention(&self, reason: Reason, now_ms: i64) -> Result<i64> {
         match reason {
             Reason::LogStart => Ok(i64::MAX),
@@ -67,8 +72,8 @@ impl Log {
         }
     }
 
-    /// The base offset of the oldest segment that waits for the table, if the wait begins `delay_ms` after a segment's last
-    /// write. It is `i64::MAX` if no segment waits.
+    /// Returns the base offset of the oldest held segment, or `i64::MAX` if none is held. A
+    /// segment's hold begins `delay_ms` after its last write.
     pub(super) fn first_held(&self, delay_ms: i64, now_ms: i64) -> Result<i64> {
         let Some(hold) = self.table_hold() else { return Ok(i64::MAX) };
         let segments = || self.segments.range(self.floor_base(hold.offset)..);

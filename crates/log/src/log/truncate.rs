@@ -1,4 +1,4 @@
-//! Truncation: a follower drops records that its leader does not have.
+//! Log truncation, which a follower uses to remove records that its leader does not have.
 use std::sync::Arc;
 
 use ottla_journal::Event;
@@ -12,12 +12,13 @@ use crate::names::{FileKind, SWAP_SUFFIX};
 use crate::segment::{Home, Segment};
 
 impl Log {
-    /// Drops everything from `offset` on. False when there was nothing to drop.
+    /// Removes all records at or after `offset`. Returns false if there were none.
     ///
-    /// A tiered log that is cut within its remote records becomes empty at its start: it lacks the producers of that
-    /// offset, and has to begin after a remote segment again.
+    /// A tiered log that is truncated into its remote records becomes empty at its log start
+    /// offset. It has no producer state for `offset`, so it must be rebuilt from a remote segment.
     ///
-    /// On a full disk the truncation may not be synced; [`Log::try_resume`] does that before the next write.
+    /// On a full disk the truncation may remain unsynced. [`Log::try_resume`] syncs it before the
+    /// next write.
     pub fn truncate_to(&mut self, offset: i64, now_ms: i64) -> Result<bool> {
         let offset = offset.max(0);
         if offset < self.high_watermark {
@@ -67,8 +68,8 @@ impl Log {
         self.reload_producers(now_ms)
     }
 
-    /// Syncs the truncation: a crash could bring back the removed records in place of those written next, or
-    /// among them.
+    /// Syncs the truncation. Otherwise, a crash could bring back the removed records in place of
+    /// newer records, or mixed with them.
     pub(super) fn keep_cut(&mut self) -> Result<()> {
         let kept = self.sync_everything().and_then(|flushed| self.flushed_to(flushed.offset));
         self.go_on_without_room(kept).map(drop)
@@ -85,7 +86,7 @@ impl Log {
         self.recent.clear();
     }
 
-    /// Drops everything and goes on at `offset`.
+    /// Removes all records and restarts the log at `offset`.
     pub fn truncate_fully_and_start_at(&mut self, offset: i64, now_ms: i64) -> Result<()> {
         self.change(Needs::Records, |log| {
             log.start_over_at(offset, now_ms)?;
@@ -97,35 +98,36 @@ impl Log {
         self.start_over(offset, None, now_ms)
     }
 
-    /// Empties the log. An interrupted run drops `remote` as well, and the log ends at its start.
+    /// Empties the log. If a crash interrupts this, `remote` is dropped too, and the log is left
+    /// empty at its log start offset.
     pub(super) fn start_over(
         &mut self,
         offset: i64,
         remote: Option<&RemotePart>,
         now_ms: i64,
     ) -> Result<()> {
-        // A checkpoint may get this offset from now on.
+        // This offset may be checkpointed from now on.
         self.doubt.told(offset);
         self.doubt.raise_for_start_over(remote.map_or(offset, |part| part.log_start))?;
         let outcome = self.replace_all(offset, remote, now_ms);
         if outcome.is_err() {
-            // Only a start can finish it, with or without room.
+            // Only a restart can finish the truncation, even if the error was a full disk.
             self.go_offline();
         }
         if self.segments.is_empty() {
-            // An offline log is still asked for its offsets, and needs a segment.
+            // An offline log is still queried for its offsets, so it needs a segment.
             let segment = Segment::without_files(&self.home, offset, &self.config, now_ms);
             self.segments.insert(offset, Box::new(segment));
         }
         outcome
     }
 
-    /// Replaces all segments by an empty one. `ottla-doubt` has the new start, so that the next start finishes
-    /// an interrupted run.
+    /// Replaces all segments with one empty segment. The new start offset is already in
+    /// `ottla-doubt`, so recovery can finish the job after a crash.
     fn replace_all(&mut self, offset: i64, remote: Option<&RemotePart>, now_ms: i64) -> Result<()> {
         let all: Vec<i64> = self.segments.keys().copied().collect();
         for base_offset in all.into_iter().rev() {
-            // Otherwise the next start would install the result of an interrupted compaction.
+            // Otherwise, the next startup would install the result of an interrupted compaction.
             discard(self.disk.as_ref(), &self.directory, base_offset, SWAP_SUFFIX)?;
             self.remove_segment_now(base_offset)?;
         }
@@ -134,7 +136,7 @@ impl Log {
         self.producers.start_over_at(offset)?;
         self.ends_at(offset);
         self.records_end = offset;
-        // No record is left that a crash could take.
+        // There are no records left for a crash to lose.
         self.recovery_point = offset;
         self.log_start = offset;
         self.high_watermark = offset;
@@ -143,13 +145,15 @@ impl Log {
             self.take_remote_part(part, now_ms)?;
         }
         self.tell_journal(Event::StartedOver(self.remote.start.unwrap_or(offset)));
-        // The new segment has to be synced before an append: the next start empties the log until then.
+        // Sync the new segment before any append, because until then a restart would empty the log
+        // again.
         self.sync_everything()?;
         self.doubt.has_started_over()
     }
 }
 
-/// Empties the directory of a log that was starting over when its process ended: `names` are in it.
+/// Finishes a full truncation that a crash interrupted. `names` lists the files in the log's
+/// directory.
 pub(super) fn finish_start_over(home: &Home, names: &[String]) -> Result<()> {
     let Home { disk, directory, .. } = home;
     for name in names {

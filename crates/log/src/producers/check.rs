@@ -1,4 +1,4 @@
-//! Check of a producer's next batch.
+//! Validates a producer's next batch against its epoch, sequence and transaction state.
 use ottla_wire::ErrorCode;
 use ottla_wire::records::{BatchHeader, NO_PRODUCER_EPOCH};
 
@@ -7,9 +7,9 @@ use super::entry::{Producer, RememberedBatch};
 use super::verification::{PendingVerification, Verification};
 use crate::append::{AppendOrigin, Refusal};
 
-/// A batch that wants to be appended.
+/// A batch to be appended.
 pub(crate) struct ProducerAppend<'a> {
-    /// Header with the offset it would get.
+    /// The batch header, with the offset that the batch would get.
     pub(crate) header: &'a BatchHeader,
     /// Marker of a control batch.
     pub(crate) marker: Option<Marker>,
@@ -17,18 +17,18 @@ pub(crate) struct ProducerAppend<'a> {
     /// `transaction.version` of the coordinator that writes a marker.
     pub(crate) transaction_version: i16,
     pub(crate) verification: Verification,
-    /// Names the partition in messages.
+    /// Partition name for error messages.
     pub(crate) partition: &'a str,
 }
 
-/// The answer.
+/// The result of validating a batch.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Check {
-    /// Append it.
+    /// The batch can be appended.
     Append,
-    /// It was appended before.
+    /// The batch has already been appended.
     Duplicate(RememberedBatch),
-    /// Don't.
+    /// The batch is rejected.
     Refused(Refusal),
 }
 
@@ -57,7 +57,8 @@ pub(super) fn check(
     }
 }
 
-/// The coordinator must know of every transaction that is in the log: it writes the markers.
+/// Rejects an unverified batch that would open a transaction. The coordinator writes the markers,
+/// so it must know every transaction in the log.
 fn check_open(
     producer: &Producer,
     is_verified: bool,
@@ -118,7 +119,8 @@ fn check_marker(
     Ok(())
 }
 
-/// KIP-890: with transaction version 2 a marker has a newer epoch than what it ends, so that a late one is known.
+/// Rejects stale producer epochs. With transaction version 2 (KIP-890), a marker has a higher epoch
+/// than the transaction it ends, so late markers can be detected.
 fn check_epoch(
     producer: &Producer,
     append: &ProducerAppend<'_>,
@@ -127,7 +129,7 @@ fn check_epoch(
     let (epoch, current) = (append.header.producer_epoch, producer.epoch);
     let strictly = transaction_version >= 2;
     let stale = if strictly { epoch <= current } else { epoch < current };
-    // The same marker again, after the transaction has ended: a coordinator that retries.
+    // Allow a coordinator to retry the marker of a completed transaction.
     let repeated = strictly && epoch == current && producer.transaction_start.is_none();
     if !stale || repeated {
         return Ok(());
@@ -144,7 +146,7 @@ fn check_epoch(
     ))
 }
 
-/// Of several batches that wait for the coordinator the first one must come first.
+/// Ensures that, of several batches awaiting verification, the lowest sequence is appended first.
 fn check_first_sequence(
     producer: &Producer,
     pending: Option<&PendingVerification>,
@@ -161,7 +163,8 @@ fn check_first_sequence(
             header.producer_id
         )));
     }
-    // Batches that come late are waited for as well: of an epoch that is over, or of what the log has already.
+    // Late batches (from an old epoch, or duplicates) also start verifications, and must not block
+    // this batch.
     let is_next = producer.last().is_some() && check_sequence(producer, append).is_ok();
     if pending.epoch != header.producer_epoch || is_next {
         return Ok(());
@@ -190,7 +193,7 @@ fn check_sequence(producer: &Producer, append: &ProducerAppend<'_>) -> Result<()
         }
         return Ok(());
     }
-    // Without any batch the producer is known by a marker alone: -1, and so its sequences start at 0 again.
+    // A producer known only from a marker has last sequence -1, so its sequence restarts at 0.
     let last = producer.last_sequence();
     let follows = sequence == if last == i32::MAX { 0 } else { last + 1 };
     if producer.epoch == NO_PRODUCER_EPOCH || follows {

@@ -1,4 +1,4 @@
-//! One producer.
+//! The state of one producer.
 use std::collections::VecDeque;
 
 use ottla_wire::records::{
@@ -7,10 +7,10 @@ use ottla_wire::records::{
 
 use super::ActiveProducer;
 
-/// Batches of a producer that are remembered: it may have so many requests under way.
+/// Number of batches retained per producer, which equals its maximum number of in-flight requests.
 const REMEMBERED_BATCHES: usize = 5;
 
-/// An appended batch, as kept for its producer.
+/// Metadata of an appended batch, retained for duplicate detection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RememberedBatch {
     pub(crate) last_sequence: i32,
@@ -36,7 +36,8 @@ pub(super) struct Producer {
     pub(super) coordinator_epoch: i32,
     pub(super) last_timestamp: i64,
     pub(super) transaction_start: Option<i64>,
-    /// Last offset of its last batch or marker; -1 when only a snapshot has it.
+    /// Last offset of the producer's latest batch or marker, or -1 if the producer is known only
+    /// from a snapshot.
     pub(super) newest_offset: i64,
     batches: VecDeque<RememberedBatch>,
 }
@@ -54,7 +55,7 @@ impl Producer {
         }
     }
 
-    /// Takes an appended data batch into account.
+    /// Applies an appended data batch.
     pub(super) fn add(&mut self, header: &BatchHeader) {
         self.bump(header);
         self.remember(RememberedBatch {
@@ -72,7 +73,7 @@ impl Producer {
         self.batches.push_back(batch);
     }
 
-    /// Updates epoch and time from a batch. Sequences start anew in a new epoch.
+    /// Updates the epoch and timestamp from a batch. A new epoch resets the sequence.
     pub(super) fn bump(&mut self, header: &BatchHeader) {
         if self.epoch != header.producer_epoch {
             self.batches.clear();
@@ -82,14 +83,14 @@ impl Producer {
         self.newest_offset = header.last_offset();
     }
 
-    /// True when earlier batches of this epoch may exist before `offset` that are not kept here.
+    /// Returns true if there may be batches of `epoch` below `offset` that are not retained here.
     pub(super) fn may_have_earlier(&self, epoch: i16, offset: i64) -> bool {
         self.epoch == epoch
             && self.batches.len() < REMEMBERED_BATCHES
             && self.batches.front().is_some_and(|first| first.first_offset() < offset)
     }
 
-    /// Remembers what came before, as far as it joins up.
+    /// Prepends batches from `earlier` for as long as their sequences are contiguous.
     pub(super) fn remember_earlier(&mut self, earlier: &Producer) {
         if earlier.epoch != self.epoch {
             return;
@@ -107,7 +108,7 @@ impl Producer {
         }
     }
 
-    /// The remembered batches but for the last, oldest first.
+    /// Returns all retained batches except the last, oldest first.
     pub(super) fn earlier(&self) -> impl Iterator<Item = &RememberedBatch> {
         self.batches.range(..self.batches.len().saturating_sub(1))
     }
@@ -120,7 +121,7 @@ impl Producer {
         self.last().map_or(NO_SEQUENCE, |batch| batch.last_sequence)
     }
 
-    /// The remembered batch that is this one, sent before.
+    /// Returns the retained batch that `header` duplicates, if any.
     pub(super) fn find_duplicate(&self, header: &BatchHeader) -> Option<RememberedBatch> {
         if header.producer_epoch != self.epoch {
             return None;

@@ -1,11 +1,15 @@
 //! State of idempotent and transactional producers.
 //!
-//! Keeps the last five batches of every producer, so that a repeated batch gets the offset of the first one and
-//! a batch out of order is refused; and the open transactions, which hold the last stable offset back.
+//! The last five batches of every producer are retained, so that a retried batch gets its original
+//! offset and an out-of-order batch is rejected. Open transactions are tracked because they hold
+//! back the last stable offset.
 //!
 //! # Layout
-//! - `state`: all producers; `entry`: one producer; `check`: the check of its next batch
-//! - `snapshot`: the `.snapshot` files; `snapshots`: those of a log
+//! - `state`: all producers of a log
+//! - `entry`: one producer
+//! - `check`: validates a producer's next batch
+//! - `snapshot`: the `.snapshot` file format
+//! - `snapshots`: manages a log's snapshot files
 //! - [`verification`]: guards for the first batch of a transaction
 mod check;
 mod entry;

@@ -1,7 +1,8 @@
-//! The `.snapshot` files: the producers of a log, with a CRC32C that shows a torn file.
+//! The `.snapshot` file format: a log's producer state, with a CRC32C to detect torn writes.
 //!
-//! Kafka writes the last batch of each producer. A tiered log writes entries for the earlier remembered ones before it,
-//! because their records may have left the disk when the producer repeats them. Kafka reads that as the last entry alone.
+//! Kafka writes one entry per producer, for its last batch. A tiered log precedes that entry with
+//! entries for the other retained batches, because their records may no longer be on disk when the
+//! producer retries them. When Kafka reads such a file, the last entry wins.
 use std::path::Path;
 
 use bytes::Bytes;
@@ -15,12 +16,12 @@ use super::entry::{Producer, RememberedBatch};
 use crate::error::{Error, Result};
 
 const VERSION: i16 = 1;
-/// Place of the CRC, behind the version.
+/// Byte range of the CRC, which follows the version.
 const CRC: std::ops::Range<usize> = 2..6;
-/// Twenty million producers: more than a broker can hold.
+/// Enough for twenty million producers, which is more than a broker can hold.
 const FILE_BYTES_MAX: u64 = 1 << 30;
 
-/// The bytes of the snapshot at `path`.
+/// Encodes a snapshot. `path` is used only in errors.
 pub(super) fn encode<'a>(
     path: &Path,
     producers: impl Iterator<Item = &'a Producer>,
@@ -55,13 +56,13 @@ fn entry_of(producer: &Producer, batch: Option<&RememberedBatch>, timestamp: i64
     }
 }
 
-/// Reads a snapshot; [`Error::Corrupt`] when it is not whole.
+/// Reads a snapshot. Returns [`Error::Corrupt`] if it is incomplete or invalid.
 pub(super) fn read(disk: &dyn Disk, path: &Path) -> Result<Vec<Producer>> {
     let bytes = read_file(disk, path, FILE_BYTES_MAX).map_err(Error::io("read", path))?.into();
     decode(path, &bytes)
 }
 
-/// The producers in the bytes of the snapshot at `path`.
+/// Decodes a snapshot. `path` is used only in errors.
 pub(super) fn decode(path: &Path, bytes: &Bytes) -> Result<Vec<Producer>> {
     let snapshot: ProducerSnapshot =
         decode_numbered(bytes).map_err(|error| Error::corrupt(path, error.to_string()))?;

@@ -1,4 +1,4 @@
-//! Taking, loading and removing snapshots.
+//! Writes, loads and removes producer snapshots.
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -19,8 +19,8 @@ impl Producers {
         !self.snapshots.is_empty()
     }
 
-    /// Goes back to the newest snapshot in (`log_start`, `end`]; the caller replays what follows it.
-    /// Snapshots outside of that range are removed.
+    /// Reloads the latest snapshot in `(log_start, end]` and removes the snapshots outside that
+    /// range. The caller replays the batches that follow.
     pub(crate) fn reload(&mut self, log_start: i64, end: i64, now_ms: i64) -> Result<()> {
         self.remove_snapshots_outside(log_start, end)?;
         self.forget();
@@ -59,7 +59,8 @@ impl Producers {
         }
     }
 
-    /// Fills an empty state from the snapshot at `offset`, and changes no file. False when there is no whole one.
+    /// Loads the snapshot at `offset` into an empty state without modifying any file. Returns false
+    /// if the snapshot is missing or corrupt.
     pub(crate) fn read_snapshot_at(&mut self, offset: i64) -> Result<bool> {
         match snapshot::read(self.disk.as_ref(), &self.snapshot_path(offset)) {
             Ok(producers) => self.load(offset, producers),
@@ -70,7 +71,8 @@ impl Producers {
         Ok(true)
     }
 
-    /// The state in the newest whole snapshot up to `offset`; without one, the empty state at 0.
+    /// Returns the state in the latest valid snapshot at or below `offset`, or an empty state at
+    /// offset 0.
     pub(crate) fn newest_snapshot_up_to(&self, offset: i64) -> Result<Producers> {
         let mut producers = self.beginning_at(0);
         for at in self.snapshots.range(..=offset).rev() {
@@ -81,14 +83,15 @@ impl Producers {
         Ok(producers)
     }
 
-    /// The state in the bytes of a snapshot at `offset`.
+    /// Decodes `bytes` as the state at `offset`.
     pub(crate) fn decoded(&self, offset: i64, bytes: &Bytes) -> Result<Producers> {
         let mut producers = self.beginning_at(offset);
         producers.load(offset, snapshot::decode(&self.snapshot_path(offset), bytes)?);
         Ok(producers)
     }
 
-    /// Takes the snapshot of another replica in place of this state. Returns its path, to be synced.
+    /// Replaces this state with another replica's snapshot. Returns the path for the caller to
+    /// sync.
     pub(crate) fn replace(&mut self, offset: i64, bytes: &Bytes) -> Result<PathBuf> {
         let producers = snapshot::decode(&self.snapshot_path(offset), bytes)?;
         let path = self.add_snapshot(offset, bytes)?;
@@ -97,23 +100,24 @@ impl Producers {
         Ok(path)
     }
 
-    /// This state as the bytes of a snapshot.
+    /// Encodes this state as a snapshot.
     pub(crate) fn snapshot_bytes(&self) -> Result<Bytes> {
         let path = self.snapshot_path(self.end_offset);
         snapshot::encode(&path, self.producers.values(), self.saves_earlier).map(Bytes::from)
     }
 
-    /// Has snapshots keep all remembered batches of each producer from now on.
+    /// Makes future snapshots include all retained batches of each producer.
     pub(crate) fn save_earlier_batches(&mut self) {
         self.saves_earlier = true;
     }
 
-    /// Checks that the bytes for the snapshot at `offset` are whole.
+    /// Checks that `bytes` is a valid snapshot.
     pub(crate) fn check_snapshot(&self, offset: i64, bytes: &Bytes) -> Result<()> {
         snapshot::decode(&self.snapshot_path(offset), bytes).map(drop)
     }
 
-    /// Writes a snapshot, also that of another replica. Returns its path, to be synced.
+    /// Writes a snapshot, which may come from another replica. Returns the path for the caller to
+    /// sync.
     pub(crate) fn add_snapshot(&mut self, offset: i64, bytes: &[u8]) -> Result<PathBuf> {
         let path = self.snapshot_path(offset);
         replace_file_unsynced(self.disk.as_ref(), &path, bytes)
@@ -126,15 +130,15 @@ impl Producers {
         FileKind::ProducerSnapshot.path(&self.directory, offset)
     }
 
-    /// Offset of the loaded snapshot, if this may be a repeated batch from before it: a snapshot may have only the
-    /// last batch of each producer, and five may be in flight.
+    /// Returns the offset of the loaded snapshot if `header` may duplicate a batch from before it.
+    /// A snapshot may hold only each producer's last batch, but five can be in flight.
     pub(crate) fn unread_before(&self, header: &BatchHeader) -> Option<i64> {
         let producer = self.producers.get(&header.producer_id)?;
         self.unread_before
             .filter(|offset| producer.may_have_earlier(header.producer_epoch, *offset))
     }
 
-    /// Empty state for a replay from this offset on.
+    /// Returns an empty state for a replay starting at `offset`.
     pub(crate) fn beginning_at(&self, offset: i64) -> Producers {
         let (disk, snapshots) = (Arc::clone(&self.disk), BTreeSet::new());
         let mut beginning = Producers::open(disk, &self.directory, self.expiration_ms, snapshots);
@@ -142,7 +146,7 @@ impl Producers {
         beginning
     }
 
-    /// Adds the batches that were read from before the snapshot. That is needed once.
+    /// Adds the batches that were read from before the snapshot. This is needed only once.
     pub(crate) fn remember_earlier(&mut self, earlier: &Producers) {
         for (producer_id, producer) in &mut self.producers {
             if let Some(earlier) = earlier.producers.get(producer_id) {
@@ -160,8 +164,8 @@ impl Producers {
         outside.into_iter().try_for_each(|offset| self.remove_snapshot(offset))
     }
 
-    /// Writes a snapshot at the end offset, unless there is one or the log is empty. Returns the path of a new
-    /// one, to be synced.
+    /// Writes a snapshot at the end offset, unless one exists or the log is empty. Returns the new
+    /// file's path for the caller to sync.
     pub(crate) fn take_snapshot(&mut self) -> Result<Option<PathBuf>> {
         if self.end_offset <= self.snapshots.last().copied().unwrap_or(self.log_start) {
             return Ok(None);
@@ -169,8 +173,8 @@ impl Producers {
         self.add_snapshot(self.end_offset, &self.snapshot_bytes()?).map(Some)
     }
 
-    /// Removes snapshots that belong to no segment, but for one after all of them, which a clean
-    /// shutdown left.
+    /// Removes snapshots that belong to no segment, except the latest snapshot past the last base
+    /// offset, which a clean shutdown leaves.
     pub(crate) fn remove_stray_snapshots(&mut self, base_offsets: &BTreeSet<i64>) -> Result<()> {
         let newest = base_offsets.last().copied().unwrap_or(0);
         let mut stray: Vec<i64> = self.snapshots.difference(base_offsets).copied().collect();

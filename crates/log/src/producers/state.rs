@@ -1,4 +1,4 @@
-//! State of a log's producers, updated by every batch.
+//! The producer state of a log, which every appended batch updates.
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ use crate::segment::AbortedRange;
 pub struct ActiveProducer {
     /// Producer id.
     pub producer_id: i64,
-    /// Its newest epoch.
+    /// The producer's latest epoch.
     pub producer_epoch: i16,
     /// Sequence of its last record.
     pub last_sequence: i32,
@@ -30,7 +30,7 @@ pub struct ActiveProducer {
     pub current_transaction_start_offset: i64,
 }
 
-/// A marker of a control batch and its timestamp.
+/// A transaction marker and its timestamp.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Marker {
     pub(crate) marker: EndTransactionMarker,
@@ -44,9 +44,10 @@ pub(crate) struct Producers {
     pub(super) directory: PathBuf,
     pub(super) producers: HashMap<i64, Producer>,
     pub(super) verifications: Verifications,
-    /// Open transactions: producer by first offset.
+    /// Open transactions, as a map from first offset to producer ID.
     pub(super) ongoing: BTreeMap<i64, i64>,
-    /// Ended transactions whose marker is above the high watermark: last offset by first offset.
+    /// Completed transactions whose marker is above the high watermark, as a map from first offset
+    /// to last offset.
     pub(super) unreplicated: BTreeMap<i64, i64>,
     /// First offset of the transactions that ended since the last [`Producers::take_ended`].
     pub(super) ended_from: Option<i64>,
@@ -54,20 +55,21 @@ pub(crate) struct Producers {
     pub(super) synced_to: i64,
     /// Offsets of the snapshots on disk.
     pub(super) snapshots: BTreeSet<i64>,
-    /// End of the batches in this state.
+    /// Offset after the last applied batch.
     pub(super) end_offset: i64,
     pub(super) log_start: i64,
-    /// Offset of the loaded snapshot, until earlier batches were read as well.
+    /// Offset of the loaded snapshot, until the batches before it have been read too.
     pub(super) unread_before: Option<i64>,
-    /// Transactions that ended before this offset are unknown, except for those still open.
+    /// Transactions that completed below this offset are unknown. Open transactions are always
+    /// known.
     pub(super) ends_unread_before: i64,
     pub(super) expiration_ms: i64,
-    /// True when snapshots have all remembered batches of a producer, and not its last one alone.
+    /// True if snapshots include all retained batches of a producer rather than only the last.
     pub(super) saves_earlier: bool,
 }
 
 impl Producers {
-    /// No producers yet; the snapshots of the directory are known, none is loaded.
+    /// Creates an empty state that knows the directory's snapshots but has not loaded any.
     pub(crate) fn open(
         disk: Arc<dyn Disk>,
         directory: &Path,
@@ -101,7 +103,8 @@ impl Producers {
         &self.directory
     }
 
-    /// True when this state has the producers of `other` as they are there, and no other open transaction.
+    /// Returns true if every producer in `other` has the same state here, and the open transactions
+    /// are the same.
     pub(crate) fn agrees_with(&self, other: &Producers) -> bool {
         let facts = |of: &Producer| (of.epoch, of.last_sequence(), of.coordinator_epoch);
         self.ongoing == other.ongoing
@@ -109,7 +112,7 @@ impl Producers {
                 .all(|(id, theirs)| self.producers.get(id).map(facts) == Some(facts(theirs)))
     }
 
-    /// Takes the producers of an earlier state that this one has no trace of.
+    /// Adds the producers from an earlier state that are missing from this state.
     pub(crate) fn add_unknown(&mut self, earlier: Producers) {
         for (producer_id, producer) in earlier.producers {
             if let Entry::Vacant(unknown) = self.producers.entry(producer_id) {
@@ -119,7 +122,7 @@ impl Producers {
         }
     }
 
-    /// End of the batches in this state.
+    /// Returns the offset after the last applied batch.
     pub(crate) fn end_offset(&self) -> i64 {
         self.end_offset
     }
@@ -128,7 +131,7 @@ impl Producers {
         self.end_offset = offset;
     }
 
-    /// Starts at an offset with unread records before it.
+    /// Starts at `offset` without having read the earlier records.
     pub(crate) fn begin_unread_at(&mut self, offset: i64) {
         (self.end_offset, self.ends_unread_before) = (offset, offset);
     }
@@ -142,7 +145,7 @@ impl Producers {
         self.ends_unread_before = 0;
     }
 
-    /// Checks the next batch of a producer; changes nothing.
+    /// Validates a producer's next batch without changing any state.
     pub(crate) fn check(&self, append: &ProducerAppend<'_>) -> Check {
         let producer_id = append.header.producer_id;
         let known = self.producers.get(&producer_id);
@@ -153,7 +156,7 @@ impl Producers {
         check::check(known, self.verifications.of(producer_id), is_verified, append)
     }
 
-    /// A guard for a producer that has no transaction open here.
+    /// Returns a verification guard, or `None` if the producer's transaction is already open.
     pub(crate) fn verify(&mut self, wanted: Verifying, now_ms: i64) -> Option<VerificationGuard> {
         if self.has_open_transaction(wanted.producer_id, wanted.producer_epoch) {
             return None;
@@ -161,14 +164,15 @@ impl Producers {
         Some(self.verifications.begin(wanted, now_ms))
     }
 
-    /// True when `producer_id` has a transaction open in this epoch.
+    /// Returns true if `producer_id` has an open transaction in `producer_epoch`.
     pub(crate) fn has_open_transaction(&self, producer_id: i64, producer_epoch: i16) -> bool {
         self.producers.get(&producer_id).is_some_and(|producer| {
             producer.transaction_start.is_some() && producer.epoch == producer_epoch
         })
     }
 
-    /// Applies an appended batch. Returns the entry for the transaction index where it aborts a transaction.
+    /// Applies an appended batch. Returns a transaction index entry if the batch aborts a
+    /// transaction.
     pub(crate) fn apply(
         &mut self,
         header: &BatchHeader,
@@ -226,22 +230,23 @@ impl Producers {
         })
     }
 
-    /// The first offset of the transactions that ended since [`Producers::take_ended`].
+    /// Returns the first offset of the transactions completed since [`Producers::take_ended`].
     pub(crate) fn ended_from(&self) -> Option<i64> {
         self.ended_from
     }
 
-    /// Takes [`Producers::ended_from`] for a sync of the markers.
+    /// Returns and resets [`Producers::ended_from`] when a flush of the markers begins.
     pub(crate) fn take_ended(&mut self) -> Option<i64> {
         self.ended_from.take()
     }
 
-    /// Markers before `offset` are on disk, and none that is taken in from now on.
+    /// Records that markers below `offset` are on disk, and that later markers are not.
     pub(crate) fn set_synced_to(&mut self, offset: i64) {
         self.synced_to = offset;
     }
 
-    /// The first offset whose transaction is open, or ended above the high watermark.
+    /// Returns the first offset of any transaction that is open or whose marker is above the high
+    /// watermark.
     pub(crate) fn first_unstable_offset(&self) -> Option<i64> {
         let undecided = self.ongoing.first_key_value().map(|(first, _)| *first);
         let unreplicated = self.unreplicated.first_key_value().map(|(first, _)| *first);
@@ -251,25 +256,26 @@ impl Producers {
         }
     }
 
-    /// True when all transactions are known whose marker lies at `offset` or after. As in Kafka, snapshots lack
-    /// them.
+    /// Returns true if all transactions with a marker at or after `offset` are known. As in Kafka,
+    /// snapshots omit completed transactions.
     pub(crate) fn knows_ends_from(&self, offset: i64) -> bool {
         offset >= self.ends_unread_before
     }
 
-    /// Transactions whose marker is before the high watermark (or the log start) hold nothing back.
+    /// Forgets transactions whose marker is below `offset` (the high watermark or log start
+    /// offset), so that they no longer hold back the last stable offset.
     pub(crate) fn release_before(&mut self, offset: i64) {
         self.unreplicated.retain(|_, last_offset| *last_offset >= offset);
     }
 
-    /// The log starts later now; producers are kept, as Kafka keeps them.
+    /// Records a new log start offset. As in Kafka, producer state is retained.
     pub(crate) fn log_start_moved(&mut self, log_start: i64) {
         self.release_before(log_start);
         self.log_start = log_start;
         self.end_offset = self.end_offset.max(log_start);
     }
 
-    /// Forgets everything; the log goes on at `offset`.
+    /// Clears all state and snapshots for a log that restarts at `offset`.
     pub(crate) fn start_over_at(&mut self, offset: i64) -> Result<()> {
         self.forget();
         self.ended_from = None;
@@ -286,7 +292,7 @@ impl Producers {
             && now_ms.saturating_sub(producer.last_timestamp) >= self.expiration_ms
     }
 
-    /// Forgets producers that have been silent too long.
+    /// Expires idle producers.
     pub(crate) fn expire(&mut self, now_ms: i64) {
         let expired: Vec<i64> = (self.producers.values())
             .filter(|producer| self.is_expired(producer, now_ms))
@@ -298,7 +304,7 @@ impl Producers {
         self.verifications.expire(now_ms, self.expiration_ms);
     }
 
-    /// Every producer, by id.
+    /// Returns all producers, sorted by ID.
     pub(crate) fn active(&self) -> Vec<ActiveProducer> {
         let mut active: Vec<ActiveProducer> =
             self.producers.values().map(Producer::describe).collect();
@@ -306,7 +312,8 @@ impl Producers {
         active
     }
 
-    /// The last data batch of every producer, which compaction keeps. Those from `safe_end` on may still be lost.
+    /// Returns every producer's last data batch, which compaction retains. Batches at or after
+    /// `safe_end` may still be lost.
     pub(crate) fn last_batches(&self, safe_end: i64) -> HashMap<i64, LastBatch> {
         let last = |producer: &Producer| LastBatch {
             producer_epoch: producer.epoch,
@@ -326,6 +333,6 @@ pub(crate) struct LastBatch {
     pub(crate) producer_epoch: i16,
     /// Last offset of its last data batch, if one is remembered.
     pub(crate) last_offset: Option<i64>,
-    /// True when the batch is on disk and committed, so that no crash or truncation takes it.
+    /// True if the batch is on disk and committed, so that it survives any crash or truncation.
     pub(crate) is_safe: bool,
 }

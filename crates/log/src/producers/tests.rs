@@ -1,4 +1,4 @@
-//! Snapshots: written, read, torn.
+//! Tests of writing and reading producer snapshots, including torn files.
 use std::path::Path;
 use std::sync::Arc;
 
@@ -51,7 +51,7 @@ fn snapshot_has_everything_but_older_batches() {
     read.reload(0, 20, NOW).unwrap();
     assert_eq!((read.end_offset(), read.first_unstable_offset()), (15, Some(5)));
     assert_eq!(read.active(), written.active());
-    // Long silence forgets a producer, but not its open transaction.
+    // An idle producer expires unless it has an open transaction.
     let mut read = producers(&disk, &[15]);
     read.reload(0, 20, NOW + 1000).unwrap();
     let ids: Vec<i64> = read.active().iter().map(|producer| producer.producer_id).collect();

@@ -1,11 +1,17 @@
 //! Verification of a transaction's first batch (KIP-890).
 //!
-//! Before the first batch of a transaction the broker takes a guard, has the transaction coordinator confirm
-//! that the partition belongs to the transaction, and appends with the guard. A marker or an append in between
-//! invalidates the guard.
+//! Only the transaction coordinator writes markers. A batch that opens a transaction without the
+//! coordinator's knowledge, such as a delayed batch that arrives after its abort marker, would
+//! leave a hanging transaction that blocks the last stable offset.
+//!
+//! To prevent this, the broker takes a guard, asks the coordinator to confirm that the partition is
+//! part of the transaction, and then appends with the guard. The transaction may end while the
+//! confirmation is in flight, so a marker or another transactional append from the producer
+//! invalidates the guard. The guard is checked under the same lock as the append, and guard values
+//! are never reused, so a stale confirmation cannot open a transaction.
 use std::collections::HashMap;
 
-/// Stands for one question to the transaction coordinator.
+/// Identifies one verification with the transaction coordinator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VerificationGuard(u64);
 
@@ -14,7 +20,7 @@ pub struct VerificationGuard(u64);
 pub enum Verification {
     /// `transaction.partition.verification.enable` is off, or the broker itself appends.
     NotRequired,
-    /// With the guard that was given, if any was.
+    /// Verification is required. Contains the guard, if one was issued.
     Required(Option<VerificationGuard>),
 }
 
@@ -23,11 +29,13 @@ pub enum Verification {
 pub struct Verifying {
     /// Producer id.
     pub producer_id: i64,
-    /// In which epoch.
+    /// Producer epoch.
     pub producer_epoch: i16,
-    /// The sequence of its batch; among several the lowest must come first.
+    /// Base sequence of the batch. If several batches are pending, the lowest must be appended
+    /// first.
     pub base_sequence: i32,
-    /// Its client follows `transaction.version` 2: a producer that is new here begins at sequence 0.
+    /// True if the client uses `transaction.version` 2, where an unknown producer must start at
+    /// sequence 0.
     pub starts_at_zero: bool,
 }
 
@@ -40,7 +48,7 @@ pub(super) struct PendingVerification {
     since: i64,
 }
 
-/// The guards that were given out, by producer.
+/// The outstanding guards, by producer ID.
 #[derive(Debug, Default)]
 pub(super) struct Verifications {
     pending: HashMap<i64, PendingVerification>,
@@ -48,7 +56,7 @@ pub(super) struct Verifications {
 }
 
 impl Verifications {
-    /// The guard of this producer, which is a new one if it has none.
+    /// Returns the producer's guard, creating it if necessary.
     pub(super) fn begin(&mut self, wanted: Verifying, now_ms: i64) -> VerificationGuard {
         let last_guard = &mut self.last_guard;
         let pending = self.pending.entry(wanted.producer_id).or_insert_with(|| {
@@ -82,8 +90,9 @@ impl Verifications {
         self.pending.remove(&producer_id);
     }
 
-    /// A marker ends the question, unless it belongs to the transaction before: a coordinator that was loaded again, or
-    /// got no answer, writes its markers once more. Up to `transaction.version` 1 that can't be told.
+    /// Invalidates the producer's guard, unless the marker belongs to the previous transaction. A
+    /// coordinator rewrites its markers after it is reloaded or gets no response. Such markers
+    /// cannot be recognized before `transaction.version` 2.
     pub(super) fn marker(&mut self, producer_id: i64, epoch: i16) {
         let is_of_former =
             |pending: &PendingVerification| pending.starts_at_zero && epoch <= pending.epoch;

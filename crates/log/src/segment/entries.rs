@@ -1,10 +1,9 @@
-//! A file of fixed-size entries in ascending order, as both indexes are.
+//! A sorted file of fixed-size entries, used for the offset index and the time index.
 //!
-//! New entries gather in memory and are written together: an index is a hint that recovery rebuilds,
-//! so it need not be newer on disk than the recovery point. Nothing is asked of the disk before it is
-//! needed: a start with many segments looks at no index of a closed one. With its first entries the
-//! file of an active segment gets room reserved, and is cut to its entries when the segment is closed,
-//! as Kafka does.
+//! New entries are buffered and written in bulk. An index is only a hint that recovery can rebuild,
+//! so the file only has to be current up to the recovery point. All disk access is lazy, so startup
+//! does not read the indexes of closed segments. As in Kafka, an active segment's index is
+//! preallocated (here on the first write) and trimmed when the segment is closed.
 use std::io::IoSlice;
 use std::ops::Range;
 use std::sync::OnceLock;
@@ -13,29 +12,29 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use super::file::LazyFile;
 use crate::error::Result;
 
-/// Entries that gather in memory before they are written.
+/// Number of entries buffered before they are written.
 const TAIL_ENTRIES_MAX: usize = 512;
-/// Entries read at once at the end of a search.
+/// Number of entries read in one block in the last step of a search.
 const BLOCK_ENTRIES: usize = 256;
 
 /// A file of `N`-byte entries.
 #[derive(Debug)]
 pub(super) struct EntryFile<const N: usize> {
     pub(super) file: LazyFile,
-    /// Entries in the file; by its size until something is known.
+    /// Number of entries in the file, initialized lazily from its size.
     written: OnceLock<usize>,
-    /// Entries that follow, not yet in the file.
+    /// Buffered entries that follow the entries in the file.
     tail: Vec<[u8; N]>,
-    /// Entries that fit.
+    /// Capacity in entries.
     room: usize,
-    /// The file gets its room with the next entries that are written.
+    /// True if the next write should preallocate the file.
     is_growing: bool,
-    /// Index of the entry in the file that was found last. Most readers go on from there.
+    /// Index of the last entry found in the file. Most readers continue from there.
     found: AtomicUsize,
 }
 
 impl<const N: usize> EntryFile<N> {
-    /// The entries that the file holds by its size.
+    /// Opens an existing file. The number of entries is derived from its size.
     pub(super) fn open(file: LazyFile, bytes_max: usize) -> EntryFile<N> {
         let room = bytes_max / N;
         let written = OnceLock::new();
@@ -49,10 +48,10 @@ impl<const N: usize> EntryFile<N> {
         }
     }
 
-    /// An empty file with room to come.
+    /// Creates an empty file that is preallocated on the first write.
     pub(super) fn create(file: LazyFile, bytes_max: usize) -> Result<EntryFile<N>> {
         file.create()?;
-        // It may take long until the first entries are written.
+        // The first write may be a long time away.
         file.release();
         let room = bytes_max / N;
         let written = OnceLock::from(0);
@@ -80,14 +79,15 @@ impl<const N: usize> EntryFile<N> {
         self.room
     }
 
-    /// Becomes an active segment's again: more entries will come.
+    /// Restores the capacity when the segment becomes active again.
     pub(super) fn set_room(&mut self, bytes_max: usize) -> Result<()> {
         self.room = (bytes_max / N).max(self.len()?);
         self.is_growing = true;
         Ok(())
     }
 
-    /// True when the file's size is no multiple of an entry's. What it holds is known then.
+    /// Returns true if the file size is not a multiple of the entry size. Also caches the number of
+    /// entries.
     pub(super) fn is_ragged(&self) -> Result<bool> {
         let bytes = self.file.len()?;
         let _ = self.written.set(usize::try_from(bytes).unwrap_or(usize::MAX) / N);
@@ -113,13 +113,13 @@ impl<const N: usize> EntryFile<N> {
             return Ok(());
         }
         match self.write_tail() {
-            // They stay in memory until the segment is closed.
+            // The entries stay buffered until the segment is closed.
             Err(error) if error.is_out_of_room() => Ok(()),
             written => written,
         }
     }
 
-    /// Writes the entries that gathered.
+    /// Writes the buffered entries.
     pub(super) fn write_tail(&mut self) -> Result<()> {
         if self.tail.is_empty() {
             return Ok(());
@@ -148,7 +148,7 @@ impl<const N: usize> EntryFile<N> {
         Ok(())
     }
 
-    /// Drops every entry and the file's bytes.
+    /// Removes all entries and empties the file.
     pub(super) fn clear(&mut self) -> Result<()> {
         self.tail.clear();
         self.set_written(0);
@@ -156,7 +156,7 @@ impl<const N: usize> EntryFile<N> {
         self.file.create()
     }
 
-    /// Writes everything and cuts the file to it.
+    /// Writes the buffered entries and trims the preallocated space.
     pub(super) fn trim(&mut self) -> Result<()> {
         self.is_growing = false;
         self.write_tail()?;
@@ -165,7 +165,8 @@ impl<const N: usize> EntryFile<N> {
         if self.file.len()? == bytes { Ok(()) } else { self.file.set_len(bytes) }
     }
 
-    /// Index and bytes of the last entry for which `at_or_before` holds. It must hold for a prefix.
+    /// Returns the index and contents of the last entry that satisfies `at_or_before`, which must
+    /// be true for a prefix of the entries.
     pub(super) fn floor(
         &self,
         at_or_before: impl Fn(&[u8; N]) -> bool,
@@ -195,7 +196,7 @@ impl<const N: usize> EntryFile<N> {
         self.floor_within(low..high, &at_or_before)
     }
 
-    /// As [`EntryFile::floor`], among these entries of the file.
+    /// Like [`EntryFile::floor`], but searches only `range` of the file.
     fn floor_within(
         &self,
         range: Range<usize>,

@@ -1,5 +1,5 @@
-//! A file that is opened on demand, and again after its descriptor was closed for others: a log of many
-//! segments holds few descriptors.
+//! A lazily opened file that is reopened if its descriptor has been evicted, so that a log with
+//! many segments needs few file descriptors.
 use std::io::{ErrorKind, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,11 +21,11 @@ pub(crate) struct Home {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) descriptors: Arc<Descriptors>,
     pub(crate) directory: PathBuf,
-    /// After the files' names, while compaction writes them; else nothing.
+    /// File name suffix, which is empty except for files that compaction is writing.
     pub(crate) suffix: &'static str,
 }
 
-/// Names one file of a segment. Small: there is one for each file of each segment.
+/// Identifies one file of a segment. Kept small because every segment file has one.
 #[derive(Clone, Debug)]
 pub(crate) struct FileName {
     home: Arc<Home>,
@@ -45,7 +45,7 @@ impl FileName {
     }
 }
 
-/// A file by its name, open or not.
+/// A named file that may or may not be open.
 #[derive(Debug)]
 pub(crate) struct LazyFile {
     name: FileName,
@@ -60,7 +60,7 @@ impl LazyFile {
         LazyFile { name, open: Mutex::default(), is_written: AtomicBool::new(false) }
     }
 
-    /// A second handle for readers that run beside the writer.
+    /// Returns an independent handle for a reader that runs concurrently with the writer.
     pub(crate) fn duplicate(&self) -> LazyFile {
         let (open, is_written) = (Mutex::default(), AtomicBool::new(false));
         LazyFile { name: self.name.clone(), open, is_written }
@@ -74,12 +74,13 @@ impl LazyFile {
         self.name.path()
     }
 
-    /// The open file. It stays open as long as it is held.
+    /// Returns the open file, which stays open for as long as it is held.
     pub(crate) fn handle(&self) -> Result<Arc<dyn File>> {
         self.open_as(OpenMode::Write)
     }
 
-    /// True when bytes or size were changed through this value; a new, empty file only needs its name synced.
+    /// Returns true if the contents or size were changed through this handle. A new, empty file
+    /// needs only a directory sync.
     pub(crate) fn is_written(&self) -> bool {
         self.is_written.load(Ordering::Relaxed)
     }
@@ -89,7 +90,7 @@ impl LazyFile {
         self.open_as(OpenMode::Create)
     }
 
-    /// Empties the file, creating it when there is none.
+    /// Empties the file, creating it if necessary.
     pub(crate) fn create(&self) -> Result<()> {
         let open = self.open.lock().upgrade();
         if let Some(open) = open {
@@ -115,7 +116,7 @@ impl LazyFile {
         let path = self.path();
         let disk = &self.name.home.disk;
         let open = descriptors.open(|| match disk.open(&path, mode) {
-            // Retention may have renamed a file that is still read.
+            // Retention may have renamed a file that is still being read.
             Err(error) if error.kind() == ErrorKind::NotFound && mode == OpenMode::Write => {
                 disk.open(&with_suffix(&path, DELETED_SUFFIX), mode).map_err(|_| error)
             }
@@ -126,7 +127,7 @@ impl LazyFile {
         Ok(Arc::clone(open.file()))
     }
 
-    /// Gives the descriptor back; the next use opens the file again.
+    /// Releases the file descriptor. The next use reopens the file.
     pub(crate) fn release(&self) {
         let open = std::mem::take(&mut *self.open.lock());
         if let Some(open) = open.upgrade() {
@@ -145,14 +146,14 @@ impl LazyFile {
         read_up_to(file.as_ref(), buffer, position).map_err(self.name.fault("read"))
     }
 
-    /// Writes; creates the file when there is none.
+    /// Writes at `position`, creating the file if necessary.
     pub(crate) fn write(&self, slices: &mut [IoSlice<'_>], position: u64) -> Result<()> {
         let file = self.open_to_write()?;
         write_all_at(file.as_ref(), slices, position).map_err(self.name.fault("write"))
     }
 
-    /// Writes at least the first `needed` bytes and returns how many it wrote; creates the file when
-    /// there is none.
+    /// Writes at least the first `needed` bytes, creating the file if necessary. Returns the number
+    /// of bytes written.
     pub(crate) fn write_needed(
         &self,
         slices: &mut [IoSlice<'_>],
@@ -163,7 +164,7 @@ impl LazyFile {
         write_needed_at(file.as_ref(), slices, needed, position).map_err(self.name.fault("write"))
     }
 
-    /// Has the next sync write the first `len` bytes again.
+    /// Rewrites the first `len` bytes so that the next sync writes them to disk.
     pub(crate) fn write_again(&self, len: u64) -> Result<()> {
         write_again(self.open_to_write()?.as_ref(), len).map_err(self.name.fault("write"))
     }
@@ -176,17 +177,17 @@ impl LazyFile {
         self.open_to_write()?.allocate(len).map_err(self.name.fault("preallocate"))
     }
 
-    /// Size on disk; 0 when there is no file.
+    /// Returns the file size, or 0 if the file does not exist.
     pub(crate) fn len(&self) -> Result<u64> {
         Ok(self.metadata(&self.path())?.map_or(0, |metadata| metadata.len))
     }
 
-    /// True when the file exists.
+    /// Returns true if the file exists.
     pub(crate) fn exists(&self) -> Result<bool> {
         Ok(self.metadata(&self.path())?.is_some())
     }
 
-    /// Time of the last modification.
+    /// Returns the file's modification time.
     pub(crate) fn modified_ms(&self) -> Result<i64> {
         let path = self.path();
         let found = match self.metadata(&path)? {
@@ -194,14 +195,14 @@ impl LazyFile {
             found => found,
         };
         let modified_ms = found.map(|metadata| metadata.modified_ms);
-        modified_ms.ok_or_else(|| self.name.fault("look at")(ErrorKind::NotFound.into()))
+        modified_ms.ok_or_else(|| self.name.fault("stat")(ErrorKind::NotFound.into()))
     }
 
     fn metadata(&self, path: &Path) -> Result<Option<Metadata>> {
         match self.name.home.disk.metadata(path) {
             Ok(metadata) => Ok(Some(metadata)),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(Error::io("look at", path)(error)),
+            Err(error) => Err(Error::io("stat", path)(error)),
         }
     }
 }

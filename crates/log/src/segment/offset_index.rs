@@ -1,7 +1,7 @@
-//! `.index`: positions of batches by their last offset.
+//! The offset index (`.index`), which maps a batch's last offset to its position.
 //!
-//! An entry is the offset relative to the segment's base and the position, four bytes each. Sparse:
-//! one every `index.interval.bytes`.
+//! An entry consists of a 4-byte offset relative to the base offset and a 4-byte position. The
+//! index is sparse, with one entry per `index.interval.bytes`.
 use super::entries::EntryFile;
 use super::file::LazyFile;
 use crate::error::Result;
@@ -50,7 +50,7 @@ impl OffsetIndex {
         Ok(self.entries.len()? >= self.entries.room())
     }
 
-    /// Adds the position of the batch with this last offset. Offsets ascend.
+    /// Adds the position of the batch whose last offset is `offset`. Offsets must be ascending.
     pub(super) fn append(&mut self, offset: i64, position: u64) -> Result<()> {
         let relative = (offset - self.base_offset) as u32;
         let mut entry = [0; ENTRY_BYTES];
@@ -59,14 +59,14 @@ impl OffsetIndex {
         self.entries.push(entry)
     }
 
-    /// The last entry at or before `offset`; the start of the segment when there is none.
+    /// Returns the last entry at or before `offset`, or the start of the segment if there is none.
     pub(super) fn lookup(&self, offset: i64) -> Result<OffsetPosition> {
         let found = self.entries.floor(|entry| self.decode(entry).offset <= offset)?;
         let start = OffsetPosition { offset: self.base_offset, position: 0 };
         Ok(found.map_or(start, |(_, entry)| self.decode(&entry)))
     }
 
-    /// The first entry whose batch starts at or after `position`.
+    /// Returns the first entry whose batch starts at or after `position`.
     pub(super) fn first_from_position(&self, position: u64) -> Result<Option<OffsetPosition>> {
         let before = self.entries.floor(|entry| self.decode(entry).position < position)?;
         let next = before.map_or(0, |(index, _)| index + 1);
@@ -86,7 +86,7 @@ impl OffsetIndex {
         Ok(self.entries.last()?.map(|entry| self.decode(&entry)))
     }
 
-    /// True when the file can be an index of a segment of `records_bytes`.
+    /// Sanity-checks the index against a segment of `records_bytes` bytes.
     pub(super) fn is_plausible(&self, records_bytes: u64) -> Result<bool> {
         if self.entries.is_ragged()? {
             return Ok(false);

@@ -1,12 +1,12 @@
-//! Walking over the batches of a file, header by header or batch by batch.
+//! Iterates over the batches in a file, reading either headers only or whole batches.
 use ottla_wire::records::{BatchError, BatchHeader, HEADER_BYTES};
 
 use super::file::LazyFile;
 use crate::error::{Error, Result};
 
-/// Bytes read at once when only headers are wanted.
+/// Read size for header-only scans.
 const HEADER_SCAN_BYTES: usize = 8 * 1024;
-/// Bytes read at once when whole batches are wanted.
+/// Read size for scans of whole batches.
 const BATCH_SCAN_BYTES: usize = 256 * 1024;
 
 /// A batch's header and where the batch starts.
@@ -17,15 +17,15 @@ pub(crate) struct Located {
 }
 
 impl Located {
-    /// Position of the next batch.
+    /// Returns the position of the next batch.
     pub(crate) fn end(&self) -> u64 {
         self.position + self.header.size() as u64
     }
 }
 
-/// Result at a position.
+/// The result of reading at a position.
 pub(crate) enum Found {
-    /// A batch that is there as a whole, by its length.
+    /// A batch whose length fits within the range.
     Batch(Located),
     /// The end of the range.
     End,
@@ -33,7 +33,7 @@ pub(crate) enum Found {
     Broken(BatchError),
 }
 
-/// Reads a range of a file of batches, a piece at a time.
+/// A buffered reader for a range of a `.log` file.
 pub(crate) struct Scan<'a> {
     file: &'a LazyFile,
     /// Position of the next header.
@@ -45,12 +45,12 @@ pub(crate) struct Scan<'a> {
 }
 
 impl<'a> Scan<'a> {
-    /// A scan that reads headers only.
+    /// Creates a scan that reads only headers.
     pub(crate) fn headers(file: &'a LazyFile, start: u64, end: u64) -> Scan<'a> {
         Scan::new(file, start, end, HEADER_SCAN_BYTES)
     }
 
-    /// A scan that reads whole batches.
+    /// Creates a scan that reads whole batches.
     pub(crate) fn batches(file: &'a LazyFile, start: u64, end: u64) -> Scan<'a> {
         Scan::new(file, start, end, BATCH_SCAN_BYTES)
     }
@@ -65,12 +65,12 @@ impl<'a> Scan<'a> {
         Scan { file, position: start, end, buffer, buffer_position: start, piece_bytes }
     }
 
-    /// Goes back to a batch that was found.
+    /// Rewinds to a previously found batch.
     pub(crate) fn back_to(&mut self, located: &Located) {
         self.position = located.position;
     }
 
-    /// The next header. After [`Found::Broken`] the scan stays where it is.
+    /// Reads the next header. The scan does not advance after [`Found::Broken`].
     pub(crate) fn find(&mut self) -> Result<Found> {
         let remaining = self.end.saturating_sub(self.position);
         if remaining == 0 {
@@ -92,7 +92,7 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// The next header of records that were checked before; what is no batch is a fault.
+    /// Reads the next header in previously validated data, treating an invalid batch as corruption.
     pub(crate) fn next(&mut self) -> Result<Option<Located>> {
         match self.find()? {
             Found::Batch(located) => Ok(Some(located)),
@@ -104,7 +104,7 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// The bytes of a batch that was found, borrowed until the next call.
+    /// Returns the bytes of a found batch, borrowed until the next call.
     pub(crate) fn borrow(&mut self, located: &Located) -> Result<&[u8]> {
         self.bytes_at(located.position, located.header.size())
     }

@@ -1,4 +1,4 @@
-//! Finding offsets and timestamps in a segment.
+//! Lookups by offset and timestamp within a segment.
 use ottla_wire::records::{BatchHeader, BatchView};
 
 use super::{Found, Located, Scan, Segment};
@@ -21,7 +21,8 @@ pub(crate) struct TimestampedRecord {
 }
 
 impl Segment {
-    /// The first batch whose last offset is `offset` or later; `None` when the segment ends before.
+    /// Finds the first batch whose last offset is at least `offset`. Returns `None` if the segment
+    /// ends earlier.
     pub(crate) fn find_offset(&self, offset: i64) -> Result<Option<LogPosition>> {
         let mut scan = self.scan_from(offset)?;
         while let Some(located) = scan.next()? {
@@ -33,7 +34,8 @@ impl Segment {
         Ok(None)
     }
 
-    /// True when contiguous batches of this leader epoch begin with `base_offset` and end with `last_offset`.
+    /// Returns true if consecutive batches span exactly `base_offset..=last_offset` and the last
+    /// batch has `leader_epoch`.
     pub(crate) fn holds_batches(
         &self,
         base_offset: i64,
@@ -55,7 +57,8 @@ impl Segment {
         Ok(false)
     }
 
-    /// The headers from the batch that holds `offset`, or from one before it. An impossible index entry is ignored.
+    /// Starts a header scan at or before the batch that contains `offset`. An invalid index entry
+    /// is ignored.
     pub(super) fn scan_from(&self, offset: i64) -> Result<Scan<'_>> {
         let entry = self.offset_index.lookup(offset)?;
         let from_start = Scan::headers(self.records(), 0, self.bytes);
@@ -80,7 +83,7 @@ impl Segment {
         Ok(from_start)
     }
 
-    /// The offset after the last record.
+    /// Returns the offset after the last record.
     pub(crate) fn next_offset(&self) -> Result<i64> {
         let last_indexed = self.offset_index.last()?.map_or(self.base_offset, |last| last.offset);
         let mut scan = self.scan_from(last_indexed)?;
@@ -91,13 +94,14 @@ impl Segment {
         Ok(next)
     }
 
-    /// Upper bound of the offsets in the bytes before `position`; `None` when the index has none.
+    /// Returns an upper bound for the offsets before `position`, or `None` if the index has no
+    /// later entry.
     pub(crate) fn bound_at(&self, position: u64) -> Result<Option<i64>> {
         Ok(self.offset_index.first_from_position(position)?.map(|found| found.offset))
     }
 
-    /// The first record at `start_offset` or later whose timestamp is `timestamp` or later. `record_bytes_max` bounds
-    /// the records of compressed batches on the way.
+    /// Finds the first record at or after `start_offset` whose timestamp is at least `timestamp`.
+    /// `record_bytes_max` limits the size of each decompressed record.
     pub(crate) fn find_timestamp(
         &self,
         timestamp: i64,
@@ -114,7 +118,8 @@ impl Segment {
         )
     }
 
-    /// The first record that has the segment's largest timestamp, within the same bound.
+    /// Finds the first record with the segment's maximum timestamp. `record_bytes_max` limits the
+    /// size of each decompressed record.
     pub(crate) fn find_largest_timestamp(
         &self,
         record_bytes_max: usize,

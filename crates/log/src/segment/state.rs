@@ -1,4 +1,4 @@
-//! Fields and accessors of a segment.
+//! The `Segment` struct and its accessors.
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
@@ -13,7 +13,7 @@ use crate::config::LogConfig;
 use crate::error::{Error, Result};
 use crate::names::FileKind;
 
-/// Facts about a batch that is appended to a segment.
+/// Metadata of a batch that is appended to a segment.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AppendedBatch {
     pub(crate) last_offset: i64,
@@ -21,7 +21,7 @@ pub(crate) struct AppendedBatch {
     pub(crate) bytes: u64,
 }
 
-/// One file of records and its indexes.
+/// One `.log` file and its indexes.
 #[derive(Debug)]
 pub(crate) struct Segment {
     pub(super) base_offset: i64,
@@ -34,15 +34,15 @@ pub(crate) struct Segment {
     pub(super) bytes_since_index_entry: u64,
     /// Largest timestamp and the last offset of its batch, read from the time index on demand.
     pub(super) largest: OnceLock<TimestampAt>,
-    /// Largest timestamp of the first batch, from which the segment's age counts.
+    /// Maximum timestamp of the first batch, from which the segment's age is measured.
     pub(super) first_timestamp: Option<i64>,
     pub(super) created_ms: i64,
-    /// Taken from `segment.ms` for this segment.
+    /// Jitter subtracted from `segment.ms` for this segment.
     pub(super) jitter_ms: i64,
 }
 
 impl Segment {
-    /// A segment that is on disk. Nothing but its size is looked at now.
+    /// Opens an existing segment, reading only its size.
     pub(crate) fn open(
         home: &Arc<Home>,
         base_offset: i64,
@@ -54,7 +54,7 @@ impl Segment {
         Ok(segment)
     }
 
-    /// A segment without files, or before they are looked at.
+    /// Constructs a segment without accessing or creating its files.
     pub(crate) fn without_files(
         home: &Arc<Home>,
         base_offset: i64,
@@ -80,7 +80,7 @@ impl Segment {
         }
     }
 
-    /// A new, empty segment. Left-over files of that name are emptied.
+    /// Creates an empty segment, truncating any leftover files with the same names.
     pub(crate) fn create(
         home: &Arc<Home>,
         base_offset: i64,
@@ -95,7 +95,7 @@ impl Segment {
         if config.preallocate {
             let bytes = u64::try_from(config.segment_bytes).unwrap_or(0);
             match records.allocate(bytes) {
-                // The file grows as it is written then.
+                // Without space to preallocate, the file grows as it is written.
                 Err(error) if error.is_out_of_room() => records.set_len(0)?,
                 reserved => {
                     reserved?;
@@ -121,15 +121,15 @@ impl Segment {
         })
     }
 
-    /// A second value for a closed segment, for readers without the log's lock.
+    /// Returns an independent handle to a closed segment, for reading without the log's lock.
     pub(crate) fn duplicate(&self, home: &Arc<Home>, config: &LogConfig) -> Segment {
         let mut duplicate = Segment::without_files(home, self.base_offset, config, self.created_ms);
         duplicate.bytes = self.bytes;
         duplicate
     }
 
-    /// The offset index and the time index of a closed segment as bytes. Both are hints, so one that can't be right is
-    /// empty.
+    /// Reads the offset index and time index of a closed segment. Both are only hints, so an index
+    /// that fails its sanity check is returned empty.
     pub(crate) fn search_index_bytes(&self) -> Result<(Bytes, Bytes)> {
         let read = |file: &LazyFile, is_plausible: bool| -> Result<Bytes> {
             let mut bytes = vec![0; if is_plausible { file.len()? as usize } else { 0 }];
@@ -142,17 +142,17 @@ impl Segment {
         Ok((offset, read(self.time_index.file(), self.time_index.is_plausible()?)?))
     }
 
-    /// The transaction index as bytes.
+    /// Reads the raw transaction index.
     pub(crate) fn transaction_index_bytes(&self) -> Result<Bytes> {
         self.transaction_index.read_bytes()
     }
 
-    /// Notes that no transaction was aborted in the segment.
+    /// Records that the segment has no aborted transactions.
     pub(crate) fn has_no_aborted(&mut self) {
         self.transaction_index.is_absent();
     }
 
-    /// True when the transaction index is torn, by its size.
+    /// Returns true if the size of the transaction index shows that it is torn.
     pub(crate) fn transaction_index_is_ragged(&self) -> Result<bool> {
         self.transaction_index.is_ragged()
     }
@@ -161,7 +161,7 @@ impl Segment {
         self.base_offset
     }
 
-    /// Bytes of records.
+    /// Returns the size of the records in bytes.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -174,28 +174,29 @@ impl Segment {
         self.jitter_ms = jitter_ms;
     }
 
-    /// True when `offset` fits into the indexes, relative to the base offset.
+    /// Returns true if `offset` can be stored in the indexes as a relative offset.
     pub(crate) fn can_hold(&self, offset: i64) -> bool {
         (0..=i64::from(i32::MAX)).contains(&(offset - self.base_offset))
     }
 
-    /// Bytes that the larger of the two indexes takes.
+    /// Returns the size of the offset index or the time index, whichever is larger.
     pub(crate) fn index_bytes(&self) -> Result<u64> {
         Ok(self.offset_index.bytes()?.max(self.time_index.bytes()?))
     }
 
-    /// Every aborted transaction whose marker is in this segment.
+    /// Returns the aborted transactions whose markers are in this segment.
     pub(crate) fn aborted(&self) -> Result<Vec<AbortedRange>> {
         self.transaction_index.read()
     }
 
-    /// Largest timestamp and the last offset of its batch; -1 at the base offset when there is none.
+    /// Returns the maximum timestamp and the last offset of its batch, or -1 and the base offset if
+    /// there is no timestamp.
     pub(crate) fn largest(&self) -> Result<TimestampAt> {
         if let Some(largest) = self.largest.get() {
             return Ok(*largest);
         }
         let last = self.time_index.last()?;
-        // A closed segment's time index holds at least the largest one.
+        // A closed segment's time index ends with the maximum timestamp.
         let largest = if last.timestamp < 0 { self.scan_for_largest()? } else { last };
         Ok(*self.largest.get_or_init(|| largest))
     }
@@ -212,13 +213,15 @@ impl Segment {
         Ok(largest)
     }
 
-    /// The time that retention goes by: the largest timestamp, or the file's when there is none.
+    /// Returns the time used for retention: the maximum timestamp, or else the file's modification
+    /// time.
     pub(crate) fn age_timestamp(&self) -> Result<i64> {
         let largest = self.largest()?;
         if largest.timestamp >= 0 { Ok(largest.timestamp) } else { self.records.modified_ms() }
     }
 
-    /// True when no more than `room` bytes, or nothing at all because an index is full, still fit.
+    /// Returns true if `bytes` more bytes do not fit, an index is full, or `last_offset` is too
+    /// large to index.
     pub(crate) fn is_full_for(
         &self,
         bytes: u64,
@@ -231,7 +234,7 @@ impl Segment {
             || !self.can_hold(last_offset))
     }
 
-    /// The first batch's largest timestamp, or the file's time when there is none.
+    /// Returns the first batch's maximum timestamp, or else the file's modification time.
     pub(crate) fn first_timestamp(&self) -> Result<i64> {
         let first = match self.first_timestamp {
             Some(first) => Some(first),
@@ -246,7 +249,8 @@ impl Segment {
         }
     }
 
-    /// Age of the segment at `now_ms`, before records with this timestamp.
+    /// Returns the segment's age for rolling, measured to `timestamp` if its first batch has a
+    /// timestamp and to `now_ms` otherwise.
     pub(crate) fn waited_ms(&mut self, now_ms: i64, timestamp: i64) -> Result<i64> {
         if self.first_timestamp.is_none() && self.bytes > 0 {
             let first = Scan::headers(&self.records, 0, self.bytes).next()?;
@@ -258,7 +262,7 @@ impl Segment {
         })
     }
 
-    /// True when it holds something and has waited for `segment.ms`.
+    /// Returns true if the segment is not empty and is older than `segment.ms`.
     pub(crate) fn is_due(
         &mut self,
         now_ms: i64,

@@ -1,7 +1,8 @@
-//! `.timeindex`: the largest timestamp so far and the last offset of its batch.
+//! The time index (`.timeindex`), which maps the maximum timestamp so far to the last offset of its
+//! batch.
 //!
-//! An entry is the timestamp (eight bytes) and the offset relative to the segment's base (four).
-//! Timestamps ascend strictly; a closed segment's last entry is its largest timestamp.
+//! An entry consists of an 8-byte timestamp and a 4-byte offset relative to the base offset.
+//! Timestamps are strictly increasing, and a closed segment's last entry has its maximum timestamp.
 use std::sync::OnceLock;
 
 use super::entries::EntryFile;
@@ -21,9 +22,9 @@ pub(crate) struct TimestampAt {
 pub(super) struct TimeIndex {
     base_offset: i64,
     entries: EntryFile<ENTRY_BYTES>,
-    /// Decoded last entry, once known: every append compares with it.
+    /// The last entry, cached because every append compares against it.
     last: Option<TimestampAt>,
-    /// True when the file can be an index; checked on demand.
+    /// The result of the sanity check, computed lazily.
     is_plausible: OnceLock<bool>,
 }
 
@@ -38,13 +39,13 @@ impl TimeIndex {
         Ok(TimeIndex { base_offset, entries, last: None, is_plausible: OnceLock::from(true) })
     }
 
-    /// The entries, for what changes them as a whole.
+    /// Returns the entries for bulk modification, and invalidates the cached last entry.
     pub(super) fn entries(&mut self) -> &mut EntryFile<ENTRY_BYTES> {
         self.last = None;
         &mut self.entries
     }
 
-    /// An empty file, whatever it held.
+    /// Empties the index.
     pub(super) fn clear(&mut self) -> Result<()> {
         self.is_plausible = OnceLock::from(true);
         self.entries().clear()
@@ -58,12 +59,13 @@ impl TimeIndex {
         &self.entries.file
     }
 
-    /// True when only the place for the segment's last entry is left.
+    /// Returns true if only the slot reserved for the final entry is left.
     pub(super) fn is_full(&self) -> Result<bool> {
         Ok(self.entries.len()? + 1 >= self.entries.room())
     }
 
-    /// Adds an entry if it is later than the last one. `closing` may take the last place.
+    /// Appends an entry if its timestamp is greater than the last entry's. If `closing` is set, it
+    /// may use the reserved slot.
     pub(super) fn append_if_later(&mut self, at: TimestampAt, closing: bool) -> Result<()> {
         let last = match self.last {
             Some(last) => last,
@@ -81,7 +83,7 @@ impl TimeIndex {
         Ok(())
     }
 
-    /// The last entry; no timestamp at the base offset when there is none, or none that can be right.
+    /// Returns the last entry, or timestamp -1 at the base offset if the index is empty or invalid.
     pub(super) fn last(&self) -> Result<TimestampAt> {
         let none = TimestampAt { timestamp: -1, offset: self.base_offset };
         if !self.is_plausible()? {
@@ -90,7 +92,7 @@ impl TimeIndex {
         Ok(self.entries.last()?.map_or(none, |entry| self.decode(&entry)))
     }
 
-    /// The last entry at or before `timestamp`; the base offset when there is none.
+    /// Returns the last entry at or before `timestamp`, or the base offset if there is none.
     pub(super) fn lookup(&self, timestamp: i64) -> Result<TimestampAt> {
         let start = TimestampAt { timestamp: -1, offset: self.base_offset };
         if !self.is_plausible()? {
@@ -107,7 +109,7 @@ impl TimeIndex {
         self.entries.truncate(kept.map_or(0, |(index, _)| index + 1))
     }
 
-    /// True when the file could be an index when it was first looked at.
+    /// Returns true if the file passed its sanity check, which runs only once.
     pub(super) fn is_plausible(&self) -> Result<bool> {
         if let Some(known) = self.is_plausible.get() {
             return Ok(*known);
@@ -128,7 +130,7 @@ impl TimeIndex {
             return Ok(true);
         };
         let first = self.decode(&self.entries.get(0)?);
-        // They ascend strictly: a file of zeros is none.
+        // Timestamps are strictly increasing, which rules out a zero-filled file.
         let ascends = self.entries.len()? == 1 || last.timestamp > first.timestamp;
         Ok(ascends && last.offset >= self.base_offset && first.timestamp >= 0)
     }

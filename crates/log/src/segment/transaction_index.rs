@@ -1,6 +1,7 @@
-//! `.txnindex`: the aborted transactions whose marker is in the segment.
+//! The transaction index (`.txnindex`), which lists the aborted transactions whose markers are in
+//! the segment.
 //!
-//! The file exists only once there is one.
+//! The file is created when the first entry is written.
 use std::io::IoSlice;
 use std::sync::OnceLock;
 
@@ -15,7 +16,7 @@ use crate::error::{Error, Result};
 const ENTRY_BYTES: usize = 34;
 const VERSION: i16 = 0;
 
-/// An aborted transaction, as the index keeps it.
+/// An entry in the transaction index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct AbortedRange {
     pub(crate) producer_id: i64,
@@ -36,12 +37,12 @@ pub(super) struct TransactionIndex {
 }
 
 impl TransactionIndex {
-    /// The file of that name, if there is one.
+    /// Opens the index lazily. The file need not exist.
     pub(super) fn open(file: LazyFile) -> TransactionIndex {
         TransactionIndex { file, bytes: OnceLock::new(), is_cut: false }
     }
 
-    /// Notes that there is no file.
+    /// Records that the file does not exist.
     pub(super) fn is_absent(&mut self) {
         self.bytes = OnceLock::from(0);
     }
@@ -66,12 +67,12 @@ impl TransactionIndex {
         Ok(self.bytes()? == 0)
     }
 
-    /// True when the file has to be synced.
+    /// Returns true if a flush must include the file.
     pub(super) fn has_to_be_synced(&self) -> Result<bool> {
         Ok(self.is_cut || !self.is_empty()?)
     }
 
-    /// Truncates the file again, so that the next sync does so on disk.
+    /// Repeats the truncation so that the next sync persists it.
     pub(super) fn cut_again(&mut self) -> Result<()> {
         if self.file.exists()? { self.cut_to(self.bytes()?) } else { Ok(()) }
     }
@@ -108,12 +109,12 @@ impl TransactionIndex {
         Ok(())
     }
 
-    /// Every entry, in the order of their markers.
+    /// Reads all entries in marker order.
     pub(super) fn read(&self) -> Result<Vec<AbortedRange>> {
         decode_all(&self.read_bytes()?).map_err(|detail| Error::corrupt(&self.file.path(), detail))
     }
 
-    /// The file's bytes.
+    /// Reads the raw file.
     pub(super) fn read_bytes(&self) -> Result<Bytes> {
         let mut entries = vec![0; self.bytes()? as usize];
         if !entries.is_empty() {
@@ -123,10 +124,10 @@ impl TransactionIndex {
     }
 }
 
-/// The entries in the bytes of an index, or their damage.
+/// Decodes an index, or describes how it is corrupt.
 pub(super) fn decode_all(entries: &Bytes) -> std::result::Result<Vec<AbortedRange>, String> {
     if !entries.len().is_multiple_of(ENTRY_BYTES) {
-        return Err("its size is no multiple of an entry's".to_owned());
+        return Err("its size is not a multiple of the entry size".to_owned());
     }
     let decode = |at: usize| {
         let AbortedTxn { producer_id, first_offset, last_offset, last_stable_offset } =

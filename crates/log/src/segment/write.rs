@@ -1,4 +1,4 @@
-//! Appending, closing and truncating a segment.
+//! Appends to, seals and truncates a segment.
 use std::io::IoSlice;
 use std::path::PathBuf;
 use std::sync::OnceLock;
@@ -13,8 +13,8 @@ use crate::config::LogConfig;
 use crate::error::Result;
 
 impl Segment {
-    /// Writes batches at the end and notes them in the indexes. `pieces` together are the batches'
-    /// bytes.
+    /// Appends batches and updates the indexes. The batches' bytes are the concatenation of
+    /// `pieces`.
     pub(crate) fn append(
         &mut self,
         pieces: [&[u8]; 2],
@@ -40,12 +40,13 @@ impl Segment {
         Ok(())
     }
 
-    /// True when zeros lie behind the records.
+    /// Returns true if zero padding follows the records.
     pub(crate) fn has_room(&self) -> bool {
         self.room.is_ahead_of(self.bytes)
     }
 
-    /// True when only zeros lie behind the last whole batch: a process was killed, and the disk lost nothing.
+    /// Returns true if only zero padding follows the last valid batch, which means that the process
+    /// was killed but no data was lost.
     pub(crate) fn ends_in_room(&self) -> Result<bool> {
         let behind = self.records.len()?.saturating_sub(self.bytes);
         if behind > ZEROS.len() as u64 {
@@ -56,7 +57,7 @@ impl Segment {
         Ok(bytes[..count].iter().all(|byte| *byte == 0))
     }
 
-    /// Cuts off the zeros behind the records, unless the segment is being written. False once there are none.
+    /// Trims the zero padding unless the segment is being written. Returns true if padding remains.
     pub(crate) fn trim_room(&mut self, now_ms: i64) -> Result<bool> {
         match self.room.is_left_over(self.bytes, now_ms) {
             None => return Ok(true),
@@ -66,7 +67,7 @@ impl Segment {
         Ok(false)
     }
 
-    /// Notes a batch that lies at the end of what is noted: size, timestamps, indexes.
+    /// Updates the size, timestamps and indexes for the next batch in the file.
     pub(crate) fn note(&mut self, batch: &AppendedBatch, index_interval_bytes: u64) -> Result<()> {
         let mut largest = self.largest()?;
         if batch.max_timestamp > largest.timestamp {
@@ -87,7 +88,7 @@ impl Segment {
         self.transaction_index.append(aborted)
     }
 
-    /// Closes the segment: the time index gets its last entry, the indexes are cut to size.
+    /// Seals the segment by writing the final time index entry and trimming the files.
     pub(crate) fn seal(&mut self) -> Result<()> {
         let largest = self.largest()?;
         self.time_index.append_if_later(largest, true)?;
@@ -96,14 +97,14 @@ impl Segment {
         if self.records.len()? > self.bytes { self.cut_to_noted() } else { Ok(()) }
     }
 
-    /// Becomes the active segment again: its indexes get room.
+    /// Makes the segment active again by restoring the capacity of its indexes.
     pub(crate) fn unseal(&mut self, config: &LogConfig) -> Result<()> {
         let bytes_max = index_bytes(config);
         self.offset_index.entries().set_room(bytes_max)?;
         self.time_index.entries().set_room(bytes_max)
     }
 
-    /// Forgets the indexes and the state of the records, before they are scanned again.
+    /// Clears the indexes and in-memory state before the records are rescanned.
     pub(crate) fn reset(&mut self) -> Result<()> {
         self.offset_index.entries().clear()?;
         self.time_index.clear()?;
@@ -115,13 +116,13 @@ impl Segment {
         Ok(())
     }
 
-    /// Cuts the file to what has been noted.
+    /// Truncates the file to the tracked size.
     pub(crate) fn cut_to_noted(&mut self) -> Result<()> {
         self.room = Room::default();
         self.records.set_len(self.bytes)
     }
 
-    /// Drops batches from the one that holds `offset` on.
+    /// Removes the batch that contains `offset` and all later batches.
     pub(crate) fn truncate_to(&mut self, offset: i64, now_ms: i64) -> Result<()> {
         let Some(place) = self.find_offset(offset)? else { return Ok(()) };
         self.offset_index.truncate_to(offset)?;
@@ -138,7 +139,8 @@ impl Segment {
         Ok(())
     }
 
-    /// The largest timestamp of the batches that are left: the index knows it only as of its last entry.
+    /// Finds the maximum timestamp of the remaining batches. This needs a scan, because the index
+    /// is current only up to its last entry.
     fn largest_left(&self) -> Result<TimestampAt> {
         let mut largest = self.time_index.last()?;
         let mut scan = self.scan_from(largest.offset)?;
@@ -151,8 +153,8 @@ impl Segment {
         Ok(largest)
     }
 
-    /// Drops what a failed append has left: batches from `log_end` on, bytes that are no whole batch, indexes that
-    /// were closed. Takes no room on the disk.
+    /// Rolls back a failed append: removes the batches from `log_end` on and any partial batch, and
+    /// unseals the indexes. Needs no free disk space.
     pub(crate) fn take_back_from(&mut self, log_end: i64, config: &LogConfig) -> Result<()> {
         self.truncate_to(log_end, self.created_ms)?;
         self.cut_to_noted()?;
@@ -160,7 +162,7 @@ impl Segment {
         self.unseal(config)
     }
 
-    /// True when the disk would take so many more bytes of records.
+    /// Returns true if the disk has space for `bytes` more bytes of records.
     pub(crate) fn has_disk_for(&mut self, bytes: u64) -> Result<bool> {
         let reserved = self.records.allocate(self.bytes + bytes);
         self.cut_to_noted()?;
@@ -170,13 +172,14 @@ impl Segment {
         }
     }
 
-    /// True when the index files can be valid.
+    /// Returns true if both index files pass their sanity checks.
     pub(crate) fn indexes_are_plausible(&self) -> Result<bool> {
         Ok(self.offset_index.is_plausible(self.bytes)? && self.time_index.is_plausible()?)
     }
 
-    /// Writes the index entries in memory, and lists the files to sync: the records alone, or the indexes as
-    /// well once the segment is closed and recovery will not rebuild them.
+    /// Returns the files to sync. If `indexes` is set, as for a closed segment whose indexes
+    /// recovery will not rebuild, this writes the buffered index entries and includes the index
+    /// files.
     pub(crate) fn files_to_sync(&mut self, indexes: bool) -> Result<Vec<&LazyFile>> {
         if !indexes {
             return Ok(vec![&self.records]);
@@ -190,21 +193,21 @@ impl Segment {
         Ok(files)
     }
 
-    /// Writes the records again as they are, so that the next sync has them to write. The other indexes
-    /// were just built anew.
+    /// Rewrites the records unchanged so that the next sync writes them to disk. The offset and
+    /// time indexes have just been rebuilt.
     pub(crate) fn write_again(&mut self) -> Result<()> {
         self.records.write_again(self.bytes)?;
         self.transaction_index.cut_again()
     }
 
-    /// Paths of the files, existing or not.
+    /// Returns the paths of the segment's files, whether or not they exist.
     pub(crate) fn paths(&self) -> [PathBuf; 4] {
         let files = [&self.records, self.offset_index.file(), self.time_index.file()];
         let [records, offsets, times] = files.map(LazyFile::path);
         [records, offsets, times, self.transaction_index.file().path()]
     }
 
-    /// Gives descriptors back.
+    /// Releases the file descriptors.
     pub(crate) fn release(&self) {
         self.records.release();
         self.offset_index.file().release();

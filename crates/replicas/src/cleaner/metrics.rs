@@ -1,4 +1,4 @@
-//! Metrics of the log cleaner, with the meanings of Kafka's `LogCleaner` and `LogCleanerManager`.
+//! Log cleaner metrics, equivalent to those of Kafka's `LogCleaner` and `LogCleanerManager`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,7 +15,7 @@ pub(super) struct CleanerMetrics {
     last: Mutex<BTreeMap<usize, Run>>,
 }
 
-/// One run.
+/// The duration and statistics of one compaction.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Run {
     pub(super) took: Duration,
@@ -25,18 +25,18 @@ pub(super) struct Run {
 /// The state of the cleaner for metrics.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Report {
-    /// The fullest map of the threads' last runs, in percent.
+    /// The highest offset map utilization among the threads' last runs.
     pub buffer_utilization_percent: i64,
-    /// Bytes written for a hundred read, in the threads' last runs.
+    /// Bytes written as a percentage of bytes read in the threads' last runs.
     pub recopy_percent: i64,
     /// The longest of the threads' last runs.
     pub clean_time_secs: i64,
-    /// The longest time by which `max.compaction.lag.ms` is missed.
+    /// The longest time by which any log has exceeded `max.compaction.lag.ms`.
     pub compaction_delay_secs: i64,
-    /// The largest share of a log that is not cleaned.
+    /// The highest dirty ratio of any log.
     pub dirty_percent: i64,
     pub since_last_run_ms: i64,
-    /// Threads that ended without being stopped.
+    /// Number of threads that exited unexpectedly.
     pub dead_threads: usize,
     /// Logs that can't be cleaned, by directory.
     pub uncleanable: Vec<(String, Uncleanable)>,

@@ -1,10 +1,10 @@
-//! The log cleaner: threads that compact logs, the dirtiest first.
+//! The log cleaner, a pool of threads that compact logs, dirtiest first.
 //!
 //! # Layout
-//! - [`threads`]: the threads, whose number follows the settings
-//! - [`settings`]: the values of `log.cleaner.*`
-//! - [`schedule`]: the next log, how far each is cleaned, logs that can't be
-//! - `worker`: one thread: clean, checkpoint, rest
+//! - [`threads`]: the thread pool, which is resized when the settings change
+//! - [`settings`]: the `log.cleaner.*` settings
+//! - [`schedule`]: selects the next log, and tracks cleaner offsets and uncleanable logs
+//! - `worker`: a thread's loop of cleaning, checkpointing and backing off
 //! - `throttle`: `log.cleaner.io.max.bytes.per.second`
 //! - [`metrics`]: the cleaner's metrics
 mod metrics;

@@ -1,7 +1,8 @@
-//! Chooses the next log to clean, and remembers how far each one is cleaned.
+//! Selects the next log to clean and tracks how far each log has been cleaned.
 //!
-//! The offsets are kept in `cleaner-offset-checkpoint`, one file a log directory. An entry belongs to one
-//! log: a topic that is created again under its name, or a replica that is reassigned away and back, starts at 0.
+//! The offsets are stored in each log directory's `cleaner-offset-checkpoint`. An entry applies to
+//! one instance of a log, so a recreated topic, or a replica that is reassigned away and back,
+//! starts at 0.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use crate::partition::CleaningTurn;
 use crate::partition::Partition;
 use crate::replica_manager::ReplicaManager;
 
-/// The pause before a compaction is tried again for which the disk had no room.
+/// Backoff before retrying a compaction that ran out of disk space.
 const ROOM_RETRY_MS: i64 = 30_000;
 
 /// The state of every log that is or was compacted.
@@ -32,7 +33,7 @@ type LogId = (TopicPartition, u64);
 struct State {
     entries: BTreeMap<LogId, Entry>,
     uncleanable: BTreeSet<LogId>,
-    /// Logs for whose compaction the disk had no room, with the time of the next try.
+    /// Logs whose compaction ran out of disk space, with the time of the next attempt.
     deferred: BTreeMap<LogId, i64>,
     outlook: Outlook,
 }
@@ -46,15 +47,15 @@ struct Entry {
 /// The result of the last check of all logs.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct Outlook {
-    /// The time of that look.
+    /// The time of the check.
     pub at_ms: Option<i64>,
-    /// The largest share of a log that is not cleaned.
+    /// The highest dirty ratio of any log.
     pub dirty_ratio_max: f64,
-    /// The longest time by which `max.compaction.lag.ms` is missed.
+    /// The longest time by which any log has exceeded `max.compaction.lag.ms`.
     pub delay_ms_max: i64,
 }
 
-/// Logs that can't be cleaned, of one directory.
+/// Totals for the uncleanable logs in one directory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Uncleanable {
     pub partitions: usize,
@@ -65,7 +66,7 @@ fn log_id(partition: &Partition) -> LogId {
     (partition.name(), partition.generation())
 }
 
-/// The partition, while it has this log.
+/// Returns the partition if it still has this generation of the log.
 fn hosted(partitions: &ReplicaManager, (name, generation): &LogId) -> Option<Arc<Partition>> {
     partitions.online(name).filter(|partition| partition.generation() == *generation)
 }
@@ -90,13 +91,14 @@ impl Schedule {
         Self { state, job: partitions.jobs().job(&CLEANER) }
     }
 
-    /// The dirtiest log that needs cleaning and that no thread cleans.
+    /// Returns the dirtiest log that needs cleaning and is not already being cleaned.
     pub(super) fn next(&self, partitions: &ReplicaManager, now_ms: i64) -> Option<Arc<Partition>> {
         self.forget_unknown_partitions(partitions);
         let mut outlook = Outlook { at_ms: Some(now_ms), ..Outlook::default() };
         let mut waiting: Vec<(f64, Arc<Partition>)> = Vec::new();
         for partition in partitions.all() {
-            // Else tombstones could be removed from a part that still has their keys.
+            // Clean a rebuilt log from the start. Otherwise, tombstones could be removed while
+            // older values of their keys remain.
             if !partition.is_being_cleaned()
                 && partition.take_rebuilt()
                 && self.cleaned_to(&partition).is_some()
@@ -119,7 +121,7 @@ impl Schedule {
         let id = log_id(partition);
         let cleaned_to = {
             let state = self.state.lock();
-            // No longer than the pause, also after the clock was set back.
+            // Never wait longer than the backoff, even if the clock was set back.
             let is_deferred = state.deferred.get(&id).is_some_and(|retry_ms| {
                 (1..=ROOM_RETRY_MS).contains(&retry_ms.saturating_sub(now_ms))
             });
@@ -143,7 +145,7 @@ impl Schedule {
         }
     }
 
-    /// The next step for a log whose turn it is.
+    /// Plans the next compaction of a log that the caller has claimed.
     pub(super) fn plan(
         &self,
         partition: &Partition,
@@ -160,12 +162,12 @@ impl Schedule {
         }
     }
 
-    /// The offset up to which a log is cleaned.
+    /// Returns the offset up to which a log has been cleaned.
     pub(super) fn cleaned_to(&self, partition: &Partition) -> Option<i64> {
         self.state.lock().entries.get(&log_id(partition)).map(|entry| entry.cleaned_to)
     }
 
-    /// Notes that a log is cleaned up to an offset.
+    /// Records and checkpoints the offset up to which a log has been cleaned.
     pub(super) fn cleaned(&self, partitions: &ReplicaManager, partition: &Partition, to: i64) {
         let directory = partition.directory();
         self.state.lock().entries.insert(log_id(partition), Entry { directory, cleaned_to: to });
@@ -173,28 +175,28 @@ impl Schedule {
         self.write(partitions, directory);
     }
 
-    /// Notes that a compaction failed. A full disk may have room for it soon; any other fault is final.
+    /// Records a failed compaction. It is retried if the disk was full; any other error marks the
+    /// log uncleanable.
     pub(super) fn failed(&self, partition: &Partition, error: &Error, now_ms: i64) {
         if !error.is_out_of_room() {
             return self.give_up(partition, error);
         }
         let (topic, index) = (partition.topic(), partition.index());
-        tracing::warn!(%topic, partition = index, %error, "no room to compact a log, will retry");
+        tracing::warn!(%topic, partition = index, %error, "not enough disk space to compact a log, will retry");
         let retry_ms = now_ms.saturating_add(ROOM_RETRY_MS);
         self.job.failed(partition.name(), error);
         self.state.lock().deferred.insert(log_id(partition), retry_ms);
     }
 
-    /// Notes that a log can't be cleaned: it is skipped until the settings change or the node starts
-    /// again.
+    /// Marks a log uncleanable. It is skipped until the settings change or the node restarts.
     pub(super) fn give_up(&self, partition: &Partition, error: &(dyn std::error::Error + 'static)) {
         let (topic, index) = (partition.topic(), partition.index());
-        tracing::warn!(%topic, partition = index, error, "log not compacted until a log.cleaner setting changes or the node restarts");
+        tracing::warn!(%topic, partition = index, error, "log will not be compacted until a log.cleaner setting changes or the node restarts");
         self.job.failed(partition.name(), error);
         self.state.lock().uncleanable.insert(log_id(partition));
     }
 
-    /// Has every log tried again.
+    /// Makes all uncleanable and deferred logs eligible again.
     pub(super) fn forgive(&self) {
         let mut state = self.state.lock();
         state.uncleanable.clear();
@@ -215,7 +217,7 @@ impl Schedule {
                 changed.insert(entry.directory);
                 return false;
             };
-            // The log may have moved; it was not compacted meanwhile.
+            // The log may have moved to another directory. It is not compacted during a move.
             let directory = partition.directory();
             if entry.directory != directory {
                 changed.extend([std::mem::replace(&mut entry.directory, directory), directory]);
@@ -253,12 +255,12 @@ impl Schedule {
         });
     }
 
-    /// The result of the last check of all logs.
+    /// Returns the result of the last check of all logs.
     pub(super) fn outlook(&self) -> Outlook {
         self.state.lock().outlook
     }
 
-    /// Logs that can't be cleaned, by directory.
+    /// Returns the totals of uncleanable logs for each directory.
     pub(super) fn uncleanable(&self, partitions: &ReplicaManager) -> Vec<Uncleanable> {
         let logs = self.state.lock().uncleanable.clone();
         let mut by_directory = vec![Uncleanable::default(); partitions.directories.len()];

@@ -5,23 +5,25 @@ use std::time::Duration;
 use ottla_log::CleanerMemory;
 use ottla_metadata::config::BrokerValues;
 
-/// The largest useful map of one thread (Kafka's limit is that of a Java array).
+/// Maximum offset map size per thread. This matches Kafka, which is limited by the size of a Java
+/// array.
 const DEDUPE_BYTES_MAX: usize = i32::MAX as usize;
 
-/// The cleaner's settings at one moment.
+/// A snapshot of the cleaner's settings.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct CleanerSettings {
     /// `log.cleaner.enable`.
     pub is_enabled: bool,
     /// `log.cleaner.threads`.
     pub threads: usize,
-    /// `log.cleaner.dedupe.buffer.size`, all threads together.
+    /// `log.cleaner.dedupe.buffer.size`, shared by all threads.
     pub dedupe_bytes: u64,
     /// `log.cleaner.io.buffer.load.factor`.
     pub load_factor: f64,
-    /// `log.cleaner.io.buffer.size`, all threads together, half of it to read and half to write.
+    /// `log.cleaner.io.buffer.size`, shared by all threads and split evenly between reading and
+    /// writing.
     pub io_bytes: u64,
-    /// `log.cleaner.io.max.bytes.per.second`, all threads together.
+    /// `log.cleaner.io.max.bytes.per.second`, shared by all threads.
     pub bytes_per_second_max: f64,
     /// `log.cleaner.backoff.ms`.
     pub backoff: Duration,
@@ -42,7 +44,7 @@ impl Default for CleanerSettings {
 }
 
 impl CleanerSettings {
-    /// Reads the cleaner's settings from a broker's values.
+    /// Reads the cleaner's settings from the broker configuration.
     pub(super) fn of(values: &BrokerValues) -> Self {
         let fraction = |name: &str| values.text(name).and_then(|value| value.parse::<f64>().ok());
         let own = Self::default();
@@ -58,7 +60,7 @@ impl CleanerSettings {
         }
     }
 
-    /// The memory of one thread.
+    /// Returns one thread's share of the memory.
     pub(super) fn memory(&self) -> CleanerMemory {
         let threads = self.threads.max(1) as u64;
         let share = |bytes: u64| usize::try_from(bytes / threads).unwrap_or(usize::MAX);

@@ -1,4 +1,4 @@
-//! Compaction of the logs that need it, and its checkpoints.
+//! Tests of the cleaner's scheduling and checkpoints.
 
 use std::io::IoSlice;
 use std::path::Path;
@@ -29,7 +29,7 @@ fn keyed(key: &str, value: &str) -> Bytes {
     builder.build().expect("a small batch").freeze()
 }
 
-/// Writes each key in turn, `times` over, and syncs everything.
+/// Writes `records` records that cycle through `keys` keys, and flushes the log.
 fn write(fixture: &Fixture, topic: &str, keys: usize, records: usize) {
     let partition = fixture.partition(topic, 0);
     for number in 0..records {
@@ -63,7 +63,7 @@ fn offsets(partition: &Partition) -> Vec<i64> {
     }
 }
 
-/// Overwrites the format's number in the first batch of a log's last closed segment.
+/// Overwrites the magic byte of the first batch in a log's last closed segment.
 fn set_magic(fixture: &Fixture, topic: &str, magic: u8) {
     let directory = Path::new("/data").join(format!("{topic}-0"));
     let names = fixture.disk.read_dir(&directory).expect("a log").into_iter();
@@ -103,7 +103,7 @@ async fn compaction_keeps_the_last_record_of_each_key_and_its_progress() {
     assert_eq!((report.dirty_percent, report.since_last_run_ms), (0, 0));
     assert!((1..60).contains(&report.recopy_percent), "{report:?}");
 
-    // A restart knows how far the log is cleaned.
+    // The cleaner offset survives a restart.
     let image = MetadataImage::clone(&fixture.image);
     let (disk, clock) = (fixture.disk.clone(), fixture.clock.clone());
     fixture.partitions().shutdown(1, START_MS);
@@ -134,7 +134,7 @@ async fn cleanup_policy_changes_take_effect_at_once() {
     assert!(fixture.broker.cleaner.clean_once());
     let partition = fixture.partition("t", 0);
     assert!(offsets(&partition).len() < 8);
-    // Old segments of a compacted log stay, unless it is to delete as well.
+    // A compacted log keeps its old segments unless its policy also includes `delete`.
     fixture.clock.advance(std::time::Duration::from_secs(60));
     fixture.partitions().run_retention(START_MS + 60_000);
     assert!(!offsets(&partition).is_empty());
@@ -165,7 +165,7 @@ async fn damaged_logs_do_not_keep_others_from_being_compacted() {
     let (directory, uncleanable) = &report.uncleanable[0];
     assert_eq!((directory.as_str(), uncleanable.partitions), ("/data", 1));
     assert!(uncleanable.bytes > 0);
-    // Changed settings have the damaged log tried again.
+    // A settings change retries the corrupt log.
     set_magic(&fixture, "damaged", 2);
     fixture.apply([broker_config("", "log.cleaner.backoff.ms", "7")]);
     fixture.broker.cleaner.start().expect("threads");
@@ -208,7 +208,7 @@ async fn cleaner_threads_follow_the_settings() {
 async fn deleted_topics_stop_their_compaction() {
     let mut fixture = Fixture::new();
     let id = fixture.create("slow", 1, &COMPACT);
-    // At a byte a second the run waits for the throttle until the deletion stops it.
+    // At one byte per second, the run stays throttled until the deletion aborts it.
     fixture.apply([broker_config("", "log.cleaner.io.max.bytes.per.second", "1")]);
     write(&fixture, "slow", 3, 40);
     let partition = fixture.partition("slow", 0);

@@ -33,12 +33,12 @@ pub(crate) struct Shared {
     pub(super) changed: Condvar,
 }
 
-/// The commands to the threads.
+/// The state that controls the threads.
 #[derive(Debug)]
 pub(super) struct Control {
     pub(super) settings: CleanerSettings,
     is_started: bool,
-    /// Threads with this number or a higher one end.
+    /// The target number of threads. A thread exits if its index is not below this number.
     pub(super) threads: usize,
 }
 
@@ -49,7 +49,7 @@ impl std::fmt::Debug for Shared {
 }
 
 impl Cleaner {
-    /// A cleaner whose threads have not started, with the checkpoints of earlier runs.
+    /// Creates a cleaner and loads its checkpoints, without starting any threads.
     #[must_use]
     pub fn new(partitions: Arc<ReplicaManager>, clock: Arc<dyn Clock>) -> Self {
         let shared = Shared {
@@ -68,16 +68,16 @@ impl Cleaner {
         Self { shared: Arc::new(shared), threads: Mutex::default() }
     }
 
-    /// Starts cleaning, once all logs are open.
+    /// Starts the cleaner threads. Call this once all logs are open.
     ///
     /// # Errors
-    /// No thread can be started.
+    /// Fails if a thread cannot be spawned.
     pub fn start(&self) -> io::Result<()> {
         self.shared.control.lock().is_started = true;
         self.staff()
     }
 
-    /// Applies `log.cleaner.*`: starts missing threads, ends surplus ones.
+    /// Applies the `log.cleaner.*` settings, starting or stopping threads as needed.
     pub fn configure(&self, values: &BrokerValues) {
         if let Err(error) = self.take_over(CleanerSettings::of(values)) {
             tracing::error!(%error, "cannot start all threads of the log cleaner");
@@ -96,8 +96,7 @@ impl Cleaner {
         self.staff()
     }
 
-    /// Starts or ends threads until there are as many as wanted: none before the start and after the
-    /// stop.
+    /// Resizes the thread pool to the configured size, or to zero if the cleaner is not running.
     fn staff(&self) -> io::Result<()> {
         let mut threads = self.threads.lock();
         let wanted = {
@@ -121,9 +120,9 @@ impl Cleaner {
         Ok(())
     }
 
-    /// Ends every thread; a compaction that runs is abandoned.
+    /// Stops all threads, aborting any compaction in progress.
     pub fn stop(&self) {
-        // Held to the end, so that changed settings start no thread meanwhile.
+        // Hold the lock throughout, so that a concurrent settings change cannot start a thread.
         let mut threads = self.threads.lock();
         {
             let mut control = self.shared.control.lock();
@@ -134,14 +133,14 @@ impl Cleaner {
         threads.drain(..).for_each(join);
     }
 
-    /// The metrics of the cleaner.
+    /// Returns the cleaner's metrics.
     #[must_use]
     pub fn report(&self) -> Report {
         let dead = self.threads.lock().iter().filter(|thread| thread.is_finished()).count();
         self.shared.metrics.report(&self.shared, dead)
     }
 
-    /// The number of running threads.
+    /// Returns the number of running threads.
     #[cfg(test)]
     pub(crate) fn thread_count(&self) -> usize {
         self.threads.lock().len()
@@ -159,7 +158,7 @@ impl Shared {
         self.control.lock().settings
     }
 
-    /// True when the thread with this number should end.
+    /// Returns true if thread `number` should exit.
     pub(super) fn is_superfluous(&self, number: usize) -> bool {
         number >= self.control.lock().threads
     }

@@ -1,11 +1,11 @@
-//! Holds reads and writes to a rate on average (`log.cleaner.io.max.bytes.per.second`).
+//! Limits the average rate of reads and writes (`log.cleaner.io.max.bytes.per.second`).
 
 use std::time::Duration;
 
-/// The shortest span over which a rate is measured.
+/// The shortest window over which the rate is measured.
 const SPAN: Duration = Duration::from_millis(300);
 
-/// Counts bytes over a span and returns the time to rest.
+/// Counts bytes over a window and computes how long to sleep.
 #[derive(Debug)]
 pub(crate) struct Throttle {
     begun: Duration,
@@ -17,7 +17,7 @@ impl Throttle {
         Self { begun: now, bytes: 0 }
     }
 
-    /// Notes bytes; returns the time to rest so that the span keeps to `bytes_per_second_max`.
+    /// Records `bytes` and returns how long to sleep to stay within `bytes_per_second_max`.
     pub(crate) fn spend(
         &mut self,
         bytes: u64,
@@ -50,7 +50,7 @@ mod tests {
             now += Duration::from_millis(1);
             now += throttle.spend(10_000, 100_000.0, now);
         }
-        // 10 MB at 100 kB a second.
+        // 10 MB at 100 kB per second.
         assert!((99.0..101.0).contains(&now.as_secs_f64()), "{now:?}");
     }
 

@@ -1,4 +1,5 @@
-//! One thread of the cleaner: cleans the next log, writes the checkpoint, rests when none is due.
+//! A cleaner thread, which cleans the next log, writes the checkpoint, and backs off when there is
+//! no work.
 
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use super::threads::Shared;
 use crate::partition::CleaningTurn;
 use crate::partition::Partition;
 
-/// The interval at which a resting thread checks that it should go on.
+/// How often a throttled thread checks whether it should stop.
 const STEP: Duration = Duration::from_millis(100);
 
 /// Cleans logs until the thread is stopped.
@@ -30,11 +31,11 @@ fn rest(shared: &Shared, number: usize) {
     }
 }
 
-/// Cleans one log. False when none is due.
+/// Cleans one log. Returns false if no log needs cleaning.
 pub(super) fn clean_next(shared: &Shared, is_stopped: &dyn Fn() -> bool, number: usize) -> bool {
     let now_ms = shared.clock.now_ms();
     let Some(partition) = shared.schedule.next(&shared.partitions, now_ms) else { return false };
-    // Another thread was faster: look again.
+    // Another thread claimed the log first, so select again.
     let Some(turn) = partition.begin_cleaning() else { return true };
     let pace = RunControl { shared, turn: &turn, is_stopped };
     clean(&pace, &partition, number, now_ms);
@@ -58,14 +59,14 @@ fn clean(reins: &RunControl<'_>, partition: &Partition, number: usize, now_ms: i
     };
     let (stats, to) = (cleaned.stats(), cleaned.cleaned_to());
     if partition.with_log(|log| log.is_journaled()) == Some(true) {
-        // After a crash, recovery takes gaps behind the recovery point for lost records and fills them
-        // from the journal.
+        // Crash recovery treats gaps after the recovery point as lost records and refills them from
+        // the WAL.
         shared.partitions.checkpoint_recovery_points();
     }
     match partition.with_log(|log| log.install_compaction(cleaned, now_ms)) {
         Some(Ok(true)) => {}
         Some(Ok(false)) | None => {
-            tracing::debug!(%topic, partition = index, "the log was truncated while it was compacted, will retry");
+            tracing::debug!(%topic, partition = index, "the log was truncated during compaction, will retry");
             return;
         }
         Some(Err(error)) => {
@@ -85,7 +86,7 @@ fn clean(reins: &RunControl<'_>, partition: &Partition, number: usize, now_ms: i
     );
 }
 
-/// The map does not hold the keys of a single batch.
+/// The offset map is too small for the keys of a single batch.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "the keys of one batch do not fit into the cleaner's memory; increase \
@@ -93,7 +94,7 @@ fn clean(reins: &RunControl<'_>, partition: &Partition, number: usize, now_ms: i
 )]
 struct MapTooSmall;
 
-/// Throttles a compaction, and ends it with its thread or its partition.
+/// Throttles a compaction, and aborts it when its thread or partition is stopped.
 struct RunControl<'a> {
     shared: &'a Shared,
     turn: &'a CleaningTurn<'a>,

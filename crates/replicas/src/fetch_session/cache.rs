@@ -1,9 +1,11 @@
-//! Pure. All fetch sessions of a broker.
+//! The broker's fetch session cache. This module performs no I/O.
 //!
-//! When the cache is full a new session replaces one that was not used for two minutes, or one that is
-//! two minutes old and smaller, or (for a follower) a consumer's; otherwise the request goes without a
-//! session. The partitions of all sessions together are bounded as well: a session that does not fit is
-//! not created, one that outgrows the bound is dropped.
+//! When the cache is full, a new session evicts a session that has been idle for two minutes, or a
+//! smaller session that is at least two minutes old. A follower's session can also evict a
+//! consumer's. If nothing can be evicted, the request is served without a session.
+//!
+//! The total number of cached partitions is also limited. A session that would exceed the limit is
+//! not created, and a session that grows past it is dropped.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -13,13 +15,15 @@ use parking_lot::Mutex;
 use super::session::Session;
 use super::{NO_SESSION, TopicKey};
 
-/// The time after which an unused or old session may be replaced.
+/// The idle time or age after which a session can be evicted.
 pub const EVICTION_MS: i64 = 120_000;
 
-/// The most partitions in all sessions together: a thousand each for a thousand fetchers.
+/// Maximum number of partitions across all sessions, enough for 1,000 fetchers with 1,000
+/// partitions each.
 pub(super) const PARTITIONS_MAX: usize = 1_000_000;
 
-/// The rank of a session: followers before consumers, larger before smaller.
+/// A session's priority for staying cached. Followers outrank consumers, and larger sessions
+/// outrank smaller sessions.
 type Worth = (bool, usize, i32);
 
 #[derive(Debug)]
@@ -47,14 +51,14 @@ pub(super) struct Slots {
     evictions: u64,
 }
 
-/// The sessions, and counters of them.
+/// The fetch session cache.
 #[derive(Debug)]
 pub struct FetchSessions {
     slots_max: usize,
     pub(super) slots: Mutex<Slots>,
 }
 
-/// Counts for metrics, with the meanings of Kafka's `FetchSessionCache`.
+/// Metrics equivalent to those of Kafka's `FetchSessionCache`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SessionCounts {
     pub sessions: usize,
@@ -63,13 +67,14 @@ pub struct SessionCounts {
 }
 
 impl FetchSessions {
-    /// A cache of at most `slots_max` sessions (`max.incremental.fetch.session.cache.slots`).
+    /// Creates a cache of at most `slots_max` sessions
+    /// (`max.incremental.fetch.session.cache.slots`).
     #[must_use]
     pub fn new(slots_max: usize) -> Self {
         Self { slots_max, slots: Mutex::default() }
     }
 
-    /// The numbers of sessions and partitions, and of evicted sessions.
+    /// Returns the numbers of sessions, cached partitions and evictions.
     #[must_use]
     pub fn counts(&self) -> SessionCounts {
         let slots = self.slots.lock();
@@ -80,7 +85,7 @@ impl FetchSessions {
         }
     }
 
-    /// Puts a session into the cache; [`NO_SESSION`] when it has no room for it.
+    /// Inserts a session and returns its ID, or [`NO_SESSION`] if the cache is full.
     pub(super) fn insert(
         &self,
         session: Session,
@@ -96,7 +101,7 @@ impl FetchSessions {
             }
         }
         let id = loop {
-            // Thirty-one random bits: ids are positive.
+            // Use 31 random bits so that the ID is positive.
             let id = (random() >> 33) as i32;
             if id != NO_SESSION && !slots.sessions.contains_key(&id) {
                 break id;
@@ -128,8 +133,8 @@ impl Slots {
         true
     }
 
-    /// Notes that a session was used, and its size now. One that has grown too large is dropped: its
-    /// fetcher begins a new one.
+    /// Updates a session's last use and size. A session that has grown too large is dropped, and
+    /// its fetcher must create a new session.
     pub(super) fn touch(&mut self, id: i32, size: usize, now_ms: i64) {
         let Some(slot) = self.sessions.get_mut(&id) else { return };
         self.by_use.remove(&(slot.used_ms, id));
@@ -170,7 +175,7 @@ impl Slots {
 }
 
 impl TopicKey {
-    /// True for a topic id.
+    /// Returns true if the topic is identified by ID.
     #[must_use]
     pub fn is_id(&self) -> bool {
         matches!(self, Self::Id(_))

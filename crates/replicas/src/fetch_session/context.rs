@@ -1,4 +1,4 @@
-//! Pure. One fetch request in the view of its session.
+//! Handles one fetch request in the context of its session. This module performs no I/O.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,14 +16,15 @@ use crate::partition::PartitionRequest;
 pub struct SessionRequest {
     pub session_id: i32,
     pub epoch: i32,
-    /// True when topics are named by id (version 13 and later).
+    /// True if topics are identified by ID (version 13 and later).
     pub uses_topic_ids: bool,
     pub is_from_follower: bool,
     pub partitions: Vec<(PartitionKey, PartitionRequest)>,
     pub forgotten: Vec<PartitionKey>,
 }
 
-/// A partition to read, with its topic's name if there is such a topic or was one.
+/// A partition to read. The topic name is set if the topic exists or existed earlier in the
+/// session.
 #[derive(Clone, Debug)]
 pub struct PartitionToRead {
     pub key: PartitionKey,
@@ -47,16 +48,18 @@ enum RequestKind {
     },
 }
 
-/// An open request: the partitions to read, and the parts of the response to leave out later.
+/// A request in progress: the partitions to read, and the session state needed to filter the
+/// response.
 #[derive(Debug)]
 pub struct Opened {
     kind: RequestKind,
-    /// In the order of service.
+    /// The partitions in the order in which they are served.
     pub asked: Vec<PartitionToRead>,
 }
 
 impl Opened {
-    /// The partitions to read. A full request still needs them when it is closed.
+    /// Takes the partitions to read. For a full request they are cloned, because `close` still
+    /// needs them.
     #[must_use]
     pub fn take_asked(&mut self) -> Vec<PartitionToRead> {
         match self.kind {
@@ -69,11 +72,11 @@ impl Opened {
 }
 
 impl Opened {
-    /// Ends a request whose records are held back: its session stays as it was, and a new one is not created.
-    /// Returns the session id of the response.
+    /// Finishes a request whose records are withheld, and returns the session ID for the response.
+    /// An existing session is left unchanged, and no new session is created.
     ///
     /// # Errors
-    /// As [`FetchSessions::close`].
+    /// The same as for [`FetchSessions::close`].
     pub fn hold_back(self) -> Result<i32, (ErrorCode, i32)> {
         match self.kind {
             RequestKind::Sessionless | RequestKind::Full { .. } => Ok(NO_SESSION),
@@ -89,10 +92,11 @@ impl Opened {
 }
 
 impl FetchSessions {
-    /// Opens a request.
+    /// Applies a request to its session and determines the partitions to read.
     ///
     /// # Errors
-    /// `FETCH_SESSION_ID_NOT_FOUND`, `INVALID_FETCH_SESSION_EPOCH` or `FETCH_SESSION_TOPIC_ID_ERROR`.
+    /// Returns `FETCH_SESSION_ID_NOT_FOUND`, `INVALID_FETCH_SESSION_EPOCH` or
+    /// `FETCH_SESSION_TOPIC_ID_ERROR`.
     pub fn open(
         &self,
         request: SessionRequest,
@@ -148,12 +152,12 @@ impl FetchSessions {
         })
     }
 
-    /// Ends a request: leaves out of `answers` what the fetcher knows already, and returns the session id
-    /// of the response.
+    /// Finishes a request by removing unchanged partitions from `answers`. Returns the session ID
+    /// for the response.
     ///
     /// # Errors
-    /// `INVALID_FETCH_SESSION_EPOCH` and the session's id, when another request of the session came
-    /// in between.
+    /// Returns `INVALID_FETCH_SESSION_EPOCH` and the session ID if another request has used the
+    /// session in the meantime.
     pub fn close<Answer>(
         &self,
         opened: Opened,
@@ -188,7 +192,8 @@ impl FetchSessions {
     }
 }
 
-/// The partitions of a request without a session: each once, as it is named last.
+/// Lists the partitions of a full or sessionless request. If a partition appears more than once,
+/// its last entry wins.
 fn listed(
     partitions: Vec<(PartitionKey, PartitionRequest)>,
     resolve: impl Fn(&TopicKey) -> Option<Arc<str>>,

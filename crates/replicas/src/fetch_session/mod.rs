@@ -1,12 +1,12 @@
 //! Incremental fetch sessions (KIP-227).
 //!
-//! A fetcher sends the partitions it reads once; from then on requests and responses hold only changes.
-//! Pure: time and ids come in from outside.
+//! A fetcher sends its full list of partitions once. After that, requests and responses contain
+//! only changes. This module performs no I/O: the caller supplies the time and random numbers.
 //!
 //! # Layout
-//! - [`session`]: the partitions of one session, each with its state in the last response
-//! - [`cache`]: all sessions, their number bounded, the least useful evicted
-//! - [`context`]: one request: full, incremental or without a session
+//! - [`session`]: a session's partitions and their state in the last response
+//! - [`cache`]: the bounded session cache and its eviction policy
+//! - [`context`]: handles a full, incremental or sessionless request
 
 pub mod cache;
 pub mod context;
@@ -16,14 +16,14 @@ pub use cache::FetchSessions;
 pub use context::{Opened, SessionRequest};
 pub use session::{PartitionKey, ReportedState, TopicKey};
 
-/// "No session" on the wire.
+/// The session ID that means no session.
 pub const NO_SESSION: i32 = 0;
 /// The epoch of a request for a new session.
 pub const INITIAL_EPOCH: i32 = 0;
-/// The epoch of a request without a session, or that closes its own.
+/// The epoch of a request that uses no session or closes its session.
 pub const FINAL_EPOCH: i32 = -1;
 
-/// The epoch after `epoch`; it wraps to 1 and never meets [`INITIAL_EPOCH`] again.
+/// Returns the epoch after `epoch`. It wraps around to 1, skipping [`INITIAL_EPOCH`].
 #[must_use]
 pub const fn next_epoch(epoch: i32) -> i32 {
     match epoch {

@@ -1,7 +1,8 @@
-//! Pure. The partitions of one session, in the order in which they are served.
+//! The partitions of one fetch session, in the order in which they are served. This module performs
+//! no I/O.
 //!
-//! A partition that returned records moves to the end, so that a response limit does not starve those
-//! behind it.
+//! A partition that returned records moves to the end, so that the response size limit does not
+//! starve the partitions after it.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -11,38 +12,38 @@ use ottla_wire::Uuid;
 use super::{INITIAL_EPOCH, next_epoch};
 use crate::partition::PartitionRequest;
 
-/// A cached offset that the receiver does not know.
+/// Marks a cached offset that the fetcher has not received.
 const UNREPORTED: i64 = -1;
 
-/// A topic as the request names it: by id from version 13, by name before.
+/// A topic in a request, identified by ID since version 13 and by name in earlier versions.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum TopicKey {
     Id(Uuid),
     Name(Arc<str>),
 }
 
-/// A partition as the request names it.
+/// Identifies a partition in a request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct PartitionKey {
     pub topic: TopicKey,
     pub partition: i32,
 }
 
-/// The state of a partition in a response, as far as sessions compare it.
+/// The fields of a partition response that determine whether an incremental response includes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReportedState {
     pub high_watermark: i64,
     pub log_start_offset: i64,
     pub has_records: bool,
     pub has_error: bool,
-    /// A diverging epoch or a preferred read replica: never left out.
+    /// True if there is a diverging epoch or a preferred read replica, which must always be sent.
     pub is_urgent: bool,
 }
 
 #[derive(Clone, Debug)]
 struct Cached {
     key: PartitionKey,
-    /// The topic's name once it is known; it stays when the topic goes.
+    /// The topic name once it has been resolved. It is retained if the topic is deleted.
     name: Option<Arc<str>>,
     request: PartitionRequest,
     high_watermark: i64,
@@ -70,19 +71,19 @@ pub struct Session {
 }
 
 impl Session {
-    /// A session that expects the request after the one that created it.
+    /// Creates a session that expects its first incremental request.
     #[must_use]
     pub fn new(uses_topic_ids: bool) -> Self {
         Self { epoch: next_epoch(INITIAL_EPOCH), uses_topic_ids, ..Self::default() }
     }
 
-    /// The number of partitions.
+    /// Returns the number of partitions.
     #[must_use]
     pub fn len(&self) -> usize {
         self.line.len()
     }
 
-    /// True without partitions.
+    /// Returns true if the session has no partitions.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.line.is_empty()
@@ -91,7 +92,8 @@ impl Session {
     /// Adds a partition, or changes its fetch parameters.
     pub fn set(&mut self, key: &PartitionKey, name: Option<&Arc<str>>, request: PartitionRequest) {
         if let Some(cached) = self.places.get(key).and_then(|place| self.line.get_mut(place)) {
-            // A follower discards a response of the previous leader epoch, including the offsets in it.
+            // A follower discards any response from the previous leader epoch, including its
+            // offsets.
             if request.is_from_follower()
                 && request.current_leader_epoch != cached.request.current_leader_epoch
             {
@@ -121,8 +123,8 @@ impl Session {
         }
     }
 
-    /// Visits every partition in the order of service. `resolve` gives the name of a topic that was
-    /// unknown so far.
+    /// Visits every partition in serving order. `resolve` looks up topic names that are still
+    /// unknown.
     pub fn visit(
         &mut self,
         resolve: impl Fn(&TopicKey) -> Option<Arc<str>>,

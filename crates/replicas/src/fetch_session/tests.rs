@@ -1,4 +1,4 @@
-//! Fetch sessions through their life: created, updated, evicted.
+//! Tests of fetch session creation, updates and eviction.
 
 use std::sync::Arc;
 
@@ -56,8 +56,8 @@ const QUIET: ReportedState = ReportedState {
     is_urgent: false,
 };
 
-/// Sends a request and answers every partition with `tell`'s state; returns the session id and the
-/// partitions in the response.
+/// Sends a request and responds for each partition with the state returned by `tell`. Returns the
+/// session ID and the partitions in the response.
 fn round(
     sessions: &FetchSessions,
     request: SessionRequest,
@@ -167,7 +167,7 @@ fn wrong_ids_epochs_and_kinds_of_names_are_refused() {
     for (request, expected) in cases {
         assert_eq!(round(&sessions, request, 0, |_| QUIET), Err(expected));
     }
-    // None of that moved the session's epoch.
+    // None of those requests advanced the session epoch.
     round(&sessions, request(session, 1, &[]), 0, |_| QUIET).expect("an open session");
     let again = round(&sessions, request(session, 1, &[]), 0, |_| QUIET);
     assert_eq!(again, Err(ErrorCode::InvalidFetchSessionEpoch));
@@ -203,7 +203,7 @@ fn sessions_add_change_and_forget_partitions() {
     };
     let (_, mentioned) = round(&sessions, forget, 0, |_| QUIET).expect("an open session");
     assert_eq!(mentioned, [name("b", 0)]);
-    // Without partitions there is no session.
+    // Removing the last partition closes the session.
     let forget = SessionRequest { forgotten: vec![name("b", 0)], ..request(session, 3, &[]) };
     assert_eq!(round(&sessions, forget, 0, |_| QUIET), Ok((NO_SESSION, vec![])));
     assert_eq!(counts(&sessions), (0, 0, 0));
@@ -264,7 +264,7 @@ fn repeated_partitions_count_as_named_last() {
     assert_eq!(asked, [(name("a", 0), 3), (name("a", 1), 2)]);
 }
 
-/// A session with `size` partitions, opened at `now_ms` by a follower or a consumer.
+/// Opens a follower or consumer session with `size` partitions at `now_ms`.
 fn open(sessions: &FetchSessions, size: i32, now_ms: i64, is_from_follower: bool) -> i32 {
     let partitions: Vec<_> = (0..size).map(|index| (name("a", index), 0)).collect();
     let full = SessionRequest { is_from_follower, ..request(0, 0, &partitions) };
@@ -274,8 +274,8 @@ fn open(sessions: &FetchSessions, size: i32, now_ms: i64, is_from_follower: bool
 #[test]
 fn full_caches_evict_stale_or_smaller_sessions() {
     let old = EVICTION_MS + 1;
-    // The sessions in the cache: partitions, follower, opened at, used at. Then the new fetcher, and
-    // whether it gets a session.
+    // Each case lists the cached session (partitions, is follower, creation time, last use), the
+    // new fetcher, and whether it gets a session.
     let cases = [
         ("a young session stays", 1, false, 0, 0, (9, false, 10), false),
         ("a stale session goes", 9, false, 0, 0, (1, false, old), true),
@@ -318,13 +318,13 @@ fn partitions_of_all_sessions_are_bounded() {
     assert_eq!(open(&sessions, half + 1, 0, false), NO_SESSION);
     let second = open(&sessions, half, 0, false);
     assert_ne!(second, NO_SESSION);
-    // The second one grows: its request is answered, the session dropped.
+    // The second session grows past the limit. Its request succeeds, but the session is dropped.
     let more = request(second, 1, &[(name("more", 0), 0)]);
     round(&sessions, more, 1, |_| QUIET).expect("an open session");
     assert_eq!(counts(&sessions), (1, PARTITIONS_MAX / 2, 1));
     let again = request(second, 2, &[]);
     assert_eq!(round(&sessions, again, 2, |_| QUIET), Err(ErrorCode::FetchSessionIdNotFound));
-    // The first one is used on, and an idle one makes room.
+    // The first session still works, and is evicted once it is idle.
     round(&sessions, request(first, 1, &[]), 3, |_| QUIET).expect("an open session");
     assert_ne!(open(&sessions, half + 1, EVICTION_MS + 4, false), NO_SESSION);
 }

@@ -1,4 +1,4 @@
-//! Connections to the other brokers, at the listener that brokers use among each other.
+//! Connections to other brokers over the inter-broker listener.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -10,15 +10,15 @@ use parking_lot::Mutex;
 
 use crate::cluster::Cluster;
 
-/// Limit for connecting to an address of a broker, and for the first response.
+/// Timeout for connecting to a broker and for its first response.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The listener that brokers use among each other.
+/// The inter-broker listener.
 #[derive(Clone, Debug, Default)]
 pub struct BrokerListener {
     /// `inter.broker.listener.name`
     pub name: String,
-    /// TLS and login for it.
+    /// The listener's TLS settings and credentials.
     pub security: Security,
 }
 
@@ -27,7 +27,7 @@ pub struct BrokerConnections {
     cluster: Arc<Cluster>,
     listener: BrokerListener,
     network: Arc<dyn Network>,
-    /// By broker and purpose, with the address that each was opened to.
+    /// Shared connections by broker and purpose, each with the address that it connects to.
     shared: Mutex<HashMap<(i32, &'static str), (String, Connection)>>,
 }
 
@@ -35,7 +35,7 @@ pub struct BrokerConnections {
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConnectionFailure {
-    #[error("the metadata has no address of broker {broker} on listener {listener}")]
+    #[error("the metadata has no address for broker {broker} on listener {listener}")]
     NoAddress { broker: i32, listener: String },
     #[error(transparent)]
     Connection(#[from] Error),
@@ -56,10 +56,10 @@ impl BrokerConnections {
         Self { cluster, listener, network, shared: Mutex::default() }
     }
 
-    /// Opens a connection of the caller's own.
+    /// Opens a dedicated connection.
     ///
     /// # Errors
-    /// The broker has no address, or can't be reached there.
+    /// Fails if the broker has no address or is unreachable.
     pub async fn open(
         &self,
         broker: i32,
@@ -68,19 +68,19 @@ impl BrokerConnections {
         self.open_to(&self.address_of(broker)?, client_id).await
     }
 
-    /// A connection that requests without long waits share.
+    /// Returns the shared connection for requests that complete quickly.
     ///
     /// # Errors
-    /// As [`BrokerConnections::open`].
+    /// The same as for [`BrokerConnections::open`].
     pub async fn shared(&self, broker: i32) -> Result<Connection, ConnectionFailure> {
         self.shared_for(broker, "").await
     }
 
-    /// A connection that the requests of one purpose share. A broker answers the requests of a connection in turn, so
-    /// those that may wait for replicas must not be before others.
+    /// Returns the shared connection for `purpose`. A broker responds to the requests on a
+    /// connection in order, so requests that may wait for replication need a separate connection.
     ///
     /// # Errors
-    /// As [`BrokerConnections::open`].
+    /// The same as for [`BrokerConnections::open`].
     pub async fn shared_for(
         &self,
         broker: i32,

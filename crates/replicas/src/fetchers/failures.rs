@@ -1,4 +1,4 @@
-//! The partitions that one fetcher keeps failing to fetch, as the job monitor lists them.
+//! Reports a fetcher's failing partitions to the job monitor.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -26,7 +26,7 @@ impl Failures {
         self.job.failed(name, format_args!("fetch from broker {leader}: {error}"));
     }
 
-    /// Withdraws the failures of the partitions for which `is_over` holds.
+    /// Clears the failures of the partitions for which `is_over` returns true.
     pub(super) fn withdraw(&mut self, is_over: impl Fn(&PartitionId) -> bool) {
         for (_, name) in self.failing.extract_if(.., |id, _| is_over(id)) {
             self.job.succeeded(name);

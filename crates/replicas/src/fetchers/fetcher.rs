@@ -1,4 +1,5 @@
-//! One fetcher: fetches from a leader, appends the records, and truncates where the logs diverge.
+//! A replica fetcher, which fetches from one leader, appends the records, and truncates diverging
+//! logs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,13 +25,13 @@ use crate::cluster::PartitionId;
 use crate::jobs::FETCH;
 use crate::partition::{FetchedRecords, FollowFailure, FollowPosition, timestamp};
 
-/// The first version of Fetch that names topics by id. Every metadata.version that is supported has it.
+/// The first Fetch version with topic IDs. Every supported `metadata.version` allows it.
 const FETCH_VERSION_MIN: i16 = 13;
 
-/// The first version of Fetch with the state of the replica beside its id.
+/// The first Fetch version with `ReplicaState`, which adds the broker epoch to the replica ID.
 const REPLICA_STATE_FROM: i16 = 15;
 
-/// A fetcher of one leader.
+/// A fetcher for one leader.
 pub(super) struct Fetcher {
     leader: i32,
     client_id: String,
@@ -76,7 +77,7 @@ impl Fetcher {
             let followed = Arc::clone(&self.followed);
             let fetched = tokio::select! {
                 fetched = self.fetch(&partitions) => fetched,
-                // The leader may have stopped, so that no response comes.
+                // Abandon the request, because the leader may be down and never respond.
                 () = all_left(&followed) => {
                     self.begin_anew();
                     continue;
@@ -94,7 +95,7 @@ impl Fetcher {
         }
     }
 
-    /// Waits until a time, or until the metadata has changed the partitions.
+    /// Waits until `at`, or until a metadata update changes the partitions.
     async fn wait_until(&self, at: Option<Instant>) {
         let later = async {
             match at {
@@ -233,17 +234,18 @@ impl Fetcher {
                 }
             }
         }
-        // An incremental response leaves out the partitions without news, but never one with an error.
+        // An incremental response omits unchanged partitions, but never a partition with an error.
         self.failures.withdraw(|id| partitions.contains_key(id) && !failed.contains(id));
         for partition in appended {
             partition.synced().await;
         }
     }
 
-    /// Takes the records of a partition in, or handles its error. Returns true after an append.
+    /// Appends a partition's fetched records or handles its error. Returns true if records were
+    /// appended.
     ///
     /// # Errors
-    /// The reason why the fetch has to be retried after a pause.
+    /// Returns the reason that the fetch must be retried after a backoff.
     async fn take_partition(
         &self,
         id: PartitionId,
@@ -260,8 +262,9 @@ impl Fetcher {
                 let leader = EpochEnd { leader_epoch: epoch, end_offset };
                 let truncated = partition.truncate_to_leader(*leader_epoch, leader, now_ms);
                 truncated.map(|removed| match removed {
-                    0 => tracing::debug!(%topic, partition = index, epoch, end_offset, "the leader's log goes on from the end of this one in another epoch"),
-                    _ => tracing::info!(%topic, partition = index, epoch, end_offset, from = position.fetch_offset, removed, "truncated: the leader's log parts from this one"),
+                    0 => tracing::debug!(%topic, partition = index, epoch, end_offset, "the leader's log continues from the local log end offset in a different \
+                         epoch"),
+                    _ => tracing::info!(%topic, partition = index, epoch, end_offset, from = position.fetch_offset, removed, "truncated the log because it diverges from the leader's log"),
                 })
             }
             ErrorCode::None => {
@@ -285,11 +288,12 @@ impl Fetcher {
             }
             ErrorCode::OffsetOutOfRange => match self.leader_bounds(followed).await {
                 Ok((start, end)) => {
-                    tracing::warn!(%topic, partition = index, from = position.fetch_offset, leader_start = start, leader_end = end, "the leader's log does not contain the end of this one: fitting this log to it");
+                    tracing::warn!(%topic, partition = index, from = position.fetch_offset, leader_start = start, leader_end = end, "the fetch offset is out of range on the leader: truncating the local log \
+                         to match");
                     partition.fit_to_leader(*leader_epoch, start, end, now_ms)
                 }
                 Err(detail) => {
-                    tracing::debug!(%topic, partition = index, detail, "the leader does not say where its log ends");
+                    tracing::debug!(%topic, partition = index, detail, "cannot get the leader's log start and end offsets");
                     return Err(detail);
                 }
             },
@@ -298,7 +302,7 @@ impl Fetcher {
                 return Ok(false);
             }
             code => {
-                tracing::debug!(%topic, partition = index, code = code.name(), "the leader refused a fetch, will retry");
+                tracing::debug!(%topic, partition = index, code = code.name(), "the leader rejected a fetch, will retry");
                 return Err(code.name().to_owned());
             }
         };
@@ -313,7 +317,7 @@ impl Fetcher {
         Ok(false)
     }
 
-    /// Start and end of the leader's log.
+    /// Requests the leader's log start offset and log end offset.
     async fn leader_bounds(&self, followed: &FollowedPartition) -> Result<(i64, i64), String> {
         let connection = self.connection.as_ref().ok_or("the connection is closed")?;
         let leader = Questions { shared: &self.shared, connection, followed };
@@ -322,7 +326,8 @@ impl Fetcher {
         Ok((start, end))
     }
 
-    /// Has the log begin from remote storage, if that is the way on after the leader's error. Returns false otherwise.
+    /// Starts rebuilding the log from remote storage if the leader's error calls for it. Returns
+    /// true if it did.
     fn start_from_store(
         &self,
         followed: &FollowedPartition,

@@ -1,4 +1,5 @@
-//! The partitions of one fetcher: given by the metadata, read by the fetcher's task.
+//! The partitions assigned to one fetcher. Metadata updates modify the set, and the fetcher's task
+//! reads it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,21 +11,22 @@ use tokio::time::Instant;
 use crate::cluster::PartitionId;
 use crate::partition::{FollowPosition, Partition};
 
-/// A partition that is fetched, with the leader epoch in which that is right.
+/// A followed partition and the leader epoch in which it is followed.
 #[derive(Clone, Debug)]
 pub(super) struct FollowedPartition {
     pub partition: Arc<Partition>,
     pub leader_epoch: i32,
-    /// After a failure: the time of the next attempt, `None` once the metadata names another epoch.
+    /// When to fetch next. Reset when the leader epoch changes.
     next: Next,
 }
 
-/// The next fetch of a partition.
+/// When a partition is fetched next.
 #[derive(Clone, Copy, Debug)]
 enum Next {
     Now,
     At(Instant),
-    /// The leader has a newer epoch than the metadata here, or the log begins anew from remote storage.
+    /// Paused, because the leader's epoch is newer than the local metadata or the log is being
+    /// rebuilt from remote storage.
     WithMetadata,
 }
 
@@ -35,16 +37,16 @@ pub(super) struct Followed {
     changed: Notify,
 }
 
-/// The partitions that are to be fetched now, with their positions.
+/// The partitions that are ready to be fetched, with their positions.
 #[derive(Debug, Default)]
 pub(super) struct Ready {
     pub partitions: BTreeMap<PartitionId, (FollowedPartition, FollowPosition)>,
-    /// The time at which the next one is ready.
+    /// The earliest time at which another partition becomes ready.
     pub next_at: Option<Instant>,
 }
 
 impl Followed {
-    /// Adds a partition, or its new leader epoch.
+    /// Adds a partition or updates its leader epoch.
     pub(super) fn set(&self, id: PartitionId, partition: &Arc<Partition>, leader_epoch: i32) {
         let mut partitions = self.partitions.lock();
         let is_same = |known: &FollowedPartition| {
@@ -75,23 +77,23 @@ impl Followed {
         self.partitions.lock().is_empty()
     }
 
-    /// Waits until the metadata has changed the partitions.
+    /// Waits until the set of partitions changes.
     pub(super) async fn changed(&self) {
         self.changed.notified().await;
     }
 
-    /// Puts the next fetch of a partition off until `at`.
+    /// Delays the next fetch of a partition until `at`.
     pub(super) fn back_off(&self, id: PartitionId, leader_epoch: i32, at: Instant) {
         self.put_off(id, leader_epoch, Next::At(at));
     }
 
-    /// Fetches a partition from `at` on that another task has worked on.
+    /// Resumes fetching at `at`, after another task has finished with the partition.
     pub(super) fn resume(&self, id: PartitionId, leader_epoch: i32, at: Instant) {
         self.back_off(id, leader_epoch, at);
         self.changed.notify_one();
     }
 
-    /// Fetches a partition again only in another leader epoch, or once it is resumed.
+    /// Pauses a partition until its leader epoch changes or it is resumed.
     pub(super) fn wait_for_metadata(&self, id: PartitionId, leader_epoch: i32) {
         self.put_off(id, leader_epoch, Next::WithMetadata);
     }
@@ -105,7 +107,7 @@ impl Followed {
         }
     }
 
-    /// The partitions that are to be fetched at `now`.
+    /// Returns the partitions that are ready to be fetched at `now`.
     pub(super) fn ready(&self, now: Instant) -> Ready {
         let mut ready = Ready::default();
         for (id, followed) in self.partitions.lock().iter() {
@@ -120,7 +122,7 @@ impl Followed {
                         ready.next_at = Some(ready.next_at.map_or(at, |next| next.min(at)));
                         continue;
                     }
-                    // Without a position the partition is about to leave.
+                    // A partition without a position is about to be removed.
                     if let Some(position) =
                         followed.partition.follow_position(followed.leader_epoch)
                     {

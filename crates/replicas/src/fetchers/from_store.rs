@@ -1,6 +1,8 @@
-//! A follower whose next records are in remote storage only begins anew after a remote segment.
+//! Rebuilds a follower whose next records exist only in remote storage, restarting its log after a
+//! remote segment.
 //!
-//! That is a task of its own: the fetcher's other partitions do not wait for the store.
+//! This runs in a separate task so that the fetcher's other partitions do not wait for object
+//! storage.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,23 +16,23 @@ use super::questions::Questions;
 use crate::partition::{ReplicaLog, timestamp};
 use crate::remote::RemoteLogManager;
 
-/// Pause before the second try. Each later one is twice as long.
+/// Initial retry backoff, which doubles after each attempt.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
-/// Longest pause between two tries.
+/// Maximum retry backoff.
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// The start of one follower from the store.
+/// The task that rebuilds one follower from remote storage.
 pub(super) struct StartFromStore {
     pub remote: Arc<RemoteLogManager>,
     pub shared: Arc<Shared>,
     pub leader: i32,
     pub followed: FollowedPartition,
-    /// The end of the log, from which the leader has refused a fetch.
+    /// The log end offset at which the leader rejected the fetch.
     pub log_end: i64,
 }
 
 impl StartFromStore {
-    /// Takes the partition out of its fetcher's requests until the log has begun anew, or has no need to any more.
+    /// Spawns the task and pauses fetching until the log has been rebuilt or no longer needs to be.
     pub fn spawn(self, fetcher: Arc<Followed>) {
         let FollowedPartition { partition, leader_epoch, .. } = &self.followed;
         let (id, leader_epoch) = ((partition.topic_id(), partition.index()), *leader_epoch);
@@ -41,7 +43,8 @@ impl StartFromStore {
         });
     }
 
-    /// True for an empty log that is to copy only the records that are not remote (KIP-1023).
+    /// Returns true if the log is empty and should replicate only the records that have not been
+    /// tiered (KIP-1023).
     pub fn skips_copied(&self) -> bool {
         self.remote.config.load().starts_at_last_tiered
             && self.log().with_log(|log| log.tiering().is_some() && log.size() == 0) == Some(true)
@@ -61,7 +64,7 @@ impl StartFromStore {
             log.report(&failure);
             if pause == PAUSE_MIN {
                 let error = &failure as &dyn std::error::Error;
-                tracing::warn!(%topic, partition, error, "a follower cannot begin from remote storage, will retry");
+                tracing::warn!(%topic, partition, error, "cannot initialize a follower from remote storage, will retry");
             }
             sleep(pause).await;
             pause = (pause * 2).min(PAUSE_MAX);
@@ -77,7 +80,8 @@ impl StartFromStore {
         let mut fetch_from =
             leader.offset(timestamp::EARLIEST_LOCAL).await.map_err(Error::Leader)?;
         if self.skips_copied() {
-            // Leaders before Kafka 4.2 refuse the question, and a new one does not know yet.
+            // Leaders before Kafka 4.2 reject this request, and a newly elected leader does not
+            // know the offset yet.
             let pending = leader.offset(timestamp::EARLIEST_PENDING_UPLOAD).await;
             fetch_from = fetch_from.max(pending.unwrap_or(-1));
         }

@@ -1,4 +1,4 @@
-//! Gives each partition that this broker follows to a fetcher of its leader.
+//! Assigns each followed partition to one of the fetchers for its leader.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::replica_manager::ReplicaManager;
 /// Configuration of the fetchers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FetcherConfig {
-    /// `num.replica.fetchers`: fetchers for each leader. It may change later.
+    /// `num.replica.fetchers`: the number of fetchers per leader. It can be changed dynamically.
     pub fetchers: usize,
     /// `replica.fetch.backoff.ms`, or [`BACKOFF`].
     pub backoff: Duration,
@@ -30,7 +30,7 @@ pub struct FetcherConfig {
     pub wait_max_ms: i32,
     /// `replica.fetch.min.bytes`.
     pub bytes_min: i32,
-    /// `replica.fetch.max.bytes`: the records of one partition in a response.
+    /// `replica.fetch.max.bytes`: the size limit per partition in a response.
     pub partition_bytes_max: i32,
     /// `replica.fetch.response.max.bytes`.
     pub response_bytes_max: i32,
@@ -38,8 +38,8 @@ pub struct FetcherConfig {
     pub request_timeout: Duration,
 }
 
-/// Pause before a partition is fetched again, unless the configuration gives one. A new leader may learn of its election
-/// a little later than its followers, and nothing commits before they fetch.
+/// Default fetch backoff. It is short because a new leader may learn of its election slightly after
+/// its followers, and nothing commits until they fetch.
 const BACKOFF: Duration = Duration::from_millis(50);
 
 impl FetcherConfig {
@@ -69,7 +69,7 @@ pub(super) struct Shared {
     pub jobs: JobMonitor,
 }
 
-/// A leader's broker id, and the number of one of its fetchers.
+/// A leader's broker ID and the index of a fetcher for that leader.
 type FetcherId = (i32, usize);
 
 /// The fetchers of a broker.
@@ -84,7 +84,7 @@ struct State {
     count: usize,
     fetchers: HashMap<FetcherId, (Arc<Followed>, AbortHandle)>,
     by_partition: HashMap<PartitionId, FetcherId>,
-    /// True once the broker stops: logs that are still created follow no leader.
+    /// True once the broker is shutting down. Logs created after that are not fetched.
     is_stopped: bool,
 }
 
@@ -95,8 +95,8 @@ impl std::fmt::Debug for ReplicaFetchers {
 }
 
 impl ReplicaManager {
-    /// Follows the leaders of partitions from now on: call it before the metadata is published. `listener` is the one
-    /// that brokers use among each other. The fetchers run on the present runtime.
+    /// Enables replica fetchers on the current runtime. Call this before publishing metadata.
+    /// `listener` is the inter-broker listener.
     pub fn follow_leaders(
         &self,
         config: FetcherConfig,
@@ -122,17 +122,17 @@ impl ReplicaManager {
             }),
         };
         if self.fetchers.set(fetchers).is_err() {
-            tracing::debug!("the leaders are followed already");
+            tracing::debug!("the replica fetchers are already running");
         }
     }
 
-    /// Connections to the other brokers; `None` in a node by itself.
+    /// Returns the connections to other brokers, or `None` on a standalone node.
     #[must_use]
     pub fn broker_connections(&self) -> Option<&Arc<BrokerConnections>> {
         self.fetchers.get().map(|fetchers| &fetchers.shared.connections)
     }
 
-    /// Copies no more records.
+    /// Stops all replica fetchers.
     pub fn stop_following(&self) {
         if let Some(fetchers) = self.fetchers.get() {
             fetchers.stop();
@@ -141,7 +141,8 @@ impl ReplicaManager {
 }
 
 impl ReplicaFetchers {
-    /// Follows the leader of a partition; none if it has none, or this broker leads.
+    /// Starts fetching a partition from its leader. Stops fetching if there is no leader or this
+    /// broker is the leader.
     pub(crate) fn follow(&self, partition: &Arc<Partition>, leader: i32, leader_epoch: i32) {
         let id = (partition.topic_id(), partition.index());
         let is_other = leader >= 0 && leader != self.shared.cluster.broker_id;
@@ -163,12 +164,12 @@ impl ReplicaFetchers {
         }
     }
 
-    /// Fetches a partition no longer.
+    /// Stops fetching a partition.
     pub(crate) fn leave(&self, partition: &Partition) {
         self.state.lock().forget((partition.topic_id(), partition.index()));
     }
 
-    /// Spreads the partitions over another number of fetchers for each leader.
+    /// Redistributes the partitions across `count` fetchers per leader.
     pub(crate) fn resize(&self, count: usize) {
         let followed: Vec<_> = {
             let mut state = self.state.lock();
@@ -200,7 +201,7 @@ impl ReplicaFetchers {
     }
 }
 
-/// The fetcher of a partition among those of its leader.
+/// Returns the index of the fetcher that handles a partition.
 fn number_of((topic, index): PartitionId, count: usize) -> usize {
     let bytes = topic.as_bytes().iter();
     let topic = bytes.fold(0usize, |hash, byte| hash.wrapping_mul(31).wrapping_add((*byte).into()));
@@ -223,7 +224,7 @@ mod tests {
     use super::*;
     use crate::fixture::{BROKER, Fixture};
 
-    /// Logs that were planned are still created then, and get their leaders.
+    /// Queued logs are still created and assigned leaders during shutdown.
     #[tokio::test]
     async fn no_leader_is_followed_once_the_broker_stops() {
         let config = FetcherConfig {

@@ -1,15 +1,17 @@
-//! Copies the records of partitions that other brokers lead.
+//! Replica fetchers, which replicate the partitions that other brokers lead.
 //!
-//! Each leader has `num.replica.fetchers` fetchers, which share its partitions. A fetcher is one task with one
-//! connection and one request under way.
+//! Each leader's partitions are divided among `num.replica.fetchers` fetchers. A fetcher is a task
+//! with one connection and one request in flight.
 //!
 //! # Layout
-//! - [`manager`]: gives each followed partition to a fetcher
+//! - [`manager`]: assigns partitions to fetchers
 //! - [`followed`]: the partitions of one fetcher
-//! - [`fetcher`]: fetch, append, truncate; [`failures`]: its reports to the job monitor
-//! - [`questions`]: offsets of the leader's log; [`from_store`]: a follower that begins after a remote segment
+//! - [`fetcher`]: the loop that fetches, appends and truncates
+//! - [`failures`]: reports to the job monitor
+//! - [`questions`]: offset requests to the leader
+//! - [`from_store`]: rebuilds a follower from remote storage
 //! - [`session`]: the follower's side of an incremental fetch session
-//! - [`connections`]: connections to the other brokers
+//! - [`connections`]: connections to other brokers
 mod connections;
 mod failures;
 mod fetcher;

@@ -1,4 +1,4 @@
-//! A follower's questions about the offsets of its leader's log.
+//! The ListOffsets and OffsetForLeaderEpoch requests that a follower sends to its leader.
 
 use ottla_connection::{Connection, Error};
 use ottla_log::EpochEnd;
@@ -12,7 +12,7 @@ use ottla_wire::messages::{ListOffsetsRequest, OffsetForLeaderEpochRequest};
 use super::followed::FollowedPartition;
 use super::manager::Shared;
 
-/// The leader of one partition. Errors are texts for the broker's log.
+/// A client for one partition's leader. Errors are strings intended for logging.
 pub(super) struct Questions<'a> {
     pub shared: &'a Shared,
     pub connection: &'a Connection,
@@ -20,7 +20,7 @@ pub(super) struct Questions<'a> {
 }
 
 impl Questions<'_> {
-    /// The offset for one of the special timestamps.
+    /// Requests the offset for one of the special ListOffsets timestamps.
     pub async fn offset(&self, timestamp: i64) -> Result<i64, String> {
         let Self { shared, connection, followed } = self;
         let level = shared.cluster.image().metadata_version().unwrap_or_default();
@@ -49,7 +49,7 @@ impl Questions<'_> {
         answer(found.map(|found| (found.error_code, found.offset)))
     }
 
-    /// The end of a leader epoch; `None` for one that the leader does not know.
+    /// Requests the end of a leader epoch. Returns `None` if the leader does not know the epoch.
     pub async fn epoch_end(&self, leader_epoch: i32) -> Result<Option<EpochEnd>, String> {
         let Self { shared, connection, followed } = self;
         let version =

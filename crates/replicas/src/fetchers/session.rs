@@ -1,6 +1,7 @@
-//! Pure. The follower's side of an incremental fetch session (KIP-227).
+//! The follower's side of an incremental fetch session (KIP-227). This module performs no I/O.
 //!
-//! The first request names every partition; from then on only those whose position has changed are named.
+//! The first request lists every partition. Later requests list only the partitions whose position
+//! has changed.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +9,7 @@ use crate::cluster::PartitionId;
 use crate::fetch_session::{INITIAL_EPOCH, NO_SESSION, next_epoch};
 use crate::partition::FollowPosition;
 
-/// A partition as a request names it.
+/// A partition's fetch parameters in a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct RequestedPartition {
     pub leader_epoch: i32,
@@ -21,21 +22,21 @@ pub(super) struct SessionRequest {
     pub id: i32,
     pub epoch: i32,
     pub named: Vec<(PartitionId, RequestedPartition)>,
-    /// Partitions that the session is to forget.
+    /// Partitions to remove from the session.
     pub forgotten: Vec<PartitionId>,
 }
 
-/// A session with a leader, or the lack of one.
+/// The state of a fetch session with a leader, which may not be established yet.
 #[derive(Debug, Default)]
 pub(super) struct FetchSession {
     id: i32,
     epoch: i32,
-    /// Partitions as the leader knows them.
+    /// The partitions as they are cached by the leader.
     sent: BTreeMap<PartitionId, RequestedPartition>,
 }
 
 impl FetchSession {
-    /// The next request for these partitions.
+    /// Builds the next request for the given partitions.
     pub(super) fn request(
         &mut self,
         wanted: BTreeMap<PartitionId, RequestedPartition>,
@@ -56,7 +57,8 @@ impl FetchSession {
         request
     }
 
-    /// Takes over the session of a successful response. A leader without room for one names none.
+    /// Records the session ID of a successful response. A leader whose cache is full returns no
+    /// session.
     pub(super) fn answered(&mut self, id: i32) {
         self.epoch = match id {
             NO_SESSION => INITIAL_EPOCH,
@@ -65,7 +67,8 @@ impl FetchSession {
         self.id = id;
     }
 
-    /// Begins anew after an error. The next request closes the session, if the leader still has it.
+    /// Resets the session after an error. The next request closes the old session if the leader
+    /// still has it.
     pub(super) fn failed(&mut self) {
         self.epoch = INITIAL_EPOCH;
     }

@@ -1,4 +1,5 @@
-//! Keeps a task for each partition that this broker leads and the store has, and replaces it with every leader epoch.
+//! Runs one task for each partition that this broker leads and that uses snapshots or the journal.
+//! The task is replaced in every leader epoch.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -18,19 +19,20 @@ use crate::cluster::PartitionId;
 use crate::partition::{LedLog, StoreDuty};
 use crate::{Partition, ReplicaManager};
 
-/// Longest time between two reviews.
+/// Maximum time between reconciliations.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(10);
-/// Shortest time between two reviews: each looks at every partition, and changes come in crowds.
+/// Minimum time between reconciliations, because each one scans all partitions and changes come in
+/// bursts.
 const REVIEW_PAUSE: Duration = Duration::from_millis(20);
 
-/// The tasks of the partitions.
+/// The per-partition tasks.
 #[derive(Debug, Default)]
 pub(super) struct Duties {
     pub changed: Notify,
     tasks: Mutex<HashMap<PartitionId, Task>>,
 }
 
-/// The task of one duty. It ends when this is dropped.
+/// One partition's task, which is aborted on drop.
 #[derive(Debug)]
 struct Task {
     log: Arc<LedLog>,
@@ -47,13 +49,14 @@ impl Drop for Task {
 }
 
 impl Duties {
-    /// The partitions that have a task, with its state.
+    /// Returns each partition that has a task, with the task's progress.
     pub fn progress(&self) -> Vec<(Arc<Partition>, Progress)> {
         let of = |task: &Task| (Arc::clone(&task.log.partition), *task.progress.lock());
         self.tasks.lock().values().map(of).collect()
     }
 
-    /// Has the partitions without a journal write a snapshot now, and waits for those that do not fail.
+    /// Requests an immediate snapshot of every non-diskless partition, and waits until each has
+    /// succeeded or failed.
     pub async fn catch_up(&self) {
         let begun = Instant::now();
         let is_due = |(partition, progress): &(Arc<Partition>, Progress)| {
@@ -73,8 +76,9 @@ impl Duties {
         }
     }
 
-    /// Requests the snapshots that replace the remote segments of topics whose tiering has ended, and waits for those that
-    /// do not fail. The next leader would drop the records that the last snapshot leaves to these segments.
+    /// Requests the snapshots that replace the remote segments of topics whose tiering was
+    /// disabled, and waits until each has succeeded or failed. Without them, the next leader would
+    /// drop the records for which the last snapshot refers to those segments.
     pub async fn replace_remote_segments(&self) {
         let is_due = |(partition, progress): &(Arc<Partition>, Progress)| {
             !progress.is_failing && partition.awaits_full_snapshot()
@@ -94,7 +98,8 @@ impl Duties {
         }
     }
 
-    /// The number of partitions that have changed since their last snapshot, and have neither a journal nor another leader.
+    /// Counts the partitions that have changed since their last snapshot and have neither a journal
+    /// nor a new leader.
     pub fn count_behind(&self) -> usize {
         let is_behind = |(partition, progress): &(Arc<Partition>, Progress)| {
             matches!(progress.phase, Phase::Snapshots | Phase::Switching)
@@ -106,7 +111,7 @@ impl Duties {
 }
 
 impl LogStoreManager {
-    /// Reviews the tasks after changes and by a timer.
+    /// Reconciles the tasks periodically and after every change.
     pub(super) async fn supervise(self: Arc<Self>, replicas: Weak<ReplicaManager>) {
         let mut warned_at = None;
         let fenced_job = self.remote.jobs.job(&FENCED);
@@ -124,11 +129,11 @@ impl LogStoreManager {
         }
     }
 
-    /// Begins and ends tasks as the partitions ask.
+    /// Starts and stops tasks to match the partitions' roles and settings.
     pub(super) fn review(self: &Arc<Self>, replicas: &ReplicaManager) {
-        // Under the lock, so that a review never undoes a later one.
+        // Hold the lock throughout, so that an older reconciliation never undoes a newer one.
         let mut tasks = self.duties.tasks.lock();
-        // A leadership of an earlier day must not fence today's leader.
+        // Acting on stale metadata could fence the current leader.
         if !replicas.is_caught_up() || *self.is_ending.borrow() {
             return;
         }
@@ -145,9 +150,11 @@ impl LogStoreManager {
             }
         }
         drop(former);
-        // Read after the duties: it is not older than the metadata that has brought them.
+        // Read this after the duties, so that it is at least as new as the metadata that created
+        // them.
         let metadata_offset = replicas.cluster.image().provenance.offset;
-        // All are known before the first one runs, so that take-overs from one journal share their fence.
+        // Create all tasks before starting any, so that failovers from the same journal share one
+        // fence.
         let new: Vec<_> = (due.iter())
             .map(|(id, partition, duty)| {
                 let is_failover = duty.is_diskless && replicas.cluster.failovers.contains(*id);

@@ -1,4 +1,4 @@
-//! The descriptions of snapshots, failovers and the journal for the job monitor.
+//! Job monitor entries for snapshots, failovers and the journal.
 
 use ottla_supervision::{Job, JobKind, JobMonitor};
 

@@ -12,12 +12,12 @@ use super::jobs::{JOURNAL_TRIM, JOURNAL_UPLOAD};
 use super::retries::Retries;
 use crate::partition::LedLog;
 
-/// Longest pause between two tries of an upload. Producers wait for the first that succeeds.
+/// Maximum backoff between upload attempts. Producers are blocked until an attempt succeeds.
 const UPLOAD_PAUSE_MAX: Duration = Duration::from_secs(1);
-/// Time between two deletions of the objects that snapshots cover.
+/// How often journal objects that are covered by snapshots are deleted.
 const TRIM_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The way in which a partition asks for an upload.
+/// A handle through which a partition requests a journal upload.
 pub(crate) struct Uploads {
     /// Weak, since the journal holds its partitions.
     journal: Weak<Journal<LedLog>>,
@@ -25,7 +25,7 @@ pub(crate) struct Uploads {
 }
 
 impl Uploads {
-    /// Has the next upload look at the partition.
+    /// Includes the partition in the next upload.
     pub fn wake(&self) {
         if let Some(journal) = self.journal.upgrade() {
             journal.wake(&self.partition);
@@ -40,7 +40,7 @@ impl fmt::Debug for Uploads {
 }
 
 impl LogStoreManager {
-    /// The uploads for a partition. The first call starts the journal's tasks.
+    /// Returns a partition's upload handle. The first call starts the journal's background tasks.
     pub(super) fn uploads(self: &Arc<Self>, partition: PartitionId) -> Uploads {
         self.journal_started.call_once(|| {
             self.remote.spawn(Arc::clone(self).upload());
@@ -69,14 +69,15 @@ impl LogStoreManager {
                 if retries.is_warning_due() {
                     tracing::warn!(
                         error = &failure as &dyn std::error::Error,
-                        "cannot upload the journal, will retry: diskless topics acknowledge nothing meanwhile; hint: check the store"
+                        "cannot upload the journal, will retry: diskless topics cannot \
+                         acknowledge records until then; hint: check object storage"
                     );
                 }
                 retries.pause().await;
             };
             job.succeeded("");
             if retries.succeeded() {
-                tracing::info!("the journal is uploaded again");
+                tracing::info!("journal uploads have resumed");
             }
             match due > Instant::now() {
                 true => sleep_until(due).await,
@@ -96,7 +97,7 @@ impl LogStoreManager {
                 Ok(()) => _ = retries.succeeded(),
                 Err(failure) if retries.is_warning_due() => tracing::warn!(
                     error = &failure as &dyn std::error::Error,
-                    "cannot delete old objects of the journal, will retry"
+                    "cannot delete old journal objects, will retry"
                 ),
                 Err(_) => {}
             }

@@ -1,4 +1,14 @@
-//! The task of one partition in one leader epoch: take-over or claim, then snapshots, and a last one.
+//! The task that keeps one partition in object storage during one leader epoch.
+//!
+//! A new leader whose log may be missing acknowledged records starts in `TakingOver`. It fences the
+//! previous leader, recovers the missing records from object storage, and serves nothing until that
+//! is done. A diskless leader whose log is already complete starts in `Switching`. It keeps serving
+//! while snapshots upload the bulk of the log, then makes acknowledgments wait for the journal, and
+//! only then writes its claim. This order ensures that a claim never exists while records can be
+//! acknowledged without being in object storage.
+//!
+//! After that, the task writes periodic snapshots and a final snapshot at shutdown. Failures are
+//! retried, unless object storage shows a newer leader.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,16 +24,18 @@ use super::progress::{Extent, Phase, Progress};
 use super::retries::Retries;
 use crate::partition::{LedLog, Partition, StoreDuty};
 
-/// Bytes that a claim may have to upload while clients wait for it. A larger log goes to the store by snapshots first.
+/// Maximum number of bytes that a claim should upload while clients wait. A larger log is first
+/// uploaded through snapshots.
 const CLAIM_BYTES_MAX: u64 = 32 << 20;
-/// Snapshots after which a partition claims the journal, even if they do not catch up with its producers.
+/// Number of catch-up snapshots after which a partition claims the journal even if it has not
+/// caught up with its producers.
 const CATCH_UP_ROUNDS_MAX: usize = 20;
-/// Longest pause between two tries.
+/// Maximum retry backoff.
 const PAUSE_MAX: Duration = Duration::from_secs(3);
-/// Tries of the last snapshot.
+/// Maximum number of attempts at the final snapshot.
 const LAST_TRIES_MAX: usize = 3;
 
-/// The work of one leader.
+/// The object storage task of one partition leader.
 pub(super) struct LeaderTask {
     manager: Arc<LogStoreManager>,
     leadership: Leadership,
@@ -35,7 +47,8 @@ pub(super) struct LeaderTask {
     jobs: Arc<LeaderJobs>,
     /// True if the controller has moved the partition here because it read a claim.
     is_failover: bool,
-    /// True until the store is known to have no snapshot that a restore from a backup has discarded.
+    /// True until it is known that the bucket has no snapshot of records that a restore from a
+    /// backup discarded.
     may_have_discarded_snapshot: bool,
 }
 
@@ -82,7 +95,8 @@ impl LeaderTask {
         }
     }
 
-    /// The failures stay listed for as long as this is held, even after the task has given up.
+    /// Returns the task's jobs. Their failures stay listed while the result is held, even after the
+    /// task has exited.
     pub fn jobs(&self) -> Arc<LeaderJobs> {
         Arc::clone(&self.jobs)
     }
@@ -95,7 +109,7 @@ impl LeaderTask {
         Arc::clone(&self.progress)
     }
 
-    /// Works until it is aborted, or the broker stops.
+    /// Runs until the task is aborted or the broker shuts down.
     pub async fn run(mut self, mut is_ending: watch::Receiver<bool>) {
         let ending = async { drop(is_ending.wait_for(|is_ending| *is_ending).await) };
         tokio::select! {
@@ -136,7 +150,7 @@ impl LeaderTask {
         }
     }
 
-    /// Brings the log up to the store, and has the partition serve.
+    /// Recovers the log from object storage and starts serving the partition.
     async fn take_over(&mut self) -> Result<(), Error> {
         let manager = Arc::clone(&self.manager);
         let next = manager.claims.run(self.bring_up()).await?;
@@ -145,7 +159,7 @@ impl LeaderTask {
         let (partition, leader_epoch) = (&self.leadership.partition, self.duty.leader_epoch);
         let log_end = self.log.with_log(|log| log.log_end_offset());
         if next != Phase::Switching {
-            tracing::info!(%partition, leader_epoch, log_end, "partition taken over from the store");
+            tracing::info!(%partition, leader_epoch, log_end, "partition recovered from object storage");
         }
         Ok(())
     }
@@ -155,13 +169,15 @@ impl LeaderTask {
             self.leader.recover().await?;
             return Ok(Phase::Snapshots);
         }
-        // No leader has finished the switch, so the disks have everything. Clients should not wait until all that is uploaded.
+        // Without a claim, no leader has completed the switch to diskless, so the local disks have
+        // all records. Clients should not have to wait for the whole log to be uploaded.
         if self.is_large()
             && !self.is_failover
             && !self.log.waits_for_journal()
             && self.manager.store.claimed_epoch(&self.leadership.partition).await?.is_none()
         {
-            // The one that expects a take-over would keep the indexes of journals in memory.
+            // Replace the `Leader`, because one that expects a failover keeps journal indexes in
+            // memory.
             let (journal, log) = (Arc::clone(&self.manager.journal), Arc::clone(&self.log));
             self.leader = Leader::new(journal, self.leadership.clone(), log);
             return Ok(Phase::Switching);
@@ -171,10 +187,11 @@ impl LeaderTask {
         Ok(Phase::Diskless)
     }
 
-    /// Claims the journal for a partition that serves: after its key was turned on, and in each further leader epoch.
+    /// Claims the journal for a partition that is already serving. This happens when
+    /// `ottla.diskless.enable` is turned on, and in each later leader epoch.
     async fn switch(&mut self) -> Result<(), Error> {
         if !self.log.waits_for_journal() {
-            // This also shows that the store works, before acknowledgements depend on it.
+            // This also verifies that object storage works before acknowledgments depend on it.
             for _ in 0..CATCH_UP_ROUNDS_MAX {
                 if self.snapshot().await? <= CLAIM_BYTES_MAX {
                     break;
@@ -185,7 +202,7 @@ impl LeaderTask {
         self.manager.claims.run(self.leader.claim()).await?;
         self.progress.lock().phase = Phase::Diskless;
         let (partition, leader_epoch) = (&self.leadership.partition, self.duty.leader_epoch);
-        tracing::info!(%partition, leader_epoch, "partition is diskless: the store has all that it acknowledges");
+        tracing::info!(%partition, leader_epoch, "partition is diskless: all acknowledged records are in object storage");
         Ok(())
     }
 
@@ -193,7 +210,8 @@ impl LeaderTask {
     async fn round(&mut self) -> Result<(), Error> {
         let (begun, mut intervals) = (Instant::now(), self.manager.intervals.subscribe());
         let accounts = Arc::clone(&self.manager.remote.accounts);
-        // The journal grows until the snapshots of its partitions are written, so they count and do not wait.
+        // Diskless snapshots count toward the copy quota but do not wait for it, because the
+        // journal grows until they are written.
         if !self.duty.is_diskless && self.progress_now().lag(&self.log.partition).is_some() {
             let interval = intervals.borrow().snapshot;
             let _ = timeout(interval, accounts.copy_turn()).await;
@@ -210,7 +228,7 @@ impl LeaderTask {
         }
     }
 
-    /// Writes a snapshot unless nothing has changed. Returns the bytes that it has uploaded.
+    /// Writes a snapshot if anything has changed. Returns the number of bytes uploaded.
     async fn snapshot(&mut self) -> Result<u64, Error> {
         let (as_of, extent) = (Instant::now(), self.log.with_log(Extent::of).ok_or(Error::Over)?);
         let mut bytes = 0;
@@ -240,15 +258,16 @@ impl LeaderTask {
         Ok(bytes)
     }
 
-    /// True if the snapshot of this empty log has records that a restore from a backup has discarded. Such a snapshot has
-    /// this leader's epoch, or the controller has raised the epoch above it. Any other snapshot stays, because it may be
-    /// the last copy of a lost log.
+    /// Returns true if the snapshot of this empty log has records that a restore from a backup
+    /// discarded. Such a snapshot either has this leader's epoch, or the controller has raised the
+    /// epoch well above it. Any other snapshot is kept, because it may be the last copy of a lost
+    /// log.
     async fn has_discarded_snapshot(&mut self) -> bool {
         if !self.may_have_discarded_snapshot {
             return false;
         }
         let describe = self.manager.store.describe(&self.leadership.partition);
-        // After a failure, the next round asks again.
+        // After a failure, the next round checks again.
         let Ok(stored) = self.manager.snapshots.run(describe).await else { return false };
         let leader_epoch = self.duty.leader_epoch;
         self.may_have_discarded_snapshot = stored.is_some_and(|stored| {
@@ -261,11 +280,11 @@ impl LeaderTask {
     fn succeeded(&mut self, phase: Phase) {
         self.jobs.of(phase).succeeded(&self.leadership.partition);
         if self.retries.succeeded() {
-            tracing::info!(partition = %self.leadership.partition, "the store works again for a partition");
+            tracing::info!(partition = %self.leadership.partition, "object storage requests for a partition are succeeding again");
         }
     }
 
-    /// Logs a failure and pauses. Returns false if this leader must not write any more.
+    /// Logs a failure and backs off. Returns false if this leader must stop writing.
     async fn may_retry(&mut self, failure: Error) -> bool {
         self.progress.lock().is_failing = true;
         let may_retry = self.note(&failure);
@@ -288,8 +307,9 @@ impl LeaderTask {
                     self.jobs.of(phase).failed(partition, failure);
                     tracing::warn!(
                         %partition, error,
-                        "no more snapshots in this leader epoch: the store has one of a later leader; \
-                         hint: if the metadata does not follow, check that no other cluster uses the store"
+                        "no more snapshots in this leader epoch: object storage has a snapshot \
+                         from a newer leader; hint: if the metadata does not show a new leader \
+                         soon, check that no other cluster uses the bucket"
                     );
                 }
                 return false;
@@ -304,7 +324,8 @@ impl LeaderTask {
                     _ if !self.retries.is_warning_due() => {}
                     Phase::TakingOver => tracing::warn!(
                         %partition, error,
-                        "cannot take a partition over from the store, will retry: it is not served meanwhile; hint: check the store"
+                        "cannot recover a partition from object storage, will retry: it is \
+                         unavailable until then; hint: check object storage"
                     ),
                     Phase::Switching => {
                         tracing::warn!(%partition, error, "cannot claim the journal for a diskless partition yet, will retry");

@@ -1,4 +1,4 @@
-//! Start, configuration and stop of snapshots and the journal.
+//! Startup, configuration and shutdown of snapshots and the journal.
 
 use std::fmt;
 use std::sync::{Arc, Once};
@@ -18,26 +18,28 @@ use crate::partition::LedLog;
 use crate::remote::{Pool, RemoteLogManager};
 use crate::{Partition, ReplicaManager};
 
-/// Snapshots that are written at one time, of partitions that have claimed the journal and of the others.
+/// Maximum number of concurrent snapshots. Diskless and other partitions each have this limit.
 const SNAPSHOTS_MAX: usize = 16;
-/// Take-overs and claims at one time. Clients wait for them, so they do not queue behind snapshots.
+/// Maximum number of concurrent failovers and claims. Clients wait for these, so they do not share
+/// a queue with snapshots.
 const CLAIMS_MAX: usize = 64;
-/// Interval of the snapshots of diskless partitions while there are none for a restore.
+/// Snapshot interval of diskless partitions when snapshots for restore are disabled.
 const DISKLESS_SNAPSHOT_INTERVAL: Duration = Duration::from_secs(60);
-/// Time for which snapshots may delay the handover of leaderships.
+/// Maximum time that snapshots may delay leadership handover.
 const HANDOVER_SNAPSHOTS_TIMEOUT: Duration = Duration::from_secs(3);
-/// Time that an orderly stop gives the last snapshots.
+/// Time allowed for the final snapshots during a clean shutdown.
 const LAST_SNAPSHOTS_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The store of a broker's snapshots and journal, and the names that they have there.
+/// The object store for a broker's snapshots and journal, and the broker's identity in it.
 pub struct LogStoreParts {
     pub store: Arc<dyn ObjectStore>,
     pub cluster_id: String,
-    /// The epoch of this process's registration. The metadata may have that of a later one.
+    /// The broker epoch of this process. The metadata may already show the epoch of a newer
+    /// process.
     pub broker_epoch: i64,
 }
 
-/// Snapshots and journal of one broker.
+/// Manages one broker's snapshots and journal.
 pub(crate) struct LogStoreManager {
     /// Tiered storage, whose runtime and quota are shared.
     pub(super) remote: Arc<RemoteLogManager>,
@@ -46,16 +48,17 @@ pub(crate) struct LogStoreManager {
     pub(super) journal_started: Once,
     pub(super) intervals: watch::Sender<Intervals>,
     pub(super) snapshots: Pool,
-    /// Apart from the others, which may be whole logs: acknowledgements can wait for these.
+    /// A separate pool, because acknowledgments can wait for diskless snapshots, and other
+    /// snapshots may upload entire logs.
     pub(super) diskless_snapshots: Pool,
     pub(super) claims: Pool,
     pub(super) counts: Mutex<LogStoreCounts>,
     pub(super) duties: Duties,
-    /// True once the last snapshots are due. The task of every partition holds a receiver.
+    /// True once the final snapshots are due. Every partition's task holds a receiver.
     pub(super) is_ending: watch::Sender<bool>,
 }
 
-/// The intervals in force.
+/// The currently configured intervals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Intervals {
     pub snapshot: Duration,
@@ -63,8 +66,9 @@ pub(super) struct Intervals {
 }
 
 impl ReplicaManager {
-    /// Writes snapshots and serves diskless topics from now on. Call it once, after [`ReplicaManager::start_remote_storage`],
-    /// without which it does nothing, and before the first metadata. Later values arrive by [`ReplicaManager::configure`].
+    /// Enables snapshots and diskless topics. Call this once, before publishing any metadata. It
+    /// does nothing unless [`ReplicaManager::start_remote_storage`] has been called. Later setting
+    /// changes go through [`ReplicaManager::configure`].
     pub fn start_log_store(self: &Arc<Self>, parts: LogStoreParts, values: &BrokerValues) {
         let Some(remote) = self.cluster.remote.load_full() else { return };
         let store = Arc::new(LogStore::new(Parts {
@@ -92,9 +96,9 @@ impl ReplicaManager {
         manager.remote.spawn(Arc::clone(&manager).supervise(Arc::downgrade(self)));
     }
 
-    /// Writes the snapshots that are behind, for three seconds at most. Call it before leaderships are handed over: when a whole
-    /// cluster stops, the next leader may end before it knows which records are committed. Snapshots that replace remote
-    /// segments get ten more seconds.
+    /// Brings outdated snapshots up to date, for at most three seconds. Snapshots that replace
+    /// remote segments get ten more seconds. Call this before handing over leadership: when a whole
+    /// cluster shuts down, the next leader may exit before it learns which records are committed.
     pub async fn catch_up_snapshots(&self) {
         let Some(manager) = self.cluster.log_store.load_full() else { return };
         manager.review(self);
@@ -102,14 +106,16 @@ impl ReplicaManager {
         let replaced = manager.duties.replace_remote_segments();
         if timeout(LAST_SNAPSHOTS_TIMEOUT, replaced).await.is_err() {
             tracing::warn!(
-                "shutting down before the local records of a topic whose tiering has ended are in a snapshot: another \
-                 leader keeps only the records after the last remote segment"
+                "shutting down before the local records of a topic whose tiering was disabled \
+                 are in a snapshot: another leader will keep only the records after the last \
+                 remote segment"
             );
         }
     }
 
-    /// Writes the last snapshots of the partitions that no other broker has led after this one, for ten seconds at most. Call it
-    /// when no more records are appended, and before [`ReplicaManager::stop_remote_storage`].
+    /// Writes the final snapshots of the partitions that this broker was the last to lead, for at
+    /// most ten seconds. Call this after appends have stopped and before
+    /// [`ReplicaManager::stop_remote_storage`].
     pub async fn write_last_snapshots(&self) {
         let Some(manager) = self.cluster.log_store.load_full() else { return };
         manager.review(self);
@@ -119,15 +125,16 @@ impl ReplicaManager {
         if partitions > 0 {
             tracing::warn!(
                 partitions,
-                "stopping while snapshots lack the last changes of some partitions: a restore would not have them; \
-                 hint: check the store, and keep this node's disk until it has run again"
+                "shutting down while the snapshots of some partitions lack their latest \
+                 changes: a restore would not include them; hint: check object storage, and \
+                 keep this node's disk until the node has been restarted"
             );
         }
     }
 }
 
 impl LogStoreManager {
-    /// Applies the values in force.
+    /// Applies the current settings.
     pub fn configure(&self, values: &BrokerValues) {
         let intervals = Intervals::of(values);
         self.intervals.send_if_modified(|known| std::mem::replace(known, intervals) != intervals);
@@ -138,7 +145,7 @@ impl LogStoreManager {
         self.duties.request_snapshot(partition);
     }
 
-    /// Has the tasks compared with the roles and settings of the partitions.
+    /// Requests that the tasks be reconciled with the partitions' roles and settings.
     pub fn request_review(&self) {
         self.duties.changed.notify_one();
     }

@@ -1,15 +1,20 @@
-//! Snapshots and diskless topics on a broker: the tasks that keep the store up with the partitions that it leads.
+//! The broker's tasks for snapshots and diskless topics, which keep object storage up to date with
+//! the partitions it leads.
 //!
-//! `ottla_log_store` knows the objects and the protocol. Here are the times, limits and counts of its work. A broker that has
-//! not called [`crate::ReplicaManager::start_log_store`] has none of this.
+//! `ottla_log_store` implements the object formats and the protocol. This module adds scheduling,
+//! concurrency limits and metrics. It is inactive until [`crate::ReplicaManager::start_log_store`]
+//! is called.
 //!
 //! # Layout
-//! - `manager`: start, configuration and stop
-//! - `duties`: a task for each partition and leader epoch; `leader`: the work of one; `progress`: its state
+//! - `manager`: startup, configuration and shutdown
+//! - `duties`: starts a task for each partition and leader epoch
+//! - `leader`: one such task
+//! - `progress`: a task's state
 //! - `journal`: the task that uploads the records of all diskless partitions
-//! - `failovers`: partitions that must not be served without their claim
-//! - `retries`: pauses and log lines after failures; `jobs`: their names in the job monitor
-//! - `report`: all figures, for the metrics
+//! - `failovers`: partitions that must not be served unless their claim is found
+//! - `retries`: backoff and rate-limited warnings
+//! - `jobs`: job monitor entries
+//! - `report`: metrics
 mod duties;
 mod failovers;
 mod jobs;

@@ -1,4 +1,4 @@
-//! The state of a partition's task, and the warning about tasks that get nowhere.
+//! Tracks the progress of each partition's task and warns about stalled tasks.
 
 use std::time::Duration;
 
@@ -8,19 +8,21 @@ use tokio::time::Instant;
 use super::LogStoreManager;
 use crate::Partition;
 
-/// Time without progress, beyond the interval of the snapshots, after which a warning is logged and repeated.
+/// Time without progress, in addition to the snapshot interval, before a warning is logged. The
+/// warning repeats at this interval.
 const STALL: Duration = Duration::from_secs(5 * 60);
 
-/// The stage that a leader has reached with the store.
+/// The phase of a leader's object storage task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
-    /// Serves nothing yet.
+    /// The partition is being recovered from object storage and is unavailable.
     TakingOver,
-    /// Is to be diskless, and has not claimed the journal in this leader epoch.
+    /// The partition is configured as diskless but has not claimed the journal in this leader
+    /// epoch.
     Switching,
-    /// Has claimed the journal.
+    /// The partition has claimed the journal.
     Diskless,
-    /// Is not diskless.
+    /// The partition is not diskless.
     Snapshots,
 }
 
@@ -28,7 +30,7 @@ pub(super) enum Phase {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Progress {
     pub phase: Phase,
-    /// The last time at which the snapshots had all of the log, or the beginning of the task.
+    /// The last time that the snapshot was up to date, or else the task's start time.
     pub as_of: Instant,
     /// The committed records at that time.
     pub extent: Extent,
@@ -50,7 +52,8 @@ impl Extent {
 }
 
 impl Progress {
-    /// The greatest age that a change may have which the snapshots lack; `None` without one.
+    /// Returns an upper bound on the age of changes that are not in a snapshot, or `None` if there
+    /// are none.
     pub fn lag(&self, partition: &Partition) -> Option<Duration> {
         let has_changed = partition.with_log(Extent::of)? != self.extent;
         has_changed.then(|| self.as_of.elapsed())
@@ -58,7 +61,7 @@ impl Progress {
 }
 
 impl LogStoreManager {
-    /// Warns of partitions whose snapshots or take-over are overdue, unless it has done so a short while ago.
+    /// Logs a rate-limited warning about partitions whose snapshot or failover is overdue.
     pub(super) fn warn_of_stalls(&self, warned_at: &mut Option<Instant>) {
         if warned_at.is_some_and(|at| at.elapsed() < STALL) {
             return;
@@ -75,8 +78,9 @@ impl LogStoreManager {
         tracing::warn!(
             partitions = stalled.len(), topic = %partition.topic(), partition = partition.index(),
             seconds = progress.as_of.elapsed().as_secs(),
-            "snapshots or take-overs make no progress: the store lacks recent changes, or diskless partitions are not served; \
-             hint: check the store, and earlier warnings about this partition"
+            "snapshots or failovers are not making progress: object storage lacks recent \
+             changes, or diskless partitions are unavailable; hint: check object storage and \
+             earlier warnings about this partition"
         );
     }
 }

@@ -1,4 +1,4 @@
-//! The figures of snapshots and the journal, for the metrics.
+//! Metrics for snapshots and the journal.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,25 +7,25 @@ use std::time::Duration;
 use super::progress::Phase;
 use crate::ReplicaManager;
 
-/// Snapshots and journal of a broker at one moment.
+/// The current state of a broker's snapshots and journal.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct LogStoreReport {
     pub counts: LogStoreCounts,
-    /// The topics of which this broker leads partitions that get snapshots.
+    /// Totals per topic for the snapshotted partitions that this broker leads.
     pub by_topic: BTreeMap<Arc<str>, StoredTopicReport>,
 }
 
-/// Counts that only grow.
+/// Cumulative counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LogStoreCounts {
     pub snapshots: u64,
     pub snapshot_bytes: u64,
     pub snapshot_errors: u64,
-    /// Tries to take a partition over, or to claim the journal for it, that failed.
+    /// Number of failed attempts to complete a failover or claim the journal.
     pub claim_errors: u64,
-    /// Objects of the journal.
+    /// Number of journal objects uploaded.
     pub uploads: u64,
     pub upload_bytes: u64,
     pub upload_time: Duration,
@@ -36,15 +36,16 @@ pub struct LogStoreCounts {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StoredTopicReport {
-    /// The greatest age that a change may have which the snapshots lack.
+    /// An upper bound on the age of changes that are not in a snapshot.
     pub snapshot_lag: Duration,
-    /// Partitions that serve nothing until they are taken over from the store.
+    /// Partitions that are unavailable until they have been recovered from object storage.
     pub taking_over: u64,
-    /// Diskless partitions that serve, and have not claimed the journal in their leader epoch.
+    /// Diskless partitions that are serving but have not claimed the journal in their leader epoch.
     pub unclaimed: u64,
-    /// Diskless partitions that have: the store has all that they acknowledge.
+    /// Diskless partitions that have claimed the journal, so that all acknowledged records are in
+    /// object storage.
     pub claimed: u64,
-    /// Bytes that wait for the journal.
+    /// Bytes waiting to be uploaded to the journal.
     pub unjournaled_bytes: u64,
 }
 
@@ -64,7 +65,7 @@ impl LogStoreCounts {
 }
 
 impl ReplicaManager {
-    /// The figures of snapshots and the journal; `None` on a broker without a store.
+    /// Returns snapshot and journal metrics, or `None` if the broker does not use object storage.
     #[must_use]
     pub fn log_store_report(&self) -> Option<LogStoreReport> {
         let manager = self.cluster.log_store.load_full()?;

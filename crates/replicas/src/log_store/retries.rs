@@ -1,15 +1,15 @@
-//! Pauses and log lines after failures.
+//! Exponential backoff and rate-limited warnings for repeated failures.
 
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-/// Pause after the first failure of a series. Each further one doubles it.
+/// Initial backoff, which doubles after each consecutive failure.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
-/// Time after which a series of failures is worth another warning.
+/// Interval between warnings while failures continue.
 const WARNING_INTERVAL: Duration = Duration::from_secs(5 * 60);
 
-/// A series of failures of one kind of work.
+/// Tracks consecutive failures of one operation.
 #[derive(Debug)]
 pub(super) struct Retries {
     pause_max: Duration,
@@ -22,7 +22,7 @@ impl Retries {
         Self { pause_max, next_pause: FIRST_PAUSE, warned_at: None }
     }
 
-    /// True for the first failure of a series, and again from time to time.
+    /// Returns true for the first failure and then once per warning interval.
     pub fn is_warning_due(&mut self) -> bool {
         let is_due = self.warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL);
         if is_due {
@@ -31,14 +31,14 @@ impl Retries {
         is_due
     }
 
-    /// Waits until the next try is due.
+    /// Sleeps until the next attempt.
     pub async fn pause(&mut self) {
         let pause = self.next_pause;
         self.next_pause = (2 * pause).min(self.pause_max);
         sleep(pause).await;
     }
 
-    /// Ends the series. Returns true if there was a warning about it.
+    /// Resets the backoff. Returns true if a warning had been logged.
     pub fn succeeded(&mut self) -> bool {
         self.next_pause = FIRST_PAUSE;
         self.warned_at.take().is_some()

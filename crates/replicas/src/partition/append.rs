@@ -1,8 +1,10 @@
 //! Appends records as the leader.
 //!
-//! This is the first stage of a produce request. When [`Partition::append`] returns, the order of the
-//! records is fixed; they become *durable* with the high watermark and, with `ottla.durability=fsync` or
-//! `flush.messages`, with the disk; those of a diskless partition with the store ([`Partition::is_durable`]).
+//! This is the first stage of a produce request. When [`Partition::append`] returns, the order of
+//! the records is fixed, but they are not yet durable. [`Partition::is_durable`] reports when they
+//! are. Depending on the settings, that requires replication (`acks=all`), a disk sync
+//! (`ottla.durability=fsync` or `flush.messages`), or an upload to object storage (diskless
+//! partitions).
 
 use std::sync::Arc;
 
@@ -18,11 +20,11 @@ use super::state::State;
 use crate::cluster::Cluster;
 use crate::waiters::ENOUGH;
 
-/// Options of an append.
+/// Options for an append.
 #[derive(Clone, Copy, Debug)]
 pub struct Append {
     pub origin: AppendOrigin,
-    /// −1 needs `min.insync.replicas`.
+    /// The producer's `acks`. -1 enforces `min.insync.replicas`.
     pub required_acks: i16,
     pub now_ms: i64,
     /// The `transaction.version` of the coordinator that writes a marker; 0 otherwise.
@@ -36,15 +38,15 @@ pub struct Append {
 pub struct AppendFailure {
     pub code: ErrorCode,
     pub message: String,
-    /// True when the response carries the message, as in Kafka for few failures.
+    /// True if the response includes the message. As in Kafka, few errors do.
     pub is_told: bool,
     pub record_errors: Vec<RecordError>,
-    /// −1 when unknown.
+    /// The log start offset, or -1 if unknown.
     pub log_start_offset: i64,
 }
 
 impl AppendFailure {
-    /// A failure with the message of its code.
+    /// Creates a failure with the error code's default message.
     #[must_use]
     pub fn of(code: ErrorCode) -> Self {
         let message = code.message().to_owned();
@@ -62,7 +64,8 @@ impl Partition {
     /// Appends records as the leader.
     ///
     /// # Errors
-    /// The error for the producer, by the records or the partition's state.
+    /// Returns the error for the producer if the records are invalid or the partition cannot accept
+    /// them.
     pub fn append(
         self: &Arc<Self>,
         records: Bytes,
@@ -71,10 +74,11 @@ impl Partition {
         self.append_in(None, records, append)
     }
 
-    /// As [`Partition::append`], if the partition is still in this leader epoch.
+    /// Like [`Partition::append`], but only if the partition is still in `leader_epoch`.
     ///
     /// # Errors
-    /// As there. `NOT_LEADER_OR_FOLLOWER` in a later epoch, even if this broker leads again.
+    /// Additionally returns `NOT_LEADER_OR_FOLLOWER` in a later epoch, even if this broker is the
+    /// leader again.
     pub fn append_in_epoch(
         self: &Arc<Self>,
         leader_epoch: i32,
@@ -93,13 +97,14 @@ impl Partition {
         let broker_id = self.identity.broker_id;
         let validated = self.policy.load().validate(records, append.origin, append.now_ms);
         let mut state = self.state.lock();
-        // Errors of leadership and replicas come before those of the records.
+        // Leadership and ISR errors take precedence over validation errors.
         state.leader_log(broker_id).map_err(AppendFailure::of)?;
         if leader_epoch.is_some_and(|epoch| epoch != state.leadership.leader_epoch()) {
             return Err(AppendFailure::of(ErrorCode::NotLeaderOrFollower));
         }
         let enough_replicas = state.isr_len() >= state.min_isr();
-        // The store is a diskless partition's replica. Markers go on: transactions have to end.
+        // Object storage acts as a diskless partition's replica. Markers are still accepted so that
+        // transactions can complete.
         let is_store_away = state.stored.is_full() && append.origin == AppendOrigin::Client;
         if append.required_acks == -1 && !enough_replicas || is_store_away {
             return Err(AppendFailure::of(ErrorCode::NotEnoughReplicas));
@@ -118,7 +123,7 @@ impl Partition {
             Err(AppendError::Fault(error)) => {
                 let is_offline = log.is_offline();
                 drop(state);
-                // A full disk stops appends alone: reads go on, and nothing else has to wake.
+                // A full disk blocks only appends. Reads continue, so no waiters need to be woken.
                 if is_offline {
                     self.failed(&error);
                 }
@@ -153,10 +158,10 @@ impl Partition {
         Ok(appended)
     }
 
-    /// Checks that a batch would be appended now; appends nothing.
+    /// Checks whether a batch would be accepted, without appending it.
     ///
     /// # Errors
-    /// The error that [`Partition::append`] would return.
+    /// Returns the error that [`Partition::append`] would return.
     pub fn would_append(&self, records: Bytes, append: Append) -> Result<(), AppendFailure> {
         let validated = self.policy.load().validate(records, append.origin, append.now_ms);
         let mut state = self.state.lock();
@@ -175,10 +180,11 @@ impl Partition {
         }
     }
 
-    /// A guard for a producer that may be about to begin a transaction; `None` when it has begun one.
+    /// Returns a verification guard for a producer that may be about to begin a transaction, or
+    /// `None` if its transaction is already open.
     ///
     /// # Errors
-    /// Leadership errors, `KAFKA_STORAGE_ERROR`.
+    /// Returns a leadership error or `KAFKA_STORAGE_ERROR`.
     pub fn verify(
         &self,
         wanted: Verifying,
@@ -188,21 +194,22 @@ impl Partition {
         Ok(state.leader_log(self.identity.broker_id)?.verify(wanted, now_ms))
     }
 
-    /// True when everything below `offset` is as safe as `required_acks` asks: written to every in-sync
-    /// replica for −1, on disk where `ottla.durability` or `flush.messages` says so, and in the store if the partition is
-    /// diskless.
+    /// Returns true if everything below `offset` can be acknowledged. The records must be on all
+    /// in-sync replicas if `required_acks` is -1, on disk if `ottla.durability` or `flush.messages`
+    /// requires it, and in object storage if the partition is diskless.
     ///
     /// # Errors
-    /// `NOT_ENOUGH_REPLICAS_AFTER_APPEND`, or the error after lost leadership, deletion or a failed disk.
+    /// Returns `NOT_ENOUGH_REPLICAS_AFTER_APPEND`, or the error for lost leadership, deletion or a
+    /// disk failure.
     pub fn is_durable(&self, offset: i64, required_acks: i16) -> Result<bool, ErrorCode> {
         self.state.lock().is_durable(self.identity.broker_id, offset, required_acks)
     }
 
-    /// True when an append is as safe as `required_acks` asks; see [`Partition::is_durable`].
+    /// Returns true if an append can be acknowledged; see [`Partition::is_durable`].
     ///
     /// # Errors
-    /// As there. `NOT_LEADER_OR_FOLLOWER` also if another broker has led since the append, unless the records are
-    /// committed all the same.
+    /// Additionally returns `NOT_LEADER_OR_FOLLOWER` if leadership has changed since the append,
+    /// unless the records were committed anyway.
     pub fn is_acknowledged(
         &self,
         appended: &Appended,
@@ -218,16 +225,18 @@ impl Partition {
         state.is_durable(self.identity.broker_id, appended.last_offset + 1, required_acks)
     }
 
-    /// True while another broker leads that has the records of an append, as far as is known, and may commit them.
+    /// Returns true if another broker is now the leader and, as far as is known, has the appended
+    /// records and may still commit them.
     pub fn may_still_commit(&self, appended: &Appended) -> bool {
         let state = self.state.lock();
         state.leadership.follows(self.identity.broker_id) && state.is_committed(appended).is_none()
     }
 
-    /// The log's offsets, while this broker has led without a break since a leader epoch.
+    /// Returns the log's offsets if this broker has been the leader continuously since
+    /// `leader_epoch`.
     ///
     /// # Errors
-    /// `NOT_LEADER_OR_FOLLOWER`, `KAFKA_STORAGE_ERROR`.
+    /// Returns `NOT_LEADER_OR_FOLLOWER` or `KAFKA_STORAGE_ERROR`.
     pub fn offsets_led_since(&self, leader_epoch: i32) -> Result<Offsets, ErrorCode> {
         let state = self.state.lock();
         let offsets = state.log()?.offsets();
@@ -237,19 +246,20 @@ impl Partition {
         }
     }
 
-    /// True when so much waits for the disk or the store that producers have to wait before they send more.
+    /// Returns true if the backlog for the disk or object storage is so large that producers must
+    /// wait before sending more.
     pub fn is_behind(&self) -> bool {
         let state = self.state.lock();
         state.log.as_ref().is_some_and(Log::is_behind) || state.stored.is_behind()
     }
 
-    /// Notes that the journal has appended records on disk.
+    /// Records that the WAL has committed appended records.
     pub(crate) fn journaled(&self, committed: Committed) {
         let _ = self.with_log(|log| log.journaled(committed));
         self.durable_end_moved(committed.bytes);
     }
 
-    /// Advances the high watermark after the log's durable end has moved, by `bytes` at most.
+    /// Advances the high watermark after at most `bytes` more bytes have become durable.
     pub(super) fn durable_end_moved(&self, bytes: u64) {
         let progress = self.state.lock().advance(&self.cluster);
         match progress {
@@ -258,7 +268,7 @@ impl Partition {
         }
     }
 
-    /// Wakes the waiters of a change; `bytes` of records were appended or became durable.
+    /// Wakes waiters after `bytes` bytes of records were appended or became durable.
     fn wake_waiters(&self, progress: Progress, bytes: u64) {
         let Progress { high_watermark, durable_end, stable_moved } = progress;
         if high_watermark.is_some() {
@@ -276,9 +286,9 @@ impl Partition {
 struct Progress {
     /// The high watermark, if it moved.
     high_watermark: Option<i64>,
-    /// The end of the records on disk, where acknowledgements wait for the disk.
+    /// The end offset of the records on disk, if acknowledgments wait for the disk.
     durable_end: Option<i64>,
-    /// True when open transactions hold back less than before.
+    /// True if the gap between the last stable offset and the high watermark has shrunk.
     stable_moved: bool,
 }
 
@@ -295,8 +305,9 @@ impl State {
         })
     }
 
-    /// Whether the records of an append are committed, whichever broker leads; `None` while they are in the log alone. An
-    /// offset and a leader epoch have the same record in all logs.
+    /// Returns whether an append is committed (`true`) or lost (`false`), regardless of the current
+    /// leader, or `None` if that is undecided. This relies on an offset and a leader epoch
+    /// identifying the same record on all replicas.
     fn is_committed(&self, appended: &Appended) -> Option<bool> {
         let log = self.log.as_ref().filter(|log| !log.is_offline());
         let last = appended.last_offset;
@@ -333,7 +344,7 @@ impl State {
     pub(super) fn flush_is_due(&self) -> bool {
         let flush_messages = self.settings.log.flush_messages;
         self.log.as_ref().is_some_and(|log| {
-            // A closed segment goes to disk soon, so that a crash leaves little to recover.
+            // Flush closed segments promptly to keep crash recovery short.
             log.has_closed_unflushed()
                 || log.needs_flush_before_roll()
                 || log.waits_for_flush()
@@ -342,7 +353,7 @@ impl State {
         })
     }
 
-    /// The number of offsets that open transactions hold back.
+    /// Returns the number of offsets that open transactions hold back.
     fn stable_gap(&self) -> i64 {
         self.log.as_ref().map_or(0, |log| log.high_watermark() - log.last_stable_offset())
     }

@@ -1,8 +1,8 @@
-//! Allows one compaction of a log at a time, and none once the log is given up.
+//! Allows only one compaction of a log at a time, and none once the log is being closed or removed.
 
 use parking_lot::{Condvar, Mutex};
 
-/// The compaction of one log: running or not, allowed or not.
+/// The compaction lock of one log.
 #[derive(Debug, Default)]
 pub(super) struct Cleaning {
     state: Mutex<State>,
@@ -12,11 +12,11 @@ pub(super) struct Cleaning {
 #[derive(Debug, Default)]
 struct State {
     is_running: bool,
-    /// The log is given up: no compaction may begin.
+    /// True once the log is being closed or removed, after which no compaction may begin.
     is_over: bool,
 }
 
-/// The right to compact a log, until it is dropped.
+/// A guard that grants the exclusive right to compact a log.
 #[derive(Debug)]
 pub(crate) struct CleaningTurn<'a>(&'a Cleaning);
 
@@ -34,7 +34,7 @@ impl Cleaning {
         self.state.lock().is_running
     }
 
-    /// Allows no further compaction. Returns once none is running.
+    /// Prevents further compactions and waits for the current compaction to stop.
     pub(super) fn end(&self) {
         let mut state = self.state.lock();
         state.is_over = true;
@@ -45,7 +45,7 @@ impl Cleaning {
 }
 
 impl CleaningTurn<'_> {
-    /// True when the log is about to be given up: the running compaction should stop.
+    /// Returns true if the compaction should stop because the log is being closed or removed.
     pub(crate) fn is_over(&self) -> bool {
         self.0.state.lock().is_over
     }

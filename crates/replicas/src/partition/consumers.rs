@@ -7,20 +7,22 @@ use ottla_wire::ErrorCode;
 
 use super::Partition;
 
-/// A follower in sync that has the records a consumer asks for.
+/// An in-sync follower that has the records that a consumer requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadableFollower {
     pub broker: i32,
     pub log_end: i64,
-    /// Time since it last had all records.
+    /// Time since the follower was last caught up.
     pub lag: Duration,
 }
 
 impl Partition {
-    /// The followers that a consumer may read from at `offset`, and the leader's offsets. There are none on a follower.
+    /// Returns the leader's offsets and the followers that can serve a consumer at `offset`. The
+    /// list is empty on a follower.
     ///
     /// # Errors
-    /// `FENCED_LEADER_EPOCH`, `UNKNOWN_LEADER_EPOCH`, `NOT_LEADER_OR_FOLLOWER`, `KAFKA_STORAGE_ERROR`.
+    /// Returns `FENCED_LEADER_EPOCH`, `UNKNOWN_LEADER_EPOCH`, `NOT_LEADER_OR_FOLLOWER` or
+    /// `KAFKA_STORAGE_ERROR`.
     pub fn readable_followers(
         &self,
         offset: i64,

@@ -1,4 +1,4 @@
-//! Counters of one partition, without locks, read when metrics are scraped.
+//! Lock-free per-partition counters, which are read when metrics are scraped.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -6,20 +6,20 @@ use ottla_log::Appended;
 
 macro_rules! counters {
     ($($(#[$doc:meta])* $name:ident,)*) => {
-        /// Counts that only grow.
+        /// Cumulative counters.
         #[derive(Debug, Default)]
         pub struct Counters {
             $($(#[$doc])* pub $name: AtomicU64,)*
         }
 
-        /// The counts at one moment.
+        /// A snapshot of the counters.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
         pub struct Counts {
             $($(#[$doc])* pub $name: u64,)*
         }
 
         impl Counters {
-            /// The counts now.
+            /// Returns the current values.
             #[must_use]
             pub fn counts(&self) -> Counts {
                 Counts { $($name: self.$name.load(Ordering::Relaxed),)* }
@@ -68,7 +68,7 @@ impl Counters {
         self.bytes_in.fetch_add(appended.bytes, Ordering::Relaxed);
     }
 
-    /// Adds to one of the counts.
+    /// Adds `count` to a counter.
     pub fn add(counter: &AtomicU64, count: u64) {
         counter.fetch_add(count, Ordering::Relaxed);
     }

@@ -1,4 +1,18 @@
-//! A partition whose leader works with the store: the take-over before it serves, and the journal's progress.
+//! Connects a partition to object storage: failover, journal progress and fencing.
+//!
+//! A new leader whose log may be missing acknowledged records has the role `TakingOver`. It rejects
+//! reads and writes, and runs no retention or compaction, until its task has recovered the log and
+//! calls `serve`. The leader epoch starts at the log end offset at that point, so it follows all
+//! recovered records.
+//!
+//! While the partition is diskless, the high watermark and all acknowledgments are capped at the
+//! offset that the journal reports as uploaded. If the journal finds a fence from a newer leader,
+//! the role becomes `Fenced` and pending requests fail, even though the local metadata still names
+//! this broker as the leader.
+//!
+//! Background tasks reach the partition through `LedLog`, which checks the leader epoch under the
+//! partition's lock. A task from an earlier epoch therefore cannot modify the log or acknowledge
+//! records.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -17,18 +31,21 @@ use super::stored::{Journaling, StoreDuty};
 use crate::log_store::Uploads;
 use crate::waiters::{Until, Waiter};
 
-/// Time from the beginning of a take-over for which producers wait instead of being refused. Most end within it, and one that
-/// waits for the store must not hold up the other partitions of a connection.
+/// How long after the start of a failover produce requests wait instead of being rejected. Most
+/// failovers finish within this time, and a slow failover must not block the other partitions on a
+/// connection.
 const TAKE_OVER_PATIENCE: Duration = Duration::from_secs(2);
 
 impl Partition {
-    /// True while this broker is the leader and serves nothing: it takes the partition over from the store, or another broker has.
+    /// Returns true if this broker is the leader but cannot serve the partition, because it is
+    /// recovering from object storage or has been fenced.
     #[must_use]
     pub fn is_withheld(&self) -> bool {
         self.is_withheld.load(Ordering::Acquire)
     }
 
-    /// True while the metadata names this broker as the leader, and object storage has a later one.
+    /// Returns true if the metadata names this broker as the leader but object storage shows a
+    /// newer leader.
     pub(crate) fn is_fenced(&self) -> bool {
         self.is_withheld() && matches!(self.state.lock().leadership.role, Role::Fenced)
     }
@@ -38,14 +55,14 @@ impl Partition {
         while self.is_withheld() {
             let waiter = Waiter::for_commit();
             let _joined = self.waiters.join(&waiter, Until::Committed(i64::MAX));
-            // A change between the look and the registration has woken no waiter.
+            // Check again, because a change before the registration would not wake this waiter.
             if self.is_withheld() {
                 waiter.woken().await;
             }
         }
     }
 
-    /// The time for which a producer should still wait for the end of a take-over.
+    /// Returns how much longer a producer should wait for a failover to complete.
     #[must_use]
     pub fn take_over_patience(&self) -> Duration {
         let Role::TakingOver(begun) = self.state.lock().leadership.role else {
@@ -54,7 +71,8 @@ impl Partition {
         (begun + TAKE_OVER_PATIENCE).saturating_sub(self.cluster.now())
     }
 
-    /// As [`Partition::with_log`], for work that deletes records; `None` during a take-over as well.
+    /// Like [`Partition::with_log`], but also returns `None` during a failover. Used for work that
+    /// deletes records.
     pub(crate) fn with_whole_log<T>(&self, work: impl FnOnce(&mut Log) -> T) -> Option<T> {
         let mut state = self.state.lock();
         let State { log, leadership, stored, .. } = &mut *state;
@@ -70,42 +88,44 @@ impl Partition {
     /// Applies the topic's settings for snapshots and the journal.
     pub(crate) fn set_store_keys(&self, keys: StoreKeys) {
         let mut state = self.state.lock();
-        // The last process may have ended between a take-over and the cleaner's next look.
+        // The previous process may have exited after a failover but before the cleaner noticed it.
         state.stored.is_rebuilt |= keys.is_diskless && !state.stored.keys.is_diskless;
         state.stored.keys = keys;
         state.keep_whole_if_diskless();
     }
 
-    /// Notes that the log was created just now.
+    /// Records that the log has just been created.
     pub(crate) fn log_is_new(&self) {
         self.state.lock().stored.is_new = true;
     }
 
-    /// The work that the store needs of this replica now.
+    /// Returns the object storage work that this replica is currently responsible for.
     pub(crate) fn store_duty(&self) -> Option<StoreDuty> {
         let state = self.state.lock();
         let is_fenced = matches!(state.leadership.role, Role::Fenced);
         state.stored.duty().filter(|_| state.log.is_some() && !is_fenced)
     }
 
-    /// True once after a take-over may have replaced committed records by those of the store, which may be less compacted.
+    /// Returns and clears the flag that a failover may have replaced committed records with less
+    /// compacted records from object storage.
     pub(crate) fn take_rebuilt(&self) -> bool {
         std::mem::take(&mut self.state.lock().stored.is_rebuilt)
     }
 
-    /// Bytes that wait for the journal.
+    /// Returns the number of bytes waiting to be uploaded to the journal.
     pub(crate) fn unjournaled_bytes(&self) -> u64 {
         self.state.lock().stored.missing_bytes()
     }
 
-    /// Publishes a change of the role to those that ask without the lock.
+    /// Publishes a role change to readers that do not take the lock.
     pub(super) fn note_role(&self, state: &State) {
         self.is_withheld.store(state.leadership.is_withheld(), Ordering::Release);
     }
 }
 
 impl State {
-    /// Keeps the log of a diskless partition whole. A follower's too: it may take the partition over.
+    /// Ensures that a crash leaves a prefix of a diskless partition's log. This includes followers,
+    /// which may become the leader.
     pub(super) fn keep_whole_if_diskless(&mut self) {
         let is_diskless = self.stored.keys.is_diskless || self.stored.lacks_records;
         if let Some(log) = self.log.as_mut().filter(|_| is_diskless) {
@@ -113,7 +133,8 @@ impl State {
         }
     }
 
-    /// Commits what the store has, where too few replicas are in sync for the high watermark to get there by itself.
+    /// Commits the records that are in object storage if the ISR is too small for the high
+    /// watermark to advance normally.
     fn show_stored(&mut self) -> Result<(), ottla_log::Error> {
         if self.isr_len() < self.min_isr()
             && let (Some(log), Some(journaling)) = (&mut self.log, &self.stored.journaling)
@@ -124,12 +145,13 @@ impl State {
     }
 }
 
-/// The log of a partition from the beginning of a leader epoch of this broker until the partition's next leader is elected.
+/// A handle to a partition's log that is valid from the start of one of this broker's leader epochs
+/// until the next leader is elected.
 #[derive(Debug)]
 pub(crate) struct LedLog {
     pub partition: Arc<Partition>,
     leader_epoch: i32,
-    /// Notified when the journal has to have a snapshot.
+    /// Notified when the journal needs a snapshot.
     pub snapshot_wanted: Notify,
 }
 
@@ -138,21 +160,21 @@ impl LedLog {
         Self { partition: Arc::clone(partition), leader_epoch, snapshot_wanted: Notify::new() }
     }
 
-    /// True while acknowledgements wait for the journal.
+    /// Returns true if acknowledgments wait for the journal.
     pub fn waits_for_journal(&self) -> bool {
         self.state().is_ok_and(|state| state.stored.journaling.is_some())
     }
 
-    /// Has acknowledgements wait for the journal from now on.
+    /// Makes acknowledgments wait for the journal from now on.
     ///
     /// # Errors
-    /// `Over`, also if the key is off by now.
+    /// Returns `Over` if the leader epoch has ended or diskless mode has been disabled.
     pub fn wait_for_journal(&self, uploads: Uploads) -> Result<(), Error> {
         let mut state = self.state()?;
         let State { log, stored, .. } = &mut *state;
         if stored.journaling.is_none() {
             let log = log.as_ref().filter(|_| stored.keys.is_diskless).ok_or(Error::Over)?;
-            // A take-over may cut the log back, whatever its high watermark was.
+            // A failover may truncate the log, even below its high watermark.
             let (log_start, end) = match stored.lacks_records {
                 true => (0, 0),
                 false => (log.log_start_offset(), log.high_watermark()),
@@ -171,10 +193,10 @@ impl LedLog {
         }
     }
 
-    /// Ends the take-over: the leader epoch begins at the present end of the log.
+    /// Completes the failover and starts the leader epoch at the current log end offset.
     ///
     /// # Errors
-    /// `Over`.
+    /// Returns `Over` if the failover is no longer in progress or the log has failed.
     pub fn serve(&self) -> Result<(), Error> {
         let partition = &self.partition;
         let mut state = self.state()?;
@@ -230,7 +252,7 @@ impl LeaderLog for LedLog {
         journaling.end = journaling.end.max(stored.end);
         let (end, missed) = (journaling.end, journaling.missing_bytes);
         journaling.missing_bytes = match end < log.log_end_offset() {
-            // The count only holds producers back. The next upload reports a disk that can't be read.
+            // The count is used only for backpressure. The next upload will report a read error.
             true => log.bytes_from(end).unwrap_or(missed),
             false => 0,
         };
@@ -255,9 +277,10 @@ impl LeaderLog for LedLog {
         drop(state);
         tracing::warn!(
             topic = %partition.topic(), partition = partition.index(), leader_epoch = self.leader_epoch,
-            "a later leader has taken a diskless partition over in the store: this broker serves it no more; \
-             hint: if the metadata does not follow, check the connection to the controller, and that no other cluster uses \
-             the store; after a restore from a backup, the controller's log says how the partition returns"
+            "a newer leader has fenced a diskless partition in object storage: this broker no \
+             longer serves it; hint: if the metadata does not show a new leader soon, check \
+             the connection to the controller and that no other cluster uses the bucket; after \
+             a restore from a backup, the controller's log explains how the partition recovers"
         );
         partition.waiters.changed();
         partition.cluster.review_duties();

@@ -1,9 +1,9 @@
-//! The thread that syncs logs.
+//! The thread that flushes logs.
 //!
-//! A partition whose `flush.messages` is reached queues itself once; one sync covers everything that is
-//! appended until its turn comes, and wakes the requests that wait for it. A partition that wrote zeros
-//! ahead of its records queues itself once, too, and is trimmed when it is quiet. The bound of the queue
-//! is therefore twice the number of partitions.
+//! A partition that needs a flush, for example after reaching `flush.messages`, queues itself at
+//! most once. The flush covers everything appended until it runs and wakes the requests waiting for
+//! it. A partition with zero padding also queues itself at most once, to be trimmed when it is
+//! idle. The queue is therefore bounded by twice the number of partitions.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,7 +17,7 @@ use ottla_world::Clock;
 
 use super::Partition;
 
-/// The interval at which logs that were written fast are checked.
+/// How often padded logs are checked for trimming.
 const TRIM_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A task for the flushing thread.
@@ -34,7 +34,7 @@ pub(super) struct QueuedTasks {
     trim: AtomicBool,
 }
 
-/// A handle to the flushing thread, which ends when the last handle is gone.
+/// A handle to the flush thread, which exits when the last handle is dropped.
 #[derive(Clone, Debug)]
 pub(crate) struct Flusher(Sender<Task>);
 
@@ -42,7 +42,7 @@ impl Flusher {
     /// Starts the thread.
     ///
     /// # Errors
-    /// When the system has no thread left.
+    /// Fails if the thread cannot be spawned.
     pub(crate) fn start(clock: Arc<dyn Clock>) -> io::Result<Self> {
         let (queue, asked) = channel();
         let work = move || FlushThread { clock, asked, untrimmed: Vec::new() }.run();
@@ -97,7 +97,7 @@ impl Partition {
         }
     }
 
-    /// Queues the removal of the zeros behind the records, for when the log is quiet.
+    /// Queues the log to have its zero padding trimmed once it is idle.
     pub(super) fn request_trim(self: &Arc<Self>) {
         if !self.queued_tasks.trim.swap(true, Ordering::AcqRel) {
             self.ask(Task::Trim(Arc::downgrade(self)));
@@ -106,18 +106,21 @@ impl Partition {
 
     fn ask(&self, task: Task) {
         if self.flusher.0.send(task).is_err() {
-            // The thread is only gone after a panic. Nothing is acknowledged from then on.
+            // The thread can only have exited by panicking. Requests that wait for a flush will
+            // never be acknowledged.
             tracing::error!(
-                "the thread that flushes logs has panicked: nothing is acknowledged that waits for the disk; hint: restart the node"
+                "the log flush thread has panicked: writes that wait for the disk cannot be \
+                 acknowledged; hint: restart the node"
             );
         }
     }
 
-    /// Trims the log if it is quiet; false when there is nothing left to trim.
+    /// Trims the log if it is idle. Returns false if there is nothing left to trim.
     fn trim_room(&self, now_ms: i64) -> bool {
         let trimmed = self.with_log(|log| {
             let trimmed = log.trim_room(now_ms);
-            // Under the log's lock: the next append that writes zeros asks again.
+            // Update the flag under the log's lock, so that the next padded append queues another
+            // trim.
             self.queued_tasks.trim.store(matches!(trimmed, Ok(true)), Ordering::Release);
             trimmed
         });
@@ -131,7 +134,7 @@ impl Partition {
         }
     }
 
-    /// Syncs the log, without holding its lock while the disk works. A failure takes the partition
+    /// Flushes the log without holding its lock during the sync. A failure takes the partition
     /// offline.
     pub fn flush(&self, now_ms: i64) {
         self.queued_tasks.flush.store(false, Ordering::Release);

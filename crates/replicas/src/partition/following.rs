@@ -1,7 +1,8 @@
-//! The follower's role in a partition: the log is a copy of the leader's.
+//! The follower's side of replication.
 //!
-//! Batches are appended as they are. The log is truncated only where its epochs part from the leader's, never to the
-//! high watermark: a record above it may still commit.
+//! Batches are appended unchanged. The log is truncated only at the point where its leader epochs
+//! diverge from the leader's, never to the high watermark, because a record above the high
+//! watermark may still be committed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,15 +14,16 @@ use super::Partition;
 use super::state::State;
 use crate::waiters::{Until, Waiter};
 
-/// Longest pause of a replica that a throttle holds back. The limit may change meanwhile.
+/// Maximum time that a throttled replica waits before checking again, since the quota may change.
 const THROTTLED_MAX: Duration = Duration::from_secs(1);
 
 /// Position of a follower's next fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FollowPosition {
-    /// The end of the log.
+    /// The log end offset.
     pub fetch_offset: i64,
-    /// The start of the log, once it is on disk: the leader takes it for a promise that deleted records do not come back.
+    /// The durable log start offset. The leader relies on it to guarantee that deleted records
+    /// cannot reappear.
     pub log_start_offset: i64,
     /// Epoch of the last record; −1 in an empty log.
     pub last_fetched_epoch: i32,
@@ -30,18 +32,18 @@ pub(crate) struct FollowPosition {
 /// The part of a fetch response that concerns one partition.
 #[derive(Clone, Debug)]
 pub(crate) struct FetchedRecords {
-    /// The position that was asked for.
+    /// The requested fetch offset.
     pub fetch_offset: i64,
     pub records: Bytes,
     pub high_watermark: i64,
     pub log_start_offset: i64,
 }
 
-/// The reason why a follower can't go on with a partition.
+/// The reason that a follower cannot continue replicating a partition.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum FollowFailure {
     /// The leader has changed, or the log is closed.
-    #[error("the partition has another leader, or is not here any more")]
+    #[error("the partition has a different leader or is no longer hosted on this broker")]
     Over,
     #[error("the log can't be written")]
     Storage,
@@ -50,8 +52,9 @@ pub(crate) enum FollowFailure {
 }
 
 impl Partition {
-    /// The position from which to fetch in a leader epoch. Requests a checkpoint if the log start offset needs one: the leader
-    /// waits for that offset before it answers DeleteRecords or adds this replica to the ISR.
+    /// Returns the next fetch position in `leader_epoch`. Requests a checkpoint if the log start
+    /// offset needs one, because the leader waits for that offset before completing DeleteRecords
+    /// or adding this replica to the ISR.
     pub(crate) fn follow_position(&self, leader_epoch: i32) -> Option<FollowPosition> {
         let mut state = self.state.lock();
         let checkpointed_start = state.checkpointed_start;
@@ -78,12 +81,13 @@ impl Partition {
         Some(position)
     }
 
-    /// Takes note that a start of the log is on disk.
+    /// Records that a log start offset has been checkpointed.
     pub(crate) fn log_start_is_checkpointed(&self, log_start: i64) {
         self.state.lock().checkpointed_start = log_start;
     }
 
-    /// The time for which replication throttling lets this replica copy nothing. Replicas in sync are never throttled.
+    /// Returns how long the replication throttle delays this replica. In-sync replicas are never
+    /// throttled.
     pub(crate) fn wait_to_follow(&self) -> Option<Duration> {
         let (topic, index, now) = (self.topic(), self.index(), self.cluster.now());
         let wait = self.cluster.throttles.follower.wait(topic, index, now)?;
@@ -91,8 +95,9 @@ impl Partition {
         (!is_in_sync).then_some(wait.min(THROTTLED_MAX))
     }
 
-    /// Appends the leader's records, and takes its high watermark and log start over as far as the log goes. Records for
-    /// another position than the end are dropped: something else has changed the log meanwhile.
+    /// Appends fetched records and adopts the leader's high watermark and log start offset, within
+    /// the bounds of the local log. The records are dropped if the fetch offset is no longer the
+    /// log end offset, which means that the log changed during the fetch.
     pub(crate) fn append_fetched(
         self: &Arc<Self>,
         leader_epoch: i32,
@@ -104,7 +109,8 @@ impl Partition {
             let log = Self::follower_log(state, leader_epoch).ok_or(FollowFailure::Over)?;
             let log_end = log.log_end_offset();
             if !fetched.records.is_empty() && fetched.fetch_offset == log_end {
-                // After an unclean election the leader's log may start here, within a batch. Only an empty log takes that.
+                // After an unclean election, the leader's log may start at this offset in the
+                // middle of a batch. Only an empty log accepts such a batch.
                 let first = (fetched.log_start_offset == log_end).then(|| fetched.records.clone());
                 match (log.append_as_follower(fetched.records, leader_epoch, now_ms), first) {
                     (Err(AppendError::Refused(_)), Some(first)) if log.size() > 0 => {
@@ -137,8 +143,9 @@ impl Partition {
         Ok(())
     }
 
-    /// Drops the records that the leader does not have, and returns their number of offsets: `leader` is the end there of an
-    /// epoch that this log has, or of the largest one before it.
+    /// Truncates the records that diverge from the leader, and returns the number of offsets
+    /// removed. `leader` is the leader's end of this log's last epoch, or of the largest epoch
+    /// before it.
     pub(crate) fn truncate_to_leader(
         &self,
         leader_epoch: i32,
@@ -161,13 +168,14 @@ impl Partition {
         })
         .inspect(|removed| {
             if *removed > 0 {
-                // Producers of this broker's own time as the leader may wait for them.
+                // Produce requests from when this broker was the leader may be waiting for the
+                // truncated records.
                 self.waiters.changed();
             }
         })
     }
 
-    /// Fits the log between the ends of a leader's log that does not contain its end.
+    /// Handles an out-of-range fetch by moving the log end offset into the leader's offset range.
     pub(crate) fn fit_to_leader(
         &self,
         leader_epoch: i32,
@@ -187,7 +195,8 @@ impl Partition {
         })
     }
 
-    /// Waits until the records are as safe as `ottla.durability` asks: the next fetch acknowledges them.
+    /// Waits until the records satisfy `ottla.durability`, because the next fetch acknowledges
+    /// them.
     pub(crate) async fn synced(&self) {
         let missing = || {
             let end = |log: &mut Log| {
@@ -199,7 +208,7 @@ impl Partition {
         while let Some(end) = missing() {
             let waiter = Waiter::for_commit();
             let _joined = self.waiters.join(&waiter, Until::Committed(end));
-            // A sync between the look and the registration has woken no waiter.
+            // Check again, because a sync before the registration would not wake this waiter.
             if missing().is_some() {
                 waiter.woken().await;
             }
@@ -323,7 +332,7 @@ mod tests {
         assert_eq!(partition.wait_to_follow(), Some(THROTTLED_MAX));
     }
 
-    /// The leader answers DeleteRecords then.
+    /// The leader completes DeleteRecords based on this offset.
     #[tokio::test]
     async fn raised_log_start_is_told_once_it_is_on_disk() {
         let mut fixture = Fixture::new();
@@ -387,7 +396,7 @@ mod tests {
         assert_eq!(partition.log_offsets().expect("open").log_end, 3);
     }
 
-    /// Acknowledgements that wait while another broker leads must not take its records for their own.
+    /// A pending acknowledgment must not mistake a new leader's records for its own.
     #[tokio::test]
     async fn appends_of_a_lost_leadership_are_never_acknowledged() {
         let mut fixture = Fixture::new();
@@ -404,7 +413,7 @@ mod tests {
         let refused = Err(ErrorCode::NotLeaderOrFollower);
         assert_eq!(partition.is_acknowledged(&appended, -1), refused);
         assert_eq!(partition.offsets_led_since(0).map(drop), Err(ErrorCode::NotLeaderOrFollower));
-        // An election of the same leader takes nothing away.
+        // Re-electing the same leader does not affect pending appends.
         let appended = partition.append(batch(&["kept"]), append(1)).expect("leads");
         fixture.lead_elsewhere(id, BROKER);
         assert_eq!(partition.is_acknowledged(&appended, 1), Ok(true));

@@ -1,7 +1,8 @@
-//! The future log (KIP-113): a copy that grows in another directory until it replaces the log.
+//! The future log (KIP-113), a copy in another log directory that replaces the current log once it
+//! has caught up.
 //!
-//! Records are copied by offset, as a follower does: the copy is truncated with the log, and its start
-//! offset follows the log's. The lock of the copy is taken before the log's.
+//! The future log replicates the current log as a follower would, including truncations and changes
+//! to the log start offset. Its lock must be acquired before the current log's lock.
 
 use std::sync::Arc;
 
@@ -12,14 +13,14 @@ use ottla_log::{
 use super::Partition;
 use crate::replica_manager::DirectorySlot;
 
-/// The copy and its directory.
+/// The future log and its directory.
 #[derive(Debug)]
 pub(super) struct Future {
     log: Log,
     slot: DirectorySlot,
 }
 
-/// Size of a copy, and how much it lacks.
+/// The size and offset lag of a future log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FutureUsage {
     pub directory: usize,
@@ -31,47 +32,48 @@ pub struct FutureUsage {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Copied {
     Bytes(u64),
-    /// The copy has all that the log has.
+    /// The future log has caught up.
     CaughtUp,
-    /// The copy or the log is gone.
+    /// The future log or the current log no longer exists.
     Over,
 }
 
-/// The reason why a copy does not grow. Faults of the disk are reported.
+/// The reason that copying failed. Disk errors have already been reported.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CopyFailure {
     #[error("the log cannot be read: {0}")]
     Read(Error),
     #[error("the copy cannot be written: {0}")]
     Write(Error),
-    #[error("the copy refuses a batch of the log: {0}")]
+    #[error("the copy rejected a batch of the log: {0}")]
     Refused(String),
 }
 
 /// The outcome of an attempt to replace the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Promoted {
-    /// The copy is the log now.
+    /// The future log is now the current log.
     Done,
-    /// The log has grown: copying goes on.
+    /// The current log has grown, so copying continues.
     Behind,
-    /// The copy or the log is gone.
+    /// The future log or the current log no longer exists.
     Over,
 }
 
 impl Partition {
-    /// Begins to move: with an empty copy, or the one that an earlier process left.
+    /// Starts a move with an empty future log or one left by an earlier process.
     pub(crate) fn begin_future(&self, log: Log, slot: DirectorySlot) {
         *self.future.lock() = Some(Future { log, slot });
     }
 
-    /// The directory of the copy.
+    /// Returns the directory of the future log.
     pub(crate) fn future_directory(&self) -> Option<usize> {
         self.future.lock().as_ref().map(|future| future.slot.directory())
     }
 
-    /// Start of the log, with the directories in which it has to be checkpointed: the files there begin before it, or it
-    /// is tiered. A log that moves may be in either directory after a crash.
+    /// Returns the log start offset and the directories that must checkpoint it, which are those
+    /// where the log is tiered or has a segment below that offset. A log that is being moved may
+    /// end up in either directory after a crash.
     pub(crate) fn start_to_checkpoint(&self) -> Option<(i64, Vec<usize>)> {
         let future = self.future.lock();
         let state = self.state.lock();
@@ -85,7 +87,7 @@ impl Partition {
         (!directories.is_empty()).then_some((start, directories))
     }
 
-    /// The progress of the copy.
+    /// Returns the progress of the future log.
     #[must_use]
     pub fn future_usage(&self) -> Option<FutureUsage> {
         let future = self.future.lock();
@@ -98,7 +100,7 @@ impl Partition {
         })
     }
 
-    /// Takes the copy out, if it is in a directory for which `is_meant` holds.
+    /// Detaches the future log if `is_meant` returns true for its directory.
     pub(crate) fn take_future(&self, is_meant: impl Fn(usize) -> bool) -> Option<(Log, usize)> {
         let mut future = self.future.lock();
         if !is_meant(future.as_ref()?.slot.directory()) {
@@ -108,7 +110,7 @@ impl Partition {
         Some((log, slot.directory()))
     }
 
-    /// Copies about so many bytes at most.
+    /// Copies up to about `bytes` bytes.
     pub(crate) fn copy_some(&self, bytes: usize, now_ms: i64) -> Result<Copied, CopyFailure> {
         let mut future = self.future.lock();
         let Some(future) = future.as_mut() else { return Ok(Copied::Over) };
@@ -127,7 +129,7 @@ impl Partition {
         }
     }
 
-    /// Syncs the copy, so that little is left to sync while the log waits.
+    /// Flushes the future log, so that little remains to sync while promotion blocks the partition.
     pub(crate) fn flush_future(&self, now_ms: i64) -> Result<(), CopyFailure> {
         let prepared = match self.future.lock().as_mut() {
             Some(future) => future.tried(Log::prepare_flush)?,
@@ -141,8 +143,8 @@ impl Partition {
         }
     }
 
-    /// Replaces the log with the copy, if it lacks no more than `bytes_max` bytes. The old log and its
-    /// directory go to `retire`, before a new move of the log can begin.
+    /// Promotes the future log if it lags by at most `bytes_max` bytes. The old log and its
+    /// directory are passed to `retire` before another move can begin.
     pub(crate) fn promote_future(
         &self,
         directory: &LogDirectory,
@@ -188,7 +190,8 @@ impl Partition {
         let old_slot = self.slot.swap(Arc::new(slot));
         old_slot.give_up();
         drop(state);
-        // The copy was synced when it was closed. A sync that the old log was waiting for does not happen any more.
+        // The future log was synced when it was closed, and any pending sync of the old log will
+        // never complete.
         self.durable_end_moved(u64::MAX);
         self.waiters.changed();
         if let Some(old) = old {
@@ -204,7 +207,7 @@ impl Partition {
 }
 
 impl Future {
-    /// Runs `work` on the copy, and reports faults.
+    /// Runs `work` on the future log and reports any storage error.
     fn tried<T>(
         &mut self,
         work: impl FnOnce(&mut Log) -> ottla_log::Result<T>,
@@ -215,7 +218,7 @@ impl Future {
         })
     }
 
-    /// Truncates the copy to the log's offsets, at either end.
+    /// Truncates either end of the future log to match the current log.
     fn follow(&mut self, log: &Log, now_ms: i64) -> Result<(), CopyFailure> {
         let (log_start, log_end) = (log.log_start_offset(), log.log_end_offset());
         let (local_start, tiering) = (log.local_log_start_offset(), log.tiering().copied());
@@ -247,7 +250,7 @@ impl Future {
         Ok(())
     }
 
-    /// The position of the next records; `None` when there are no more.
+    /// Locates the next records to copy, or returns `None` if there are none.
     fn read(&self, log: &Log, max_bytes: usize) -> Result<Option<LogRead>, Error> {
         let options = ReadOptions {
             start_offset: self.log.log_end_offset(),
@@ -258,7 +261,7 @@ impl Future {
         match log.read(options) {
             Ok(read) if read.slice.is_empty() => Ok(None),
             Ok(read) => Ok(Some(read)),
-            // Both ends were compared a moment ago, under the same lock.
+            // `follow` has just checked both ends under the same lock.
             Err(ReadError::OutOfRange { .. }) => Ok(None),
             Err(ReadError::Fault(error)) => Err(error),
         }
@@ -270,7 +273,7 @@ impl Future {
         high_watermark: i64,
         now_ms: i64,
     ) -> Result<Copied, CopyFailure> {
-        // The records bring their epochs: none is too new.
+        // Accept batches from any leader epoch.
         match self.log.append_as_follower(records, i32::MAX, now_ms) {
             Ok(appended) => {
                 self.tried(|copy| copy.update_high_watermark(high_watermark))?;

@@ -1,4 +1,5 @@
-//! With `ottla.durability=fsync` records are acknowledged and read only once they are on disk.
+//! Tests that with `ottla.durability=fsync`, records are acknowledged and readable only once they
+//! are on disk.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -40,14 +41,14 @@ async fn with_a_record() -> (Fixture, Arc<Partition>) {
     (fixture, partition)
 }
 
-/// A new broker on the disk of the last one.
+/// Restarts the broker on the same disk.
 fn restarted(fixture: Fixture) -> Fixture {
     let Fixture { disk, clock, image, broker } = fixture;
     drop(broker);
     Fixture::on(disk, clock, &["/data"], image.as_ref().clone())
 }
 
-/// A disk on which every write to the journal fails.
+/// Makes every sync of the WAL fail.
 fn break_journal(disk: &MemoryDisk) {
     let faults = Faults { sync_error_one_in: 1, ..Faults::default() };
     disk.set_faults_under(Path::new(JOURNAL), faults);
@@ -83,7 +84,7 @@ async fn records_that_are_not_durable_cannot_be_read() {
     let (fixture, partition) = with_a_record().await;
     partition.with_log(|log| log.flush(START_MS)).expect("open").expect("a disk that works");
     break_journal(&fixture.disk);
-    // The partition's thread may have seen the error already or not.
+    // The partition may or may not have seen the error yet.
     let appended = partition.append(batch(&["y"]), append(1));
     assert_ne!(partition.readable_end(Isolation::HighWatermark), Ok(2));
     if appended.is_ok() {
@@ -118,7 +119,8 @@ async fn durability_of_a_topic_changes_while_it_is_online() {
 async fn recovered_records_are_readable_once_they_are_on_disk() {
     let (mut fixture, partition) = with_a_record().await;
     drop(partition);
-    // The first start restores the record from the journal, the second finds it in the segment alone.
+    // The first restart restores the record from the WAL, and the second finds it only in the
+    // segment.
     for _ in 0..2 {
         fixture.disk.kill();
         fixture = restarted(fixture);
@@ -151,7 +153,7 @@ async fn acknowledgements_wait_for_a_flush_without_room_for_a_journal() {
 async fn journal_files_are_reused() {
     let mut fixture = Fixture::new();
     fixture.create("a", 3, &FSYNC);
-    // The fixture's journal has three files of sixteen blocks.
+    // The fixture's WAL has three files of sixteen blocks.
     for round in 0..70 {
         for index in 0..3 {
             let partition = fixture.partition("a", index);

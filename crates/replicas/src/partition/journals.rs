@@ -1,7 +1,7 @@
-//! The threads that commit the journals of the log directories, one for each directory.
+//! The threads that commit the write-ahead logs (WALs), one per log directory.
 //!
-//! A thread writes what has gathered during its last sync, so that requests share a sync without waiting
-//! for a timer. Then it notifies the partitions, which wake their waiters.
+//! Each thread writes the entries that accumulated during its previous sync, so requests share a
+//! sync without waiting for a timer. It then notifies the partitions, which wake their waiters.
 
 use std::collections::HashMap;
 use std::io;
@@ -17,15 +17,15 @@ use parking_lot::Mutex;
 use super::Partition;
 use crate::replica_manager::DirectoryStates;
 
-/// The journals of a broker's directories.
+/// The WALs of a broker's log directories.
 #[derive(Debug)]
 pub(crate) struct Journals {
     members: Arc<Members>,
-    /// By directory; `None` where the directory could not be read.
+    /// Indexed by directory. `None` if the directory could not be read.
     committers: Vec<Option<Committer>>,
 }
 
-/// One directory's journal and its thread.
+/// One directory's WAL and its commit thread.
 #[derive(Debug)]
 struct Committer {
     journal: Arc<Journal>,
@@ -33,11 +33,11 @@ struct Committer {
     thread: Mutex<Option<JoinHandle<()>>>,
 }
 
-/// The partitions by their keys in journals.
+/// The partitions, by WAL key.
 #[derive(Debug, Default)]
 struct Members(Mutex<HashMap<LogKey, Weak<Partition>>>);
 
-/// The parts that a committing thread works with.
+/// The state of a commit thread.
 struct CommitThread {
     directory: usize,
     journal: Arc<Journal>,
@@ -48,7 +48,7 @@ struct CommitThread {
 }
 
 impl Journals {
-    /// Starts a thread for each directory's journal.
+    /// Starts a commit thread for each directory's WAL.
     pub(crate) fn start(
         journals: impl Iterator<Item = Option<Arc<Journal>>>,
         states: &Arc<DirectoryStates>,
@@ -78,17 +78,17 @@ impl Journals {
         Ok(Journals { members, committers })
     }
 
-    /// Has the threads notify a partition of its durable offsets.
+    /// Registers a partition to be notified of commits.
     pub(crate) fn join(&self, partition: &Arc<Partition>) {
         self.members.0.lock().insert(partition.journal_key(), Arc::downgrade(partition));
     }
 
-    /// Forgets a partition.
+    /// Unregisters a partition.
     pub(crate) fn leave(&self, partition: &Partition) {
         self.members.0.lock().remove(&partition.journal_key());
     }
 
-    /// The counts of each directory's journal, and the time that its commits took.
+    /// Returns each directory's WAL statistics and total commit time.
     pub(crate) fn stats(&self) -> impl Iterator<Item = (usize, JournalStats, Duration)> {
         let open = |(directory, committer): (usize, &Option<Committer>)| {
             let committer = committer.as_ref()?;
@@ -98,7 +98,8 @@ impl Journals {
         self.committers.iter().enumerate().filter_map(open)
     }
 
-    /// Ends a directory's thread and discards the journal's entries, once every log there is closed.
+    /// Stops a directory's commit thread and empties its WAL. Every log in the directory must be
+    /// closed first.
     pub(crate) fn close(&self, directory: usize) -> ottla_log::Result<()> {
         let Some(committer) = &self.committers[directory] else { return Ok(()) };
         committer.stop();
@@ -118,7 +119,7 @@ impl Committer {
         if let Some(thread) = self.thread.lock().take()
             && thread.join().is_err()
         {
-            tracing::error!("a journal's thread panicked");
+            tracing::error!("a write-ahead log thread panicked");
         }
     }
 }
@@ -160,11 +161,11 @@ impl CommitThread {
 
     fn member(&self, key: LogKey) -> Option<Arc<Partition>> {
         let partition = self.members.0.lock().get(&key).and_then(Weak::upgrade);
-        // A copy that moves to another directory has the same key in the journal there.
+        // A partition that moves to another directory has the same key in both WALs.
         partition.filter(|partition| partition.directory() == self.directory)
     }
 
-    /// Fails the partitions of a journal that can't be written.
+    /// Takes the partitions that rely on a failed WAL offline.
     fn fail(&self, error: &Error) {
         self.states.report(self.directory, error);
         let members: Vec<LogKey> = self.members.0.lock().keys().copied().collect();
@@ -181,8 +182,8 @@ impl CommitThread {
             directory,
             partitions = count,
             error,
-            "a journal failed: partitions with ottla.durability=fsync go offline; what they \
-             acknowledged is restored by the next start"
+            "a write-ahead log failed: partitions with ottla.durability=fsync are going \
+             offline; their acknowledged records will be restored at the next startup"
         );
     }
 }

@@ -1,9 +1,13 @@
-//! The role of this broker's replica, as the metadata has it, and the high watermark.
+//! The replica's role according to the metadata, and the high watermark.
 //!
-//! The high watermark is the smallest log end among the in-sync replicas. A leader that is alone in sync
-//! moves it with every append, or with `ottla.durability=fsync` once the records are on disk: so clients
-//! and coordinators never see a record that a crash can take back. A diskless partition's waits for the store as well. It
-//! stands still while fewer replicas than `min.insync.replicas` are in sync.
+//! The high watermark is the smallest log end offset among the in-sync replicas. If the leader is
+//! the only in-sync replica, it advances with every append. With `ottla.durability=fsync` it also
+//! waits until the records are on disk, so clients and coordinators never see a record that a crash
+//! could lose. For a diskless partition, it also waits until the records are in object storage.
+//!
+//! The high watermark does not advance while the ISR is smaller than `min.insync.replicas`. A
+//! replica that leaves the ISR in that state therefore still has every committed record, which is
+//! what makes it an eligible leader replica.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -21,13 +25,14 @@ use crate::cluster::Cluster;
 /// The metadata's view of one partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Assignment {
-    /// −1 without a leader.
+    /// The leader's broker ID, or -1 if there is no leader.
     pub leader: i32,
     pub leader_epoch: i32,
     pub partition_epoch: i32,
     pub replicas: Vec<i32>,
     pub isr: Vec<i32>,
-    /// True after an unclean election, and after any election of a diskless partition, until the leader has reported that it serves (KIP-704).
+    /// True after an unclean election, or any election for a diskless partition, until the leader
+    /// reports that it has recovered (KIP-704).
     pub is_recovering: bool,
 }
 
@@ -35,9 +40,11 @@ pub(crate) struct Assignment {
 #[derive(Debug)]
 pub(super) enum Role {
     Leader(Leading),
-    /// Is the leader since this time, and serves nothing until its log has all that the store has.
+    /// Elected at this monotonic time, but not serving until the log has been recovered from object
+    /// storage.
     TakingOver(Duration),
-    /// Is the leader by metadata that lags: another broker has taken the partition over in the store.
+    /// The leader according to stale metadata. A newer leader has fenced this broker in object
+    /// storage.
     Fenced,
     /// Copies the leader's log, or waits for a leader.
     Follower,
@@ -47,16 +54,17 @@ pub(super) enum Role {
 pub(super) struct Leadership {
     assignment: Assignment,
     pub(super) role: Role,
-    /// The leader epoch in which this broker began to lead, if it leads. Later ones are elections of the same leader.
+    /// The leader epoch in which this broker's current leadership began. Later epochs are
+    /// re-elections of the same leader.
     led_since: i32,
     /// The number of replicas that a reassignment is still adding.
     adding_count: usize,
 }
 
-/// The controller's decision on a proposed in-sync set.
+/// The controller's decision on a proposed ISR change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum InSyncDecision {
-    /// The set as it is now.
+    /// The current ISR.
     Current {
         isr: Vec<i32>,
         leader_epoch: i32,
@@ -77,12 +85,13 @@ impl Leadership {
         self.assignment.leader == broker_id
     }
 
-    /// True while the metadata names this broker as the leader, and its log may lack acknowledged records.
+    /// Returns true if the metadata names this broker as the leader but its log may be missing
+    /// acknowledged records.
     pub(super) fn is_withheld(&self) -> bool {
         matches!(self.role, Role::TakingOver(_) | Role::Fenced)
     }
 
-    /// True while another broker leads.
+    /// Returns true if another broker is the leader.
     pub(super) fn follows(&self, broker_id: i32) -> bool {
         self.assignment.leader >= 0 && self.assignment.leader != broker_id
     }
@@ -91,18 +100,19 @@ impl Leadership {
         self.assignment.leader_epoch
     }
 
-    /// True if this broker has led without a break since a leader epoch. Otherwise records of that epoch may be gone,
-    /// and others in their places.
+    /// Returns true if this broker has been the leader continuously since `leader_epoch`.
+    /// Otherwise, records from that epoch may have been truncated and replaced.
     pub(super) fn has_led_since(&self, leader_epoch: i32) -> bool {
         matches!(self.role, Role::Leader(_)) && self.led_since <= leader_epoch
     }
 
-    /// True when a broker is in the in-sync set.
+    /// Returns true if `replica` is in the ISR.
     pub(super) fn is_in_sync(&self, replica: i32) -> bool {
         self.assignment.isr.contains(&replica)
     }
 
-    /// The followers in sync, each with the start of its log. None unless this broker leads.
+    /// Returns the in-sync followers and their log start offsets. Empty unless this broker is the
+    /// leader.
     pub(super) fn followers_in_sync(&self, now: Duration) -> Vec<(i64, ReadableFollower)> {
         let Some(leading) = self.leading() else { return Vec::new() };
         let view = |replica: &i32| {
@@ -112,13 +122,13 @@ impl Leadership {
         self.assignment.isr.iter().filter_map(view).collect()
     }
 
-    /// True when other brokers have replicas.
+    /// Returns true if other brokers have replicas.
     pub(super) fn is_replicated(&self) -> bool {
         self.assignment.replicas.len() > 1
     }
 
-    /// True while the high watermark is behind the start of the leader epoch: a new leader does not know
-    /// yet which records are committed.
+    /// Returns true while the high watermark is below the start of the leader epoch, which means
+    /// that a new leader does not know yet which records are committed.
     pub(super) fn is_lagging(&self, high_watermark: i64) -> bool {
         let epoch_start = self.leading().and_then(|leading| leading.epoch_start);
         epoch_start.is_some_and(|start| start > high_watermark)
@@ -144,7 +154,7 @@ impl Leadership {
         }
     }
 
-    /// The leader's state, with the assignment that it is about.
+    /// Returns the leader state and the current assignment.
     fn leading_mut(&mut self) -> Option<(&mut Leading, &Assignment)> {
         match &mut self.role {
             Role::Leader(leading) => Some((leading, &self.assignment)),
@@ -154,8 +164,9 @@ impl Leadership {
 }
 
 impl State {
-    /// `min.insync.replicas`, or the number of replicas if that is less. Replicas that a reassignment is still adding do not
-    /// count: a partition with one replica would otherwise reject producers until its whole log is copied.
+    /// Returns `min.insync.replicas`, capped at the number of replicas. Replicas that a
+    /// reassignment is still adding are excluded, because a single-replica partition would
+    /// otherwise reject producers until its whole log had been copied.
     pub(super) fn min_isr(&self) -> usize {
         let Leadership { assignment, adding_count, .. } = &self.leadership;
         let replicas = assignment.replicas.len().saturating_sub(*adding_count).max(1);
@@ -166,7 +177,7 @@ impl State {
         self.leadership.assignment.isr.len()
     }
 
-    /// The size of the in-sync set with the replica that is about to join it.
+    /// Returns the size of the maximal ISR, which includes a replica that is about to join.
     pub(super) fn largest_isr_len(&self) -> usize {
         let joining = self.leadership.leading().and_then(Leading::joining);
         self.isr_len() + usize::from(joining.is_some())
@@ -176,7 +187,7 @@ impl State {
         self.leadership.is_leader(broker_id) && self.isr_len() < self.min_isr()
     }
 
-    /// True when one replica less in sync would refuse producers.
+    /// Returns true if losing one more in-sync replica would make the partition reject producers.
     pub(super) fn is_at_min_isr(&self, broker_id: i32) -> bool {
         self.leadership.is_leader(broker_id)
             && self.leadership.is_replicated()
@@ -189,7 +200,7 @@ impl State {
         if is_leader { Ok(log) } else { Err(ErrorCode::NotLeaderOrFollower) }
     }
 
-    /// The leader's log, also when its disk is full: to delete records frees room.
+    /// Returns the leader's log even if its disk is full, because deleting records frees space.
     pub(super) fn leader_log_to_delete(&mut self, broker_id: i32) -> Result<&mut Log, ErrorCode> {
         if self.log.as_ref().is_none_or(|log| !log.is_out_of_room()) {
             return self.leader_log(broker_id);
@@ -198,7 +209,8 @@ impl State {
         self.log.as_mut().filter(|_| is_leader).ok_or(ErrorCode::NotLeaderOrFollower)
     }
 
-    /// Raises the high watermark to the end that every in-sync replica has; returns it if it moved.
+    /// Advances the high watermark to the offset that all in-sync replicas have reached. Returns
+    /// the new value if it changed.
     pub(super) fn advance_high_watermark(
         &mut self,
         cluster: &Cluster,
@@ -207,7 +219,8 @@ impl State {
         let Some(log) = self.log.as_mut().filter(|_| has_enough) else { return Ok(None) };
         let Some(leading) = self.leadership.leading() else { return Ok(None) };
         let leader_end = log.log_end_offset();
-        // Else a follower that catches up under load would never reach the high watermark.
+        // Also wait for caught-up followers outside the ISR, or they would never reach the high
+        // watermark under load.
         let reached = leading.replicated_end(
             &self.leadership.assignment,
             log.durable_end().min(self.stored.acknowledged_end()),
@@ -224,10 +237,10 @@ impl State {
 }
 
 impl Partition {
-    /// Applies the metadata's assignment. One that is older than the known one is ignored.
+    /// Applies an assignment from the metadata. A stale assignment is ignored.
     ///
     /// # Errors
-    /// The log can't be written: the partition is offline then.
+    /// Fails if the log cannot be written, which takes the partition offline.
     pub(crate) fn assign(self: &Arc<Self>, assignment: Assignment) -> Result<(), ottla_log::Error> {
         let (advanced, waits_for_flush) = {
             let mut state = self.state.lock();
@@ -236,7 +249,8 @@ impl Partition {
                 return Ok(());
             }
             let is_new_epoch = assignment.leader_epoch > known.leader_epoch;
-            // Changes of the metadata come in batches: in an epoch that was skipped, another broker may have led.
+            // Metadata changes arrive in batches, so another broker may have been the leader in a
+            // skipped epoch.
             let is_unbroken = assignment.leader_epoch <= known.leader_epoch.saturating_add(1);
             let (leader, is_recovering) = (assignment.leader, assignment.is_recovering);
             let leads = leader == self.identity.broker_id;
@@ -271,7 +285,8 @@ impl Partition {
             let waits_for_flush = leads && state.log.as_ref().is_some_and(Log::waits_for_flush);
             (state.advance_high_watermark(&self.cluster)?, waits_for_flush)
         };
-        // Recovered records may be in the page cache alone: they can't be read before they are on disk.
+        // Recovered records may be only in the page cache, and are not readable until they are on
+        // disk.
         if waits_for_flush {
             self.request_flush();
         }
@@ -290,7 +305,8 @@ impl Partition {
         adding.iter().filter(|replica| assignment.replicas.contains(replica)).count()
     }
 
-    /// Begins a leader epoch. The whole log stays: what is above the high watermark may commit in this epoch.
+    /// Starts a leader epoch. The log is not truncated, because records above the high watermark
+    /// may be committed in this epoch.
     pub(super) fn begin_to_lead(&self, state: &mut State) -> Result<(), ottla_log::Error> {
         let epoch = state.leadership.leader_epoch();
         let epoch_start = state.log.as_ref().map(Log::log_end_offset);
@@ -307,8 +323,8 @@ impl Partition {
         Ok(())
     }
 
-    /// Has the controller told that the leader of an unclean election serves (KIP-704). Without a store there is nothing to
-    /// recover, and the next change of the in-sync set tells it.
+    /// Reports to the controller that the leader has recovered after an unclean election (KIP-704).
+    /// Without object storage there is nothing to recover, and the next ISR change reports it.
     pub(super) fn report_recovery(&self, state: &mut State) {
         if let Some((leading, assignment)) = state.leadership.leading_mut()
             && assignment.is_recovering
@@ -319,7 +335,7 @@ impl Partition {
         }
     }
 
-    /// The leader and its epoch.
+    /// Returns the leader's ID and the leader epoch.
     #[must_use]
     pub fn leader(&self) -> (i32, i32) {
         let state = self.state.lock();
@@ -327,13 +343,14 @@ impl Partition {
         (leader, leader_epoch)
     }
 
-    /// True when this broker leads.
+    /// Returns true if this broker is the leader.
     #[must_use]
     pub fn is_leader(&self) -> bool {
         self.leader().0 == self.identity.broker_id
     }
 
-    /// Notes a follower's progress from its fetch. One that has caught up is proposed for the in-sync set.
+    /// Updates a follower's progress from its fetch, and proposes adding it to the ISR if it has
+    /// caught up.
     pub(super) fn follower_fetched(
         &self,
         state: &mut State,
@@ -346,7 +363,8 @@ impl Partition {
         let offsets = state.log()?.offsets();
         if let Some((leading, assignment)) = state.leadership.leading_mut() {
             leading.fetched(fetch, offsets.log_end, self.cluster.now());
-            // As the next leader it would bring back records that were deleted while it was offline.
+            // Otherwise, if it became the leader, the follower would bring back records that were
+            // deleted while it was offline.
             let has_deleted = log_start >= offsets.log_start;
             if !assignment.isr.contains(&replica)
                 && has_deleted
@@ -370,8 +388,9 @@ impl Partition {
         Ok(())
     }
 
-    /// The smallest log start offset among the replicas that are alive (KIP-107) or may lead next; −1 while one of them has
-    /// not fetched from this leader. Records that are deleted for all of them do not come back with another leader.
+    /// Returns the smallest log start offset among the replicas that are alive (KIP-107) or
+    /// eligible to lead, or -1 if any of them has not fetched from this leader. Records below it
+    /// cannot reappear after a leader change.
     pub(super) fn smallest_log_start(&self, state: &State) -> i64 {
         let own = state.log.as_ref().map_or(-1, Log::log_start_offset);
         let Some(leading) = state.leadership.leading() else { return own };
@@ -392,14 +411,14 @@ impl Partition {
         replicas.iter().filter(counts).map(log_start).fold(own, i64::min)
     }
 
-    /// Wakes the deletions that no replica holds back any more.
+    /// Wakes the DeleteRecords requests that all replicas have applied.
     pub(super) fn wake_deletions(&self, state: &State) {
         if !self.waiters.is_empty() {
             self.waiters.deleted(self.smallest_log_start(state));
         }
     }
 
-    /// Has the followers fetch at once.
+    /// Prompts the followers to fetch immediately.
     pub(super) fn call_followers(&self, state: &State) {
         if state.leadership.is_replicated() {
             let now = self.cluster.now();
@@ -408,8 +427,8 @@ impl Partition {
         }
     }
 
-    /// Has deletions compare the replicas again, since brokers have come or gone. The partition is not locked: a disk that
-    /// hangs would hold up all metadata.
+    /// Makes pending DeleteRecords requests recheck the replicas after brokers have joined or left.
+    /// This does not lock the partition, because a hung disk would then block all metadata updates.
     pub(crate) fn brokers_changed(&self) {
         self.waiters.deleted(i64::MAX);
     }
@@ -421,12 +440,12 @@ impl Partition {
         }
     }
 
-    /// Proposes to remove the followers that have lagged for too long from the in-sync set. Returns false if the partition
-    /// was busy until `deadline`.
+    /// Proposes removing lagging followers from the ISR. Returns false if the partition could not
+    /// be locked by `deadline`.
     pub(crate) fn shrink_in_sync_set(&self, deadline: Instant) -> bool {
         let Some(mut state) = self.state.try_lock_until(deadline) else { return false };
         self.propose_shrinking(&mut state);
-        // The controller refuses the report of a broker that is fenced.
+        // Retry the report, which the controller rejects while the broker is fenced.
         self.report_recovery(&mut state);
         true
     }
@@ -439,19 +458,19 @@ impl Partition {
         let lagging = leading.propose_leaving(assignment, leader_end, now, lag_max, own_epoch);
         if !lagging.is_empty() {
             let (topic, index) = (&self.identity.topic, self.identity.index);
-            tracing::info!(%topic, partition = index, brokers = ?lagging, "followers lag: removing them from the in-sync set");
+            tracing::info!(%topic, partition = index, brokers = ?lagging, "removing lagging followers from the ISR");
             self.cluster.propose((self.identity.topic_id, index));
         }
     }
 
-    /// The change of the in-sync set that the controller has not decided yet.
+    /// Returns the pending ISR change, if any.
     #[must_use]
     pub fn in_sync_proposal(&self) -> Option<InSyncProposal> {
         self.state.lock().leadership.leading()?.proposal().cloned()
     }
 
-    /// Takes the controller's decision on a proposal over, unless the metadata has settled it already. Returns true if
-    /// it has to be sent again.
+    /// Applies the controller's decision on a proposal, unless a metadata update has already
+    /// resolved it. Returns true if the proposal must be resent.
     pub fn in_sync_decided(&self, proposal: &InSyncProposal, decision: InSyncDecision) -> bool {
         let mut state = self.state.lock();
         let Some((leading, _)) = state.leadership.leading_mut() else { return false };
@@ -478,7 +497,7 @@ impl Partition {
             ) => {
                 leading.withdraw(proposal);
             }
-            // The metadata here is old. The larger set counts until it comes.
+            // The local metadata is stale. Keep using the maximal ISR until the update arrives.
             InSyncDecision::Refused(
                 ErrorCode::FencedLeaderEpoch
                 | ErrorCode::InvalidUpdateVersion
@@ -499,13 +518,13 @@ impl Partition {
         false
     }
 
-    /// True when a broker is a follower of the partition.
+    /// Returns true if `replica` is a follower of the partition.
     pub(super) fn is_replica(state: &State, replica: i32) -> bool {
         let assignment = &state.leadership.assignment;
         replica != assignment.leader && assignment.replicas.contains(&replica)
     }
 
-    /// The log, while another broker leads in this epoch.
+    /// Returns the log if this replica is a follower in `leader_epoch`.
     pub(super) fn follower_log(state: &mut State, leader_epoch: i32) -> Option<&mut Log> {
         let follows = matches!(state.leadership.role, Role::Follower)
             && state.leadership.leader_epoch() == leader_epoch;

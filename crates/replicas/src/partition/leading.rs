@@ -1,7 +1,15 @@
-//! Pure. The leader's role in a partition: the progress of its followers, and changes of the in-sync set (ISR).
+//! The leader's state for a partition: follower progress and changes to the in-sync replica set
+//! (ISR). This module performs no I/O.
 //!
-//! The leader proposes a change of the set and the controller decides (KIP-497). Until the decision is known the
-//! larger set counts: a newcomer holds the high watermark back at once, and a replica that is to leave still does.
+//! The leader proposes an ISR change, and the controller decides (KIP-497). Only one proposal is
+//! pending at a time. Until the outcome is known, the high watermark is computed over the union of
+//! the old and new sets: a joining replica is included immediately, and a leaving replica is still
+//! included. Whichever set the controller ends up with, every member therefore has all committed
+//! records.
+//!
+//! A proposal carries the leader epoch, the partition epoch and each member's broker epoch. The
+//! controller can thus reject a proposal that is stale or that adds a replica which has since
+//! restarted.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,7 +21,7 @@ use super::leadership::Assignment;
 pub(super) struct Follower {
     pub log_end: i64,
     pub log_start: i64,
-    /// Broker epoch that it fetches with; −1 where it names none.
+    /// The broker epoch in the follower's fetch, or -1 if it sent none.
     pub broker_epoch: i64,
     fetched_at: Duration,
     caught_up_at: Option<Duration>,
@@ -22,14 +30,14 @@ pub(super) struct Follower {
 }
 
 impl Follower {
-    /// True when the follower had all records within the last `lag_max`.
+    /// Returns true if the follower was fully caught up within the last `lag_max`.
     pub(super) fn is_caught_up(&self, leader_end: i64, now: Duration, lag_max: Duration) -> bool {
         self.log_end >= leader_end
             || self.caught_up_at.is_some_and(|at| now.saturating_sub(at) <= lag_max)
     }
 }
 
-/// A follower's fetch: its log ends where it fetches from.
+/// A follower's fetch. The fetch offset is the follower's log end offset.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct FollowerFetch {
     pub replica: i32,
@@ -38,22 +46,22 @@ pub(super) struct FollowerFetch {
     pub log_start: i64,
 }
 
-/// A change of a partition's in-sync set, for the controller to decide.
+/// An ISR change proposed to the controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InSyncProposal {
     pub leader_epoch: i32,
     pub partition_epoch: i32,
-    /// The brokers of the new set, with the epochs that they fetched with; −1 where it is not known.
+    /// The members of the new ISR and the broker epochs from their fetches (-1 if unknown).
     pub brokers: Vec<(i32, i64)>,
     joining: Option<i32>,
 }
 
-/// State of a leader, from the beginning of its epoch.
+/// The leader's state for one leader epoch.
 #[derive(Debug)]
 pub(super) struct Leading {
-    /// Log end offset at the beginning; `None` without a log.
+    /// Log end offset at the start of the epoch, or `None` if there is no log.
     pub epoch_start: Option<i64>,
-    /// Followers in sync count as caught up at this time.
+    /// Start time of the epoch, at which in-sync followers are assumed to be caught up.
     began: Duration,
     followers: BTreeMap<i32, Follower>,
     proposal: Option<InSyncProposal>,
@@ -64,27 +72,28 @@ impl Leading {
         Self { epoch_start, began, followers: BTreeMap::new(), proposal: None }
     }
 
-    /// Takes over a change of the metadata within the leader epoch. It settles an open proposal, unless it is older
-    /// than that.
+    /// Applies a metadata change within the leader epoch. A newer partition epoch resolves the
+    /// pending proposal.
     pub(super) fn reassigned(&mut self, assignment: &Assignment) {
         self.followers.retain(|replica, _| assignment.replicas.contains(replica));
         self.proposal.take_if(|open| open.partition_epoch < assignment.partition_epoch);
     }
 
-    /// A follower, once it has fetched.
+    /// Returns a follower's state, or `None` if it has not fetched yet.
     pub(super) fn follower(&self, replica: i32) -> Option<&Follower> {
         self.followers.get(&replica)
     }
 
-    /// Start and end of a follower's log, and the time since it last had all records.
+    /// Returns a follower's log start and end offsets and the time since it was last caught up.
     pub(super) fn progress(&self, replica: i32, now: Duration) -> Option<(i64, i64, Duration)> {
         let follower = self.followers.get(&replica)?;
         let caught_up_at = follower.caught_up_at.unwrap_or(self.began);
         Some((follower.log_start, follower.log_end, now.saturating_sub(caught_up_at)))
     }
 
-    /// Notes a fetch. A follower is caught up when it has all records, or all that there were at its previous fetch:
-    /// under load it never has the newest one.
+    /// Records a fetch. A follower is caught up if it has reached the leader's log end offset,
+    /// either now or as of its previous fetch. The second rule is needed because a follower never
+    /// has the newest record under load.
     pub(super) fn fetched(&mut self, fetch: FollowerFetch, leader_end: i64, now: Duration) {
         let known = self.followers.get(&fetch.replica);
         let caught_up_at = match known {
@@ -105,8 +114,8 @@ impl Leading {
         self.followers.insert(fetch.replica, follower);
     }
 
-    /// The end that every replica has that counts: those in sync, and those that `is_joining` says are about to be.
-    /// `None` while one in sync has not fetched.
+    /// Returns the smallest log end offset among the in-sync replicas and the replicas accepted by
+    /// `is_joining`. Returns `None` if an in-sync follower has not fetched yet.
     pub(super) fn replicated_end(
         &self,
         assignment: &Assignment,
@@ -130,7 +139,7 @@ impl Leading {
         Some(reached)
     }
 
-    /// The replica that an open proposal adds.
+    /// Returns the replica that the pending proposal adds.
     pub(super) fn joining(&self) -> Option<i32> {
         self.proposal.as_ref().and_then(|proposal| proposal.joining)
     }
@@ -139,13 +148,13 @@ impl Leading {
         self.proposal.as_ref()
     }
 
-    /// Withdraws a proposal; false if it is not the open one.
+    /// Withdraws a proposal. Returns false if it is not the pending proposal.
     pub(super) fn withdraw(&mut self, proposal: &InSyncProposal) -> bool {
         self.proposal.take_if(|open| open == proposal).is_some()
     }
 
-    /// Proposes to add a follower that has reached the high watermark and the start of this leader epoch: before that it
-    /// might still have to truncate.
+    /// Proposes adding a follower that has reached both the high watermark and the start of this
+    /// leader epoch. Until then, it might still have to truncate.
     pub(super) fn propose_joining(
         &mut self,
         assignment: &Assignment,
@@ -164,7 +173,8 @@ impl Leading {
         true
     }
 
-    /// Proposes to remove the followers that were not caught up within the last `lag_max`. Returns them.
+    /// Proposes removing the followers that have not been caught up within the last `lag_max`, and
+    /// returns them.
     pub(super) fn propose_leaving(
         &mut self,
         assignment: &Assignment,
@@ -191,7 +201,8 @@ impl Leading {
         lagging
     }
 
-    /// Proposes the set as it is; false if a proposal is open. Every proposal says that the leader has recovered.
+    /// Proposes an unchanged ISR, which like every proposal reports that the leader has recovered.
+    /// Returns false if another proposal is pending.
     pub(super) fn propose_same(&mut self, assignment: &Assignment, own_epoch: i64) -> bool {
         let is_free = self.proposal.is_none();
         if is_free {
@@ -242,7 +253,7 @@ mod tests {
         Duration::from_secs(seconds)
     }
 
-    /// A fetch of broker `replica` from `log_end`, when the leader's log ends at `leader_end`.
+    /// Simulates a fetch by `replica` at `log_end` while the leader's log ends at `leader_end`.
     fn fetch(leading: &mut Leading, replica: i32, log_end: i64, leader_end: i64, now: Duration) {
         let fetch = FollowerFetch { replica, broker_epoch: 9, log_end, log_start: 0 };
         leading.fetched(fetch, leader_end, now);
@@ -301,7 +312,8 @@ mod tests {
         fetch(&mut leading, 2, 100, 100, at(1));
         let idle = leading.propose_leaving(&all, 100, at(1000), LAG_MAX, 5);
         assert!(idle.is_empty(), "it has everything");
-        // Each fetch brings what the leader had at the one before: that is in sync.
+        // A follower stays in sync if each fetch reaches the leader's log end offset as of the
+        // previous fetch.
         for second in 2..100 {
             let end = 100 * second;
             fetch(&mut leading, 2, end - 100, end, at(second as u64));

@@ -1,22 +1,26 @@
-//! One partition with a replica here: its log, its leadership, and the progress of its replicas.
+//! A partition hosted on this broker: its log, its leadership, and the progress of its replicas.
 //!
-//! The log is behind one mutex, held for the time of an append or an index look-up and never across
-//! an await; records are checked before the lock is taken and read after it is released.
+//! The log is guarded by one mutex, which is held for an append or an index lookup and never across
+//! an await. Records are validated before the lock is acquired and read after it is released.
 //!
 //! # Layout
 //! - [`state`]: the partition and its state
 //! - [`append`]: appends as the leader
-//! - [`read`]: reads of consumers and followers; [`consumers`]: followers that consumers may read from
-//! - [`offsets`]: look-ups by time and epoch, DeleteRecords
-//! - [`tiering`]: both with records in remote storage
-//! - [`stored`]: the duties of a leader towards the store, and its wait for it; [`diskless`]: their effects
-//! - [`leadership`]: the role of this replica, the high watermark; [`leading`]: followers and the in-sync set
-//! - [`following`]: copies the records of another leader
-//! - [`future`]: the copy that grows while the partition moves to another directory
-//! - [`flush`]: the thread that syncs logs; [`journals`]: the threads behind `ottla.durability=fsync`
-//! - [`cleaning`]: one compaction at a time
-//! - [`settings`]: the configuration of a topic's partitions
-//! - [`counters`]: counters for metrics; [`traffic`]: their recent growth
+//! - [`read`]: fetches by consumers and followers
+//! - [`consumers`]: followers that consumers can fetch from
+//! - [`offsets`]: lookups by timestamp and epoch, and DeleteRecords
+//! - [`tiering`]: fetches and lookups in remote storage
+//! - [`stored`]: decides when a leader must recover from, or wait for, object storage
+//! - [`diskless`]: applies those decisions to the partition
+//! - [`leadership`]: the replica's role and the high watermark
+//! - [`leading`]: follower progress and the ISR
+//! - [`following`]: replication from the leader
+//! - [`future`]: the future log during a move to another directory
+//! - [`flush`]: the flush thread
+//! - [`journals`]: the write-ahead log threads for `ottla.durability=fsync`
+//! - [`cleaning`]: the compaction lock
+//! - [`settings`]: topic configuration
+//! - [`counters`], [`traffic`]: cumulative counters and recent rates
 mod append;
 mod cleaning;
 mod consumers;

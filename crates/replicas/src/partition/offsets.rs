@@ -1,4 +1,4 @@
-//! Look-ups by time and epoch, and DeleteRecords.
+//! Offset lookups by timestamp and leader epoch, and DeleteRecords.
 
 use ottla_log::{ActiveProducer, AppendError, EpochEnd, Isolation, Log, TimestampOffset};
 use ottla_wire::ErrorCode;
@@ -17,17 +17,17 @@ pub mod timestamp {
     pub const EARLIEST_LOCAL: i64 = -4;
     /// The end of the records in remote storage (KIP-1005).
     pub const LATEST_TIERED: i64 = -5;
-    /// The start of the records that remote storage lacks (KIP-1023).
+    /// The first offset that has not been copied to remote storage (KIP-1023).
     pub const EARLIEST_PENDING_UPLOAD: i64 = -6;
 }
 
-/// A look-up of an offset by time.
+/// An offset lookup by timestamp.
 #[derive(Clone, Copy, Debug)]
 pub struct OffsetQuery {
     /// A timestamp, or one of [`timestamp`].
     pub timestamp: i64,
     pub current_leader_epoch: Option<i32>,
-    /// The isolation of a client; `None` for followers and debuggers.
+    /// The client's isolation level, or `None` for followers and debugging clients.
     pub isolation: Option<Isolation>,
     pub only_from_leader: bool,
 }
@@ -40,12 +40,13 @@ pub struct Deletion {
 }
 
 impl Partition {
-    /// Finds an offset by time, among the local records. `None` when no record is late enough.
+    /// Looks up an offset by timestamp in the local log. Returns `None` if all records are older.
     ///
     /// # Errors
-    /// Epoch and leadership errors, `OFFSET_NOT_AVAILABLE` while a new leader does not know yet which
-    /// records are committed or remote, `INVALID_RECORD` where a record exceeds `max.decompressed.message.bytes`,
-    /// `KAFKA_STORAGE_ERROR`.
+    /// - Epoch and leadership errors, or `KAFKA_STORAGE_ERROR`.
+    /// - `OFFSET_NOT_AVAILABLE` if a new leader does not know yet which records are committed or
+    ///   tiered.
+    /// - `INVALID_RECORD` if a record exceeds `max.decompressed.message.bytes`.
     pub fn offset_for(&self, query: &OffsetQuery) -> Result<Option<TimestampOffset>, ErrorCode> {
         self.answer(query, |log| match query.timestamp {
             timestamp::MAX => log.max_timestamp_offset(),
@@ -53,7 +54,7 @@ impl Partition {
         })
     }
 
-    /// Answers a query; `search` finds the record for one by time.
+    /// Resolves a query, calling `search` if it requires a search by timestamp.
     pub(super) fn answer(
         &self,
         query: &OffsetQuery,
@@ -112,10 +113,10 @@ impl Partition {
         }
     }
 
-    /// The end offset of a leader epoch; `None` for an epoch that the log does not know.
+    /// Returns the end offset of a leader epoch, or `None` if the epoch is unknown.
     ///
     /// # Errors
-    /// Epoch and leadership errors, `KAFKA_STORAGE_ERROR`.
+    /// Returns an epoch or leadership error, or `KAFKA_STORAGE_ERROR`.
     pub fn epoch_end(
         &self,
         current_leader_epoch: Option<i32>,
@@ -126,14 +127,14 @@ impl Partition {
         Ok(log.end_offset_for_epoch(leader_epoch))
     }
 
-    /// Raises the log start offset; −1 means the high watermark.
+    /// Advances the log start offset to `offset`, where -1 means the high watermark.
     ///
     /// # Errors
-    /// `POLICY_VIOLATION` where records are compacted and not deleted, `OFFSET_OUT_OF_RANGE`, leadership
-    /// errors, `KAFKA_STORAGE_ERROR`.
+    /// Returns `POLICY_VIOLATION` if the cleanup policy is only `compact`. Can also return
+    /// `OFFSET_OUT_OF_RANGE`, a leadership error or `KAFKA_STORAGE_ERROR`.
     pub fn delete_records(&self, offset: i64) -> Result<Deletion, ErrorCode> {
         let mut state = self.state.lock();
-        // KIP-1161: records may be deleted by hand where the policy says neither.
+        // DeleteRecords is allowed if the cleanup policy is empty (KIP-1161).
         let policy = state.settings.log.cleanup_policy;
         let log = state.leader_log_to_delete(self.identity.broker_id)?;
         if policy.compact && !policy.delete {
@@ -160,21 +161,22 @@ impl Partition {
         Ok(Deletion { requested, low_watermark })
     }
 
-    /// The smallest log start offset among the replicas that are alive or may lead next; −1 while one of them has not
-    /// fetched from this leader.
+    /// Returns the smallest log start offset among the replicas that are alive or eligible to lead,
+    /// or -1 if any of them has not fetched from this leader.
     ///
     /// # Errors
-    /// Leadership errors, `KAFKA_STORAGE_ERROR`.
+    /// Returns a leadership error or `KAFKA_STORAGE_ERROR`.
     pub fn low_watermark(&self) -> Result<i64, ErrorCode> {
         let mut state = self.state.lock();
         state.leader_log_to_delete(self.identity.broker_id)?;
         Ok(self.smallest_log_start(&state))
     }
 
-    /// The producers that the log remembers.
+    /// Returns the producers that have state in the log.
     ///
     /// # Errors
-    /// `NOT_LEADER_OR_FOLLOWER` when deleted and during a take-over, `KAFKA_STORAGE_ERROR`.
+    /// Returns `NOT_LEADER_OR_FOLLOWER` after deletion or during a failover, or
+    /// `KAFKA_STORAGE_ERROR`.
     pub fn active_producers(&self) -> Result<Vec<ActiveProducer>, ErrorCode> {
         let state = self.state.lock();
         Ok(state.readable_log(None, false, self.identity.broker_id)?.active_producers())

@@ -1,4 +1,4 @@
-//! Fetches records.
+//! Serves fetches from the local log.
 
 use ottla_log::{
     AbortedTransaction, EpochEnd, FileSlice, Isolation, LogRead, Offsets, ReadError, ReadOptions,
@@ -28,12 +28,12 @@ impl PartitionRequest {
     }
 }
 
-/// The limits that the partitions of one fetch request share, and the rest of each.
+/// The parameters and remaining limits shared by all partitions in a fetch request.
 #[derive(Clone, Copy, Debug)]
 pub struct Fetch {
     /// The follower that fetches; `None` for a consumer.
     pub replica: Option<i32>,
-    /// Epoch of the follower's registration; −1 when it names none.
+    /// The follower's broker epoch, or -1 if it sent none.
     pub replica_epoch: i64,
     /// Consumers before version 11, and followers, read from the leader only.
     pub only_from_leader: bool,
@@ -66,13 +66,13 @@ pub struct Fetched {
 }
 
 impl Fetched {
-    /// Bytes of records.
+    /// Returns the size of the records in bytes.
     #[must_use]
     pub fn len(&self) -> usize {
         self.slice.as_ref().map_or(0, FileSlice::len)
     }
 
-    /// True without records.
+    /// Returns true if there are no records.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
@@ -80,11 +80,12 @@ impl Fetched {
 }
 
 impl Partition {
-    /// Finds the local records that a fetch asks for. The slice is read without the partition's lock.
+    /// Locates the local records for a fetch. The slice can be read without the partition's lock.
     ///
     /// # Errors
-    /// `FENCED_LEADER_EPOCH`, `UNKNOWN_LEADER_EPOCH`, `NOT_LEADER_OR_FOLLOWER`,
-    /// `OFFSET_OUT_OF_RANGE`, `KAFKA_STORAGE_ERROR`, or `OFFSET_MOVED_TO_TIERED_STORAGE` before the local log start.
+    /// Returns `FENCED_LEADER_EPOCH`, `UNKNOWN_LEADER_EPOCH`, `NOT_LEADER_OR_FOLLOWER`,
+    /// `OFFSET_OUT_OF_RANGE` or `KAFKA_STORAGE_ERROR`. An offset that exists only in remote storage
+    /// returns `OFFSET_MOVED_TO_TIERED_STORAGE`.
     pub fn fetch(&self, request: &PartitionRequest, fetch: &Fetch) -> Result<Fetched, ErrorCode> {
         let mut state = self.state.lock();
         state.readable_log(
@@ -95,7 +96,7 @@ impl Partition {
         if let Some(replica) = fetch.replica
             && !Self::is_replica(&state, replica)
         {
-            // A follower that fetches before the metadata names it tries again.
+            // Return a retriable error to a follower that is not in the local metadata yet.
             return Err(match request.current_leader_epoch {
                 Some(_) => ErrorCode::UnknownLeaderEpoch,
                 None => ErrorCode::NotLeaderOrFollower,
@@ -136,10 +137,10 @@ impl Partition {
         self.cluster.throttles.leader.wait(topic, index, now).is_some()
     }
 
-    /// The first offset that a fetch of this isolation can't read yet.
+    /// Returns the first offset that is not yet readable under `isolation`.
     ///
     /// # Errors
-    /// As [`Partition::log_offsets`].
+    /// The same as for [`Partition::log_offsets`].
     pub fn readable_end(&self, isolation: Isolation) -> Result<i64, ErrorCode> {
         let offsets = self.log_offsets()?;
         Ok(match isolation {

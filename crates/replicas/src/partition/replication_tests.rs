@@ -1,4 +1,4 @@
-//! Rules of replication: who counts for the high watermark, and who may be in sync.
+//! Tests of which replicas determine the high watermark and which may join the ISR.
 
 use std::ops::Range;
 use std::sync::{Arc, mpsc};
@@ -18,7 +18,8 @@ use crate::waiters::{Until, Waiter};
 
 const FOLLOWER: i32 = 2;
 
-/// More than `replica.lag.time.max.ms`: before that, a follower that was just caught up counts in any case.
+/// Longer than `replica.lag.time.max.ms`, during which a recently caught-up follower still holds
+/// back the high watermark.
 const LONG: Duration = Duration::from_secs(60);
 
 /// A partition that this broker leads, with these replicas in sync.
@@ -48,12 +49,12 @@ fn in_sync_set(topic_id: Uuid, isr: &[i32]) -> MetadataRecord {
     MetadataRecord::PartitionChange(record)
 }
 
-/// Answers the follower's fetch from `end`, in the present leader epoch.
+/// Handles a follower fetch at `end` in the current leader epoch.
 fn fetch(partition: &Partition, end: i64, broker_epoch: i64) -> LeaderAnswer {
     fetch_in(partition, 0..end, broker_epoch)
 }
 
-/// As [`fetch`], of a follower whose log has these offsets.
+/// Like [`fetch`], for a follower whose log covers the range `log`.
 fn fetch_in(partition: &Partition, log: Range<i64>, broker_epoch: i64) -> LeaderAnswer {
     let (_, leader_epoch) = partition.leader();
     let request = PartitionRequest {
@@ -134,7 +135,7 @@ async fn fenced_brokers_copy_and_are_not_in_sync() {
     assert!(partition.in_sync_proposal().is_some());
 }
 
-/// A partition with a proposal to take the follower in, which has one record.
+/// Creates a partition with one record and a pending proposal to add the follower to the ISR.
 fn proposing(fixture: &mut Fixture) -> (Uuid, Arc<Partition>, InSyncProposal) {
     let (id, partition) = leader(fixture, "1", &[BROKER]);
     fixture.apply([registered(7, false)]);
@@ -173,7 +174,7 @@ async fn late_metadata_does_not_replace_a_newer_decision() {
     assert_eq!(high_watermark(&partition), 2);
 }
 
-/// The task that answers a producer may run after the metadata has taken the leadership away.
+/// The task that responds to a producer may run after the broker has lost leadership.
 #[tokio::test]
 async fn records_that_were_committed_are_acknowledged_by_a_former_leader() {
     let mut fixture = Fixture::new();
@@ -194,7 +195,7 @@ async fn records_that_were_committed_are_acknowledged_by_a_former_leader() {
     assert_eq!(partition.is_acknowledged(&uncommitted, -1), refused);
 }
 
-/// The next leader has copied them, and its followers soon have, too.
+/// The new leader has replicated the records, and its followers soon will.
 #[tokio::test]
 async fn records_that_the_next_leader_commits_are_acknowledged_by_the_former_one() {
     let mut fixture = Fixture::new();
@@ -231,12 +232,13 @@ async fn deletions_wait_for_every_live_follower_and_for_no_other() {
     fixture.apply([registered(7, true), in_sync_set(id, &[BROKER])]);
     waiter.woken().await;
     assert_eq!(partition.low_watermark(), Ok(2), "the follower is down");
-    // Its next process may have lost its log.
+    // After a restart, the follower may have lost its log.
     fixture.apply([registered(9, false)]);
     assert_eq!(partition.low_watermark(), Ok(-1));
 }
 
-/// It leads without an operator's word if the leader ends now, and would bring the records back.
+/// An eligible replica is elected automatically if the leader fails, and would bring the records
+/// back.
 #[tokio::test]
 async fn deletions_wait_for_eligible_replicas_that_are_down() {
     let mut fixture = Fixture::new();
@@ -278,7 +280,7 @@ async fn replica_joins_once_it_lacks_the_deleted_records_too() {
     assert!(partition.in_sync_proposal().is_some());
 }
 
-/// A disk that stalls keeps its partition locked: `acks=all` of other partitions must not wait for it.
+/// A stalled disk keeps its partition locked, which must not delay `acks=all` on other partitions.
 #[tokio::test]
 async fn lagging_followers_are_found_while_another_partition_is_busy() {
     let mut fixture = Fixture::new();

@@ -1,6 +1,7 @@
-//! The configuration of a topic's partitions.
+//! Resolves the configuration of a topic's partitions.
 //!
-//! A topic's own values win over the broker's, by the key table of `ottla_metadata::config`.
+//! Topic settings override broker settings, as defined by the settings table in
+//! `ottla_metadata::config`.
 
 use std::sync::Arc;
 
@@ -13,7 +14,7 @@ use ottla_metadata::config::{BrokerValues, Layers, Values, broker, resolve, topi
 use ottla_remote_log::METADATA_TOPIC;
 use ottla_wire::Uuid;
 
-/// Kafka's internal topics, which stay on the disk whatever their settings say.
+/// Kafka's internal topics, which are never tiered regardless of their settings.
 const NEVER_TIERED: [&str; 4] =
     ["__consumer_offsets", "__transaction_state", "__share_group_state", METADATA_TOPIC];
 
@@ -31,7 +32,7 @@ impl Default for TopicSettings {
     }
 }
 
-/// The settings of a topic for tiered storage.
+/// A topic's tiered storage settings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct TopicTiering {
     /// `None` unless the topic is tiered.
@@ -40,7 +41,7 @@ pub(crate) struct TopicTiering {
     pub deletes_on_disable: bool,
 }
 
-/// The settings of a topic for snapshots and the journal in the store.
+/// A topic's snapshot and diskless settings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct StoreKeys {
     pub gets_snapshots: bool,
@@ -48,7 +49,7 @@ pub(crate) struct StoreKeys {
     pub is_diskless: bool,
 }
 
-/// The sources of a broker's values: its properties file, and the metadata.
+/// Resolves settings from the broker's properties file and the cluster metadata.
 #[derive(Clone, Debug)]
 pub struct SettingsSource {
     pub broker_id: i32,
@@ -56,7 +57,7 @@ pub struct SettingsSource {
     pub file: Arc<Values>,
 }
 
-/// This broker's replica of a partition, as the metadata has it.
+/// This broker's replica of a partition, according to the metadata.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct KnownReplica {
     pub topic_id: Uuid,
@@ -64,7 +65,7 @@ pub(crate) struct KnownReplica {
 }
 
 impl SettingsSource {
-    /// This broker's replica, as the metadata has it.
+    /// Looks up this broker's replica in the metadata.
     pub(crate) fn known_replica(
         &self,
         image: &MetadataImage,
@@ -75,7 +76,7 @@ impl SettingsSource {
         Some(KnownReplica { topic_id: topic.id, directory })
     }
 
-    /// The settings in force for a topic.
+    /// Returns a topic's effective settings.
     #[must_use]
     pub fn topic(&self, image: &MetadataImage, topic: &str) -> TopicSettings {
         let own = image.configs.topic(topic).map(Arc::as_ref);
@@ -83,16 +84,17 @@ impl SettingsSource {
         InForce { own, layers: values.layers() }.settings()
     }
 
-    /// The settings in force for a topic's records in remote storage.
+    /// Returns a topic's effective tiered storage settings.
     pub(crate) fn tiering(&self, image: &MetadataImage, topic: &str) -> TopicTiering {
-        // No key of a broker turns tiering on for its topics.
+        // Tiering can be enabled only by a topic setting, not by a broker default.
         let own = image.configs.topic(topic).filter(|_| !NEVER_TIERED.contains(&topic));
         let Some(own) = own else { return TopicTiering::default() };
         let values = self.values(image);
         InForce { own: Some(own.as_ref()), layers: values.layers() }.tiering()
     }
 
-    /// The settings in force for a topic's snapshots and journal, on a broker that has a store or not.
+    /// Returns a topic's effective snapshot and diskless settings. `has_store` is true if the
+    /// broker uses object storage.
     pub(crate) fn store_keys(
         &self,
         image: &MetadataImage,
@@ -106,7 +108,7 @@ impl SettingsSource {
         }
     }
 
-    /// The broker's own values.
+    /// Returns the broker's effective settings.
     #[must_use]
     pub(crate) fn values(&self, image: &MetadataImage) -> BrokerValues {
         BrokerValues::new(Arc::clone(&self.file), self.broker_id, image)
@@ -176,7 +178,8 @@ impl InForce<'_> {
 
     fn parsed<Number: std::str::FromStr>(&self, name: &str) -> Number {
         self.text(name).parse().ok().unwrap_or_else(|| {
-            // Values are checked before they are stored; a metadata log from elsewhere may differ.
+            // Values are validated before they are stored, but the metadata log may have been
+            // written elsewhere.
             tracing::warn!(key = name, "invalid topic configuration ignored, default used");
             let entry = topic::find(name).expect("the names above are in the table");
             let default = entry.key.default.and_then(|default| default.parse().ok());
@@ -300,7 +303,7 @@ mod tests {
         assert_eq!(InForce { own: None, layers }.tiering(), TopicTiering::default());
     }
 
-    /// Every key that a partition uses, with another value than its default.
+    /// Every setting that a partition uses, with a non-default value.
     const OTHERS: [(&str, &str); 25] = [
         ("cleanup.policy", "compact"),
         ("compression.type", "gzip"),
@@ -329,8 +332,8 @@ mod tests {
         ("segment.ms", "7"),
     ];
 
-    /// Levels that need a codec (see above), and keys of the controller, of several nodes, of share groups, of tiering
-    /// and of tables.
+    /// Compression levels, which need a codec (see above), and settings for the controller,
+    /// replication, share groups, tiering and tables.
     const ELSEWHERE: [&str; 23] = [
         "compression.gzip.level",
         "compression.lz4.level",

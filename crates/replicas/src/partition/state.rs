@@ -1,4 +1,4 @@
-//! This broker's replica of a partition, and its state.
+//! The `Partition` struct, which holds the state of this broker's replica.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -30,8 +30,8 @@ pub(crate) struct Identity {
     pub index: i32,
     /// The broker that hosts this replica.
     pub broker_id: i32,
-    /// Distinguishes the logs that this process has had under one name: 0 for the log that it found on disk, and a new number
-    /// for each log that it has created.
+    /// Distinguishes successive logs with the same name: 0 for a log found on disk at startup, and
+    /// a unique number for each log that this process creates.
     pub generation: u64,
 }
 
@@ -50,11 +50,11 @@ pub(crate) struct Services {
 pub struct Partition {
     pub(super) identity: Identity,
     pub(super) state: CriticalMutex<State>,
-    /// A copy of the log's append policy, so that records are checked without the lock.
+    /// A copy of the log's append policy, for validating records without the lock.
     pub(super) policy: ArcSwap<AppendPolicy>,
     pub(super) waiters: Arc<Waiters>,
     pub(super) counters: Counters,
-    /// The counts at the last two marks, the older one first.
+    /// The last two traffic samples, oldest first.
     pub(super) marks: Mutex<[Mark; 2]>,
     pub(super) flusher: Flusher,
     pub(super) jobs: Arc<LogJobs>,
@@ -63,7 +63,7 @@ pub struct Partition {
     pub(super) future: Mutex<Option<Future>>,
     pub(super) queued_tasks: QueuedTasks,
     pub(super) cleaning: Cleaning,
-    /// A copy of that part of the role, so that requests ask without the lock.
+    /// Mirrors `Leadership::is_withheld`, so that requests can check it without the lock.
     pub(super) is_withheld: AtomicBool,
 }
 
@@ -73,9 +73,10 @@ pub(super) struct State {
     pub(super) log: Option<Log>,
     pub(super) settings: Arc<TopicSettings>,
     pub(super) leadership: Leadership,
-    /// Committed records that a follower lacked at its last fetch.
+    /// Number of committed records that this follower was missing at its last fetch.
     pub(super) lag: i64,
-    /// Start of the log that outlasts a loss of power, as far as the name of the first segment does not give it.
+    /// The checkpointed log start offset, which matters when the log starts in the middle of its
+    /// first segment.
     pub(super) checkpointed_start: i64,
     /// The log start offset for which this follower last requested a checkpoint.
     pub(super) requested_start: Option<i64>,
@@ -85,7 +86,8 @@ pub(super) struct State {
 }
 
 impl Partition {
-    /// A partition with an open log. It has no leader until [`Partition::assign`].
+    /// Creates a partition from an open log. It has no leader until [`Partition::assign`] is
+    /// called.
     pub(crate) fn new(
         identity: Identity,
         mut log: Log,
@@ -122,25 +124,25 @@ impl Partition {
         }
     }
 
-    /// The topic's name.
+    /// Returns the topic name.
     #[must_use]
     pub fn topic(&self) -> &Arc<str> {
         &self.identity.topic
     }
 
-    /// The topic's id.
+    /// Returns the topic ID.
     #[must_use]
     pub fn topic_id(&self) -> Uuid {
         self.identity.topic_id
     }
 
-    /// The index of the partition.
+    /// Returns the partition index.
     #[must_use]
     pub fn index(&self) -> i32 {
         self.identity.index
     }
 
-    /// The topic's name and the index.
+    /// Returns the topic name and partition index.
     pub(crate) fn name(&self) -> TopicPartition {
         TopicPartition::new(&*self.identity.topic, self.identity.index)
     }
@@ -150,39 +152,42 @@ impl Partition {
         self.identity.generation
     }
 
-    /// The index of its log directory.
+    /// Returns the index of the partition's log directory.
     #[must_use]
     pub fn directory(&self) -> usize {
         self.slot.load().directory()
     }
 
-    /// The requests that wait for it.
+    /// Returns the requests waiting on this partition.
     #[must_use]
     pub fn waiters(&self) -> &Arc<Waiters> {
         &self.waiters
     }
 
-    /// Its counters.
+    /// Returns the partition's counters.
     #[must_use]
     pub fn counters(&self) -> &Counters {
         &self.counters
     }
 
-    /// True after a failed write or flush: every request gets `KAFKA_STORAGE_ERROR`.
+    /// Returns true after a failed write or flush, when every request fails with
+    /// `KAFKA_STORAGE_ERROR`.
     #[must_use]
     pub fn is_offline(&self) -> bool {
         self.state.lock().log.as_ref().is_some_and(Log::is_offline)
     }
 
-    /// The log's offsets.
+    /// Returns the log's offsets.
     ///
     /// # Errors
-    /// `KAFKA_STORAGE_ERROR` when offline, `NOT_LEADER_OR_FOLLOWER` when deleted.
+    /// Returns `KAFKA_STORAGE_ERROR` if the log is offline, or `NOT_LEADER_OR_FOLLOWER` if it was
+    /// deleted.
     pub fn log_offsets(&self) -> Result<Offsets, ErrorCode> {
         self.state.lock().log().map(Log::offsets)
     }
 
-    /// Offsets, size and segments of the log for metrics and DescribeLogDirs; `None` when it is closed.
+    /// Returns the log's size and state for metrics and DescribeLogDirs, or `None` if the log is
+    /// closed.
     #[must_use]
     pub fn usage(&self) -> Option<Usage> {
         let state = self.state.lock();
@@ -211,40 +216,41 @@ impl Partition {
         state.settings = settings;
         drop(state);
         if is_relaxed {
-            // Requests that wait for the disk have to wait no longer.
+            // Pending requests no longer need to wait for the disk.
             self.durable_end_moved(u64::MAX);
             self.waiters.changed();
         }
     }
 
-    /// The key of the log in its directory's journal.
+    /// Returns the log's key in its directory's WAL.
     pub(crate) fn journal_key(&self) -> LogKey {
         LogKey { topic_id: self.identity.topic_id, partition: self.identity.index }
     }
 
-    /// The settings in force.
+    /// Returns the current settings.
     #[must_use]
     pub fn settings(&self) -> Arc<TopicSettings> {
         Arc::clone(&self.state.lock().settings)
     }
 
-    /// Runs `work` on the log, for maintenance; `None` when the partition is closed.
+    /// Runs maintenance `work` on the log. Returns `None` if the partition is closed.
     pub fn with_log<Outcome>(&self, work: impl FnOnce(&mut Log) -> Outcome) -> Option<Outcome> {
         self.state.lock().log.as_mut().map(work)
     }
 
-    /// The right to compact the log; `None` while a compaction runs, and once the log is given up.
+    /// Acquires the compaction lock. Returns `None` if it is already held or the log has been
+    /// detached.
     pub(crate) fn begin_cleaning(&self) -> Option<CleaningTurn<'_>> {
         self.cleaning.begin()
     }
 
-    /// True while the log is compacted.
+    /// Returns true while the log is being compacted.
     pub(crate) fn is_being_cleaned(&self) -> bool {
         self.cleaning.is_running()
     }
 
-    /// Gives up the log: the partition is deleted or the broker stops. Waiters are woken, and a running
-    /// compaction has ended.
+    /// Detaches the log for deletion or shutdown. Stops any running compaction first, and wakes all
+    /// waiters.
     pub(crate) fn take_log(&self) -> Option<Log> {
         self.cleaning.end();
         let log = {
@@ -258,13 +264,13 @@ impl Partition {
         log
     }
 
-    /// Takes the log offline since its directory has failed, and wakes the waiters.
+    /// Takes the log offline because its directory has failed, and wakes the waiters.
     pub(crate) fn go_offline(&self) {
         let _ = self.with_log(Log::go_offline);
         self.waiters.changed();
     }
 
-    /// Takes appends again, if the disk was full and has room now.
+    /// Resumes appends if the disk was full and now has space.
     pub(crate) fn resume(&self, now_ms: i64) {
         let resume = |log: &mut Log| log.is_out_of_room().then(|| log.try_resume(now_ms));
         match self.with_log(resume).flatten() {
@@ -278,13 +284,13 @@ impl Partition {
         }
     }
 
-    /// Logs and reports a fault of the log, and wakes the waiters.
+    /// Logs and reports a storage error, and wakes the waiters.
     pub(super) fn failed(&self, error: &ottla_log::Error) {
-        // The log itself reports that its disk is full, and takes writes again once there is room.
+        // The log reports a full disk itself, and resumes writes once there is space.
         if !error.is_out_of_room() {
             let Identity { topic, index, .. } = &self.identity;
-            tracing::error!(%topic, partition = index, %error, "the partition goes offline: its log cannot be written");
-            // An offline log refuses every later operation. The status keeps the error that took it offline.
+            tracing::error!(%topic, partition = index, %error, "taking the partition offline: its log cannot be written");
+            // An offline log rejects every later operation. Keep the original error in the status.
             if !self.jobs.flush.has_failed(self.name())
                 || !matches!(error, ottla_log::Error::Offline { .. })
             {
@@ -295,7 +301,7 @@ impl Partition {
         self.waiters.changed();
     }
 
-    /// Reports a fault of the log, in case its directory is the cause.
+    /// Reports a storage error to the log directory, which goes offline if it is the cause.
     pub(crate) fn report(&self, error: &ottla_log::Error) {
         self.slot.load().report(error);
     }
@@ -323,7 +329,8 @@ pub struct Usage {
     pub is_under_replicated: bool,
     pub is_under_min_isr: bool,
     pub is_at_min_isr: bool,
-    /// Committed records that are missing here; `None` unless another broker leads.
+    /// Number of committed records missing from this replica, or `None` if it is not following a
+    /// leader.
     pub lag: Option<i64>,
     pub is_offline: bool,
 }

@@ -1,17 +1,32 @@
-//! The duties of a partition's leader towards the store, and its wait for the journal there.
+//! Tracks what a replica must do with object storage: recover from it, write snapshots, or wait for
+//! the journal.
 //!
-//! The keys alone never end that wait, nor a take-over. The controller gives a partition away if the store has a claim of its
-//! last leader epoch, so a leader that has claimed waits for the journal until the epoch is over.
+//! The controller can move a diskless partition to a broker that has no replica, but only if the
+//! bucket contains a claim from the partition's last leader epoch. A claim promises that every
+//! record acknowledged in that epoch is in object storage. Two rules keep that promise.
+//!
+//! First, a leader that has started waiting for the journal keeps waiting until its leader epoch
+//! ends, even if `ottla.diskless.enable` is turned off. Otherwise it could acknowledge records that
+//! exist only on its disk while its claim is still valid. Disabling the setting takes effect with
+//! the next leader epoch.
+//!
+//! Second, a new diskless leader recovers from object storage before it serves, unless it also
+//! served the immediately preceding epoch. Another leader may have acknowledged records that this
+//! log does not have. The `lacks_records` flag stays set across elections and setting changes,
+//! until recovery completes or another broker becomes the leader.
+//!
+//! Records wait in the local log until they are uploaded. As that backlog grows, producers are
+//! first slowed down and then rejected.
 
 use super::settings::StoreKeys;
 use crate::log_store::Uploads;
 
-/// Bytes of a partition that the journal may lack before its producers have to wait with their next request.
+/// Upload backlog of a partition at which producers must wait before their next request.
 const BEHIND_BYTES: u64 = 16 << 20;
-/// Bytes of a partition that the journal may lack before records of clients are refused.
+/// Upload backlog of a partition at which client records are rejected.
 const UNJOURNALED_BYTES_MAX: u64 = 128 << 20;
 
-/// The work that the store needs of a leader in one leader epoch.
+/// A leader's object storage work for one leader epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StoreDuty {
     pub leader_epoch: i32,
@@ -19,51 +34,57 @@ pub(crate) struct StoreDuty {
     pub is_diskless: bool,
 }
 
-/// The beginning of a leader epoch in which this broker leads.
+/// An election of this broker as the leader.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Election {
     pub leader_epoch: i32,
-    /// True if this broker has served the epoch just before.
+    /// True if this broker served the immediately preceding epoch.
     pub goes_on: bool,
-    /// True if the controller does not vouch for the log, and there is a store to ask.
+    /// True if the controller cannot guarantee that the log is complete, and the broker has object
+    /// storage to check.
     pub is_unclean: bool,
 }
 
-/// The relation of a replica to the store.
+/// A replica's object storage state.
 #[derive(Debug, Default)]
 pub(super) struct Stored {
     pub keys: StoreKeys,
     /// True for a log that this process has created, until the partition has a leader.
     pub is_new: bool,
-    /// True while the store may have acknowledged records that the log lacks.
+    /// True while object storage may contain acknowledged records that are missing from the log.
     pub lacks_records: bool,
-    /// True after a take-over may have replaced committed records, until the cleaner has heard of it.
+    /// True after a failover may have replaced committed records, until the cleaner has seen the
+    /// flag.
     pub is_rebuilt: bool,
     /// True once this leader has committed a snapshot that needs no remote segment, and the log has not been tiered since.
     /// No snapshot in progress needs one either, because a leader writes one snapshot at a time.
     pub has_full_snapshot: bool,
-    /// The last epoch in which this broker has led, as long as no other has led since. It outlasts the leadership, because an
-    /// orderly stop gives that up before the last snapshot.
+    /// The last epoch in which this broker was the leader, provided that no other broker has led
+    /// since. It outlives the leadership, because a clean shutdown resigns before the final
+    /// snapshot.
     pub led_epoch: Option<i32>,
-    /// Set while acknowledgements wait for the journal.
+    /// Set while acknowledgments wait for the journal.
     pub journaling: Option<Box<Journaling>>,
 }
 
-/// The part of a log that the store has.
+/// The part of a log that is in object storage.
 #[derive(Debug)]
 pub(super) struct Journaling {
     pub end: i64,
     pub log_start: i64,
-    /// Bytes of the log behind `end`.
+    /// Bytes in the log after `end`, which have not been uploaded yet.
     pub missing_bytes: u64,
     pub uploads: Uploads,
 }
 
 impl Stored {
-    /// Begins a leader epoch. Returns true if the leader has to take the partition over from the store before it serves.
+    /// Starts a leader epoch. Returns true if the leader must recover from object storage before it
+    /// serves.
     pub fn elected(&mut self, election: Election) -> bool {
-        // A leader without a log asks the store whatever the key says. One with a log does not: a crash makes the election of every
-        // single replica unclean, and other topics must not wait for the store then.
+        // After an unclean election, a leader with a new log checks object storage even if the
+        // topic is not diskless. A leader with an existing log does not: a crash makes every
+        // single-replica election unclean, and ordinary topics must not depend on object storage in
+        // that case.
         let has_nothing = election.is_unclean && self.is_new;
         self.lacks_records |= !election.goes_on && (self.keys.is_diskless || has_nothing);
         if self.lacks_records || !self.keys.is_diskless {
@@ -74,7 +95,8 @@ impl Stored {
         self.lacks_records
     }
 
-    /// Notes that another broker leads, or none (−1). `has_served` is false unless this one's log was whole until now.
+    /// Records that `leader` is now another broker, or -1. `has_served` is true only if this
+    /// broker's log was complete until now.
     pub fn leadership_ended(&mut self, leader: i32, has_served: bool) {
         if leader >= 0 {
             (self.is_new, self.lacks_records) = (false, false);
@@ -84,7 +106,7 @@ impl Stored {
         }
     }
 
-    /// The work that is due.
+    /// Returns the work that this replica is currently responsible for.
     pub fn duty(&self) -> Option<StoreDuty> {
         let is_diskless = self.keys.is_diskless || self.journaling.is_some();
         let gets_snapshots = self.keys.gets_snapshots || is_diskless;
@@ -92,17 +114,19 @@ impl Stored {
         Some(StoreDuty { leader_epoch, gets_snapshots, is_diskless })
     }
 
-    /// The end of the records that may be acknowledged, as far as the store is concerned.
+    /// Returns the offset up to which object storage allows acknowledgments, or `i64::MAX` if they
+    /// do not wait for the journal.
     pub fn acknowledged_end(&self) -> i64 {
         self.journaling.as_ref().map_or(i64::MAX, |journaling| journaling.end)
     }
 
-    /// The log start that a take-over would not go back behind.
+    /// Returns the log start offset in object storage. A failover cannot bring back records below
+    /// it.
     pub fn log_start(&self) -> i64 {
         self.journaling.as_ref().map_or(i64::MAX, |journaling| journaling.log_start)
     }
 
-    /// Has the journal take what has changed: so many appended bytes, or the start of the log.
+    /// Requests an upload after `bytes` bytes were appended or the log start offset changed.
     pub fn changed(&mut self, bytes: u64) {
         if let Some(journaling) = &mut self.journaling {
             journaling.missing_bytes += bytes;
@@ -110,17 +134,17 @@ impl Stored {
         }
     }
 
-    /// True when producers should wait for the journal before they send more.
+    /// Returns true if producers should wait for the journal before sending more.
     pub fn is_behind(&self) -> bool {
         self.missing_bytes() >= BEHIND_BYTES
     }
 
-    /// True when the journal lacks so much that no more records are taken.
+    /// Returns true if the upload backlog is so large that records must be rejected.
     pub fn is_full(&self) -> bool {
         self.missing_bytes() >= UNJOURNALED_BYTES_MAX
     }
 
-    /// Bytes that wait for the journal.
+    /// Returns the number of bytes waiting to be uploaded to the journal.
     pub fn missing_bytes(&self) -> u64 {
         self.journaling.as_ref().map_or(0, |journaling| journaling.missing_bytes)
     }

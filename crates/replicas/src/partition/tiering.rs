@@ -1,4 +1,5 @@
-//! A partition whose oldest records may be in remote storage only.
+//! Fetches and offset lookups for a partition whose oldest records may exist only in remote
+//! storage.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,22 +12,23 @@ use super::settings::TopicTiering;
 use super::{Fetch, Fetched, OffsetQuery, Partition, PartitionRequest, timestamp};
 use crate::remote::Duty;
 
-/// The place of the records that a fetch asks for.
+/// Where the requested records are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tier {
     Local,
-    /// In remote storage, and read from there.
+    /// The records have been read from remote storage.
     Remote,
-    /// In remote storage, and not here yet. The partition's waiters are woken when it is worth asking again.
+    /// The records are still being read from remote storage. The partition's waiters are woken when
+    /// the fetch should be retried.
     Awaited,
 }
 
 impl Partition {
-    /// As [`Partition::fetch`], and serves consumers from remote storage as well. It never waits: records that are not
-    /// here yet are read meanwhile.
+    /// Like [`Partition::fetch`], but also serves consumers from remote storage. It never blocks:
+    /// uncached records are read in the background.
     ///
     /// # Errors
-    /// As [`Partition::fetch`]. None is caused by remote storage.
+    /// The same as for [`Partition::fetch`]. Remote storage failures are not returned.
     pub fn fetch_any_tier(
         self: &Arc<Self>,
         request: &PartitionRequest,
@@ -62,11 +64,12 @@ impl Partition {
         Ok((fetched, tier))
     }
 
-    /// As [`Partition::offset_for`], and searches remote records as well: for `time_max`, or else for
+    /// Like [`Partition::offset_for`], but also searches remote records. `time_max` defaults to
     /// `remote.list.offsets.request.timeout.ms`.
     ///
     /// # Errors
-    /// As [`Partition::offset_for`]; `REQUEST_TIMED_OUT`, and `KAFKA_STORAGE_ERROR` when the store fails.
+    /// In addition to the errors of [`Partition::offset_for`], returns `REQUEST_TIMED_OUT`, or
+    /// `KAFKA_STORAGE_ERROR` if object storage fails.
     pub async fn offset_in_any_tier(
         self: &Arc<Self>,
         query: &OffsetQuery,
@@ -77,7 +80,7 @@ impl Partition {
         if !is_search || !matches!(local, Ok(_) | Err(ErrorCode::OffsetNotAvailable)) {
             return local;
         }
-        // Asked after the search: local retention may have run just before it.
+        // Check this after the local search, because local retention may have run just before it.
         let has_remote = |log: &mut Log| log.log_start_offset() < log.local_log_start_offset();
         if self.with_log(has_remote) != Some(true) {
             return local;
@@ -101,11 +104,12 @@ impl Partition {
         }
     }
 
-    /// The work that remote storage needs of this replica now.
+    /// Returns the tiered storage work that this replica is currently responsible for.
     pub(crate) fn remote_duty(&self) -> Option<Duty> {
         let state = self.state.lock();
         let is_tiered = state.log.as_ref()?.tiering().is_some();
-        // A leader whose log is not whole yet would take remote segments for those of another history, and delete them.
+        // A leader that is still recovering would mistake remote segments for a diverged history
+        // and delete them.
         let is_due = (is_tiered || state.deletes_on_disable) && !state.leadership.is_withheld();
         is_due.then(|| Duty {
             leader_epoch: state.leadership.leader_epoch(),
@@ -114,8 +118,8 @@ impl Partition {
         })
     }
 
-    /// True if this broker leads, the topic's remote segments are to be deleted, and the newest snapshot may still leave
-    /// local records to them.
+    /// Returns true if this broker is the leader and must delete the topic's remote segments, but
+    /// the latest snapshot may still rely on them for local records.
     pub(crate) fn awaits_full_snapshot(&self) -> bool {
         let state = self.state.lock();
         state.deletes_on_disable
@@ -131,19 +135,20 @@ impl Partition {
         }
     }
 
-    /// The partition as remote storage knows it.
+    /// Returns the partition's identity in remote storage.
     pub(crate) fn remote_id(&self) -> PartitionId {
         let topic = self.topic().to_string();
         PartitionId { topic_id: self.topic_id(), partition: self.index(), topic }
     }
 }
 
-/// The log of a partition for as long as one leader epoch lasts.
+/// A handle to a partition's log that is valid for one leader epoch.
 #[derive(Debug)]
 pub(crate) struct ReplicaLog {
     pub partition: Arc<Partition>,
     pub leader_epoch: i32,
-    /// The end that the log has to have still. A follower that has gone on must not be emptied.
+    /// If set, the handle is valid only at this log end offset, so that a follower that has made
+    /// progress is not truncated.
     pub log_end: Option<i64>,
 }
 
@@ -152,7 +157,7 @@ impl ReplicaLog {
         Self { partition: Arc::clone(partition), leader_epoch, log_end: None }
     }
 
-    /// Reports a failure if it is one of the local log.
+    /// Reports a failure if it came from the local log.
     pub fn report(&self, failure: &Error) {
         if let Error::Log(error) = failure {
             self.partition.report(error);
@@ -166,7 +171,7 @@ impl LockedLog for ReplicaLog {
         let leadership = &state.leadership;
         let is_current =
             leadership.leader_epoch() == self.leader_epoch && !leadership.is_withheld();
-        // Copies are the way in which a full disk gets room.
+        // Allow access on a full disk, because copying segments is what frees space.
         let log = state.log.as_mut().filter(|log| !log.is_offline() || log.is_out_of_room())?;
         (is_current && self.log_end.is_none_or(|end| end == log.log_end_offset()))
             .then(|| work(log))

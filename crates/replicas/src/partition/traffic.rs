@@ -1,6 +1,7 @@
-//! Recent traffic of a partition: the growth of its counters since the mark before the last.
+//! A partition's recent traffic, measured as the growth of its counters since the second-to-last
+//! sample.
 //!
-//! A timer sets the marks, so appends and reads do nothing for it.
+//! A timer takes the samples, so this adds no work to appends or reads.
 
 use std::ops::AddAssign;
 use std::time::Duration;
@@ -10,10 +11,10 @@ use ottla_wire::additions::Rates;
 use super::Partition;
 use super::counters::Counts;
 
-/// Shortest time that traffic is spread over: the first batch of a new partition is no flood.
+/// Minimum averaging window, so that a new partition's first batch does not look like a spike.
 const WINDOW_MIN: Duration = Duration::from_secs(1);
 
-/// Records and bytes of producers and consumers within some time.
+/// The records and bytes produced and consumed during an interval.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Traffic {
     records_in: u64,
@@ -21,7 +22,8 @@ pub struct Traffic {
     bytes_out: u64,
 }
 
-/// The counts at one moment. The small numbers wrap around, which their differences survive.
+/// A sample of the counters. The 32-bit fields wrap around, which does not affect their
+/// differences.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Mark {
     at_ms: u32,
@@ -31,20 +33,20 @@ pub(super) struct Mark {
 }
 
 impl Partition {
-    /// Rates since the mark before the last.
+    /// Returns the rates since the second-to-last sample.
     #[must_use]
     pub fn rates(&self) -> Rates {
         let (traffic, window) = self.since_older_mark();
         traffic.over(window)
     }
 
-    /// Traffic since the mark before the last.
+    /// Returns the traffic since the second-to-last sample.
     #[must_use]
     pub fn traffic(&self) -> Traffic {
         self.since_older_mark().0
     }
 
-    /// Sets a mark, and forgets the one before the last.
+    /// Takes a sample and discards the oldest.
     pub fn mark_traffic(&self) {
         let mut marks = self.marks.lock();
         *marks = [marks[1], Mark::new(self.cluster.now(), &self.counters.counts())];
@@ -57,7 +59,7 @@ impl Partition {
 }
 
 impl Traffic {
-    /// The rates, if this took so long.
+    /// Returns the per-second rates over `window`.
     #[must_use]
     pub fn over(self, window: Duration) -> Rates {
         let rate = |count: u64| count as f64 / window.max(WINDOW_MIN).as_secs_f64();

@@ -1,7 +1,8 @@
-//! Remote reads that are under way, and their records until they are fetched.
+//! Tracks remote reads in progress and caches their records until they are fetched.
 //!
-//! A read is never given up with the fetch that began it: a store that is slower than `remote.fetch.max.wait.ms` would
-//! serve no record at all. Reads ahead grow, and take only room that no consumer needs.
+//! A read is not canceled when the fetch that started it completes. Otherwise, an object store
+//! slower than `remote.fetch.max.wait.ms` would never deliver any records. Read-ahead grows with
+//! each chunk and uses only memory that no waiting consumer needs.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,30 +13,31 @@ use tokio::time::Instant;
 use super::chunk::{Chunk, Part};
 use crate::cluster::PartitionId;
 
-/// Memory for all chunks, with that of reads under way. A first batch may exceed its read. Half is open to reads ahead.
+/// Memory limit for all chunks, including reads in progress. An oversized first batch can exceed
+/// its reservation. Read-ahead may use half of the limit.
 const CACHE_BYTES_MAX: usize = 128 << 20;
-/// Size of the read that a fetch begins.
+/// Size of a read triggered by a cache miss.
 const FIRST_BYTES: usize = 1 << 20;
-/// Size of the largest read ahead.
+/// Maximum size of a read-ahead.
 const AHEAD_BYTES_MAX: usize = 8 << 20;
-/// Memory that a chunk counts for at least, which bounds their number.
+/// Minimum accounted size of a chunk, which bounds the number of chunks.
 const CHUNK_BYTES_MIN: usize = 64 << 10;
-/// Time for which a chunk is kept for the fetch that has asked for it, however full the cache is.
+/// How long a chunk is protected from eviction for the fetch that requested it.
 const RESERVED: Duration = Duration::from_secs(10);
-/// Time after which a chunk that is not used is dropped.
+/// Idle time after which a chunk is dropped.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 
 /// The origin of a chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Source {
     pub partition: PartitionId,
-    /// An unclean election changes the records of an offset.
+    /// Part of the cache key because an unclean election can change the record at an offset.
     pub leader_epoch: i32,
     /// True for `read_committed`.
     pub has_aborted: bool,
 }
 
-/// A read that the cache has made room for. It has to be ended by [`Cache::finish`].
+/// A read for which the cache has reserved memory. It must be completed with [`Cache::finish`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Read {
     pub source: Source,
@@ -43,30 +45,30 @@ pub(super) struct Read {
     pub bytes_max: usize,
 }
 
-/// The reads that may be under way at one time.
+/// Limits on starting new reads.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limits {
     pub reads_max: usize,
-    /// No read ahead begins while there are so many.
+    /// No read-ahead starts while this many reads are in progress.
     pub reads_ahead_max: usize,
-    /// First offset that is read from the disk.
+    /// The local log start offset, at which read-ahead stops.
     pub local_start: i64,
 }
 
-/// The reason to keep a chunk, the weakest first.
+/// A chunk's priority for staying cached, from lowest to highest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Need {
-    /// It was fetched to its end. Another consumer may follow.
+    /// The chunk was fetched to its end, but another consumer may still want it.
     Over,
-    /// It was read ahead, or fetched in part.
+    /// The chunk was read ahead or partly fetched.
     Likely,
-    /// A fetch has asked for it, and has got nothing yet.
+    /// A fetch requested the chunk and has not received any of it.
     Certain,
 }
 
 #[derive(Debug)]
 struct Entry {
-    /// `None` while it is read.
+    /// `None` while the read is in progress.
     chunk: Option<Chunk>,
     bytes_max: usize,
     need: Need,
@@ -88,7 +90,8 @@ pub(super) struct Cache {
 }
 
 impl Cache {
-    /// The records for a fetch if they are here, and the read to begin for this fetch or a later one.
+    /// Returns the cached records for a fetch, if any, and a read to start for this fetch or as
+    /// read-ahead.
     pub fn fetch(
         &mut self,
         source: Source,
@@ -116,7 +119,7 @@ impl Cache {
         (Some(part), self.begin(next, Need::Likely, limits.reads_ahead_max, now))
     }
 
-    /// Ends a read. Without a chunk the next fetch begins another.
+    /// Completes a read. If it produced no chunk, the next fetch starts a new read.
     pub fn finish(&mut self, read: Read, chunk: Option<Chunk>, now: Instant) {
         let Some(entry) = self.remove((read.source, read.offset)) else { return };
         self.reads -= 1;
@@ -125,13 +128,13 @@ impl Cache {
         }
     }
 
-    /// Drops the chunks that were not used for long.
+    /// Drops idle chunks.
     pub fn expire(&mut self, now: Instant) {
         self.entries.retain(|_, entry| entry.chunk.is_none() || now - entry.used_at < IDLE_MAX);
         self.bytes = self.entries.values().map(Entry::bytes).sum();
     }
 
-    /// The number of reads under way.
+    /// Returns the number of reads in progress.
     pub fn reads(&self) -> usize {
         self.reads
     }
@@ -153,7 +156,7 @@ impl Cache {
         })
     }
 
-    /// Drops chunks that are needed less until so many bytes fit; false if they don't.
+    /// Evicts lower-priority chunks until `bytes` fit. Returns false if that is not possible.
     fn make_room(&mut self, bytes: usize, need: Need, now: Instant) -> bool {
         let bytes_max = if need == Need::Certain { CACHE_BYTES_MAX } else { CACHE_BYTES_MAX / 2 };
         while self.bytes + bytes > bytes_max {

@@ -1,4 +1,5 @@
-//! Pure. The batches of one remote read, which serve any fetch from an offset among them.
+//! The batches from one remote read, which can serve a fetch at any of their offsets. This module
+//! performs no I/O.
 
 use std::collections::BTreeSet;
 
@@ -7,13 +8,14 @@ use ottla_log::{AbortedTransaction, ReadOptions};
 use ottla_remote_log::RemoteRecords;
 use ottla_wire::records::BatchViews;
 
-/// Whole batches, at least one.
+/// One or more complete batches.
 #[derive(Debug)]
 pub(super) struct Chunk {
     records: Bytes,
-    /// The offset and the position behind each batch.
+    /// The offset and byte position after each batch.
     ends: Vec<(i64, usize)>,
-    /// Each with the offset of its marker; the largest offset if that comes after the chunk.
+    /// Aborted transactions and the offsets of their markers, or `i64::MAX` if the marker is after
+    /// the chunk.
     aborted: Vec<(AbortedTransaction, i64)>,
 }
 
@@ -27,7 +29,7 @@ pub(crate) struct Part {
 }
 
 impl Chunk {
-    /// `None` without a batch.
+    /// Indexes the batches of a read. Returns `None` if there are none.
     pub fn new(RemoteRecords { records, aborted_transactions }: RemoteRecords) -> Option<Self> {
         let (mut ends, mut markers, mut position) = (Vec::new(), BTreeSet::new(), 0);
         for batch in BatchViews::new(&records).map_while(Result::ok) {
@@ -47,17 +49,17 @@ impl Chunk {
         (!ends.is_empty()).then_some(Self { records, ends, aborted })
     }
 
-    /// The offset after its last batch.
+    /// Returns the offset after the last batch.
     pub fn next_offset(&self) -> i64 {
         self.ends.last().map_or(-1, |(offset, _)| *offset)
     }
 
-    /// The memory that it takes.
+    /// Returns the chunk's memory usage.
     pub fn bytes(&self) -> usize {
         self.records.len() + size_of_val(self.ends.as_slice())
     }
 
-    /// The whole batches that a read of the log would find.
+    /// Returns the complete batches that a log read with `options` would return.
     pub fn part(&self, options: &ReadOptions) -> Part {
         let first = self.ends.partition_point(|(offset, _)| *offset <= options.start_offset);
         let start = first.checked_sub(1).map_or(0, |before| self.ends[before].1);
@@ -65,7 +67,8 @@ impl Chunk {
         let fitting = ends.partition_point(|(_, end)| end - start <= options.max_bytes);
         let taken = ends.get(..fitting.max(usize::from(options.min_one_batch)));
         let Some(&[.., (next_offset, end)]) = taken else { return Part::default() };
-        // A consumer that is told of a transaction whose marker it has passed would skip the producer's next one.
+        // Omit transactions whose marker the consumer has passed, or it would skip the producer's
+        // next transaction.
         let aborted = self.aborted.iter().filter(|(aborted, marker)| {
             *marker >= options.start_offset && aborted.first_offset < next_offset
         });

@@ -1,4 +1,4 @@
-//! Counters of remote storage by topic, and the quotas.
+//! Per-topic remote storage counters, and the copy and fetch quotas.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 
 use super::quota::Quota;
 
-/// Counts that only grow, by their names in Kafka's `BrokerTopicMetrics`.
+/// Cumulative counters that correspond to Kafka's `BrokerTopicMetrics`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RemoteCounts {
@@ -29,20 +29,21 @@ pub struct RemoteCounts {
     pub delete_requests: u64,
     /// `RemoteDeleteErrorsPerSec`.
     pub delete_errors: u64,
-    /// `BuildRemoteLogAuxStateRequestsPerSec`: tries of followers to begin from the store.
+    /// `BuildRemoteLogAuxStateRequestsPerSec`: attempts to initialize a follower from remote
+    /// storage.
     pub start_requests: u64,
     /// `BuildRemoteLogAuxStateErrorsPerSec`.
     pub start_errors: u64,
 }
 
-/// The counts of a broker, and those of its topics.
+/// Broker-wide and per-topic counters.
 #[derive(Clone, Debug, Default)]
 pub(super) struct AllCounts {
     pub total: RemoteCounts,
     pub by_topic: BTreeMap<String, RemoteCounts>,
 }
 
-/// The use that a broker makes of remote storage.
+/// Accounting of a broker's remote storage usage.
 #[derive(Debug, Default)]
 pub(crate) struct Accounts {
     pub(super) copy_quota: Quota,
@@ -51,7 +52,7 @@ pub(crate) struct Accounts {
 }
 
 impl Accounts {
-    /// Changes the counts of a topic and the totals.
+    /// Updates a topic's counters and the totals.
     pub fn add(&self, topic: &str, add: impl Fn(&mut RemoteCounts)) {
         let mut counts = self.counts.lock();
         add(&mut counts.total);
@@ -63,12 +64,12 @@ impl Accounts {
         self.copy_quota.take(0).await;
     }
 
-    /// Counts bytes against the quota of copies, after they were uploaded.
+    /// Charges bytes that have already been uploaded to the copy quota.
     pub fn count_copied(&self, bytes: u64) {
         self.copy_quota.settle(0, usize::try_from(bytes).unwrap_or(usize::MAX));
     }
 
-    /// Forgets the counts of deleted topics. The totals keep them.
+    /// Removes the counters of deleted topics. The totals still include them.
     pub(super) fn retain(&self, image: &MetadataImage) {
         self.counts.lock().by_topic.retain(|topic, _| image.topics.by_name(topic).is_some());
     }

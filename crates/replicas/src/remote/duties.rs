@@ -1,4 +1,5 @@
-//! Keeps a task for each tiered partition, and replaces it when the partition's role or settings change.
+//! Runs one task for each tiered partition, and replaces it when the partition's role or settings
+//! change.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -14,28 +15,29 @@ use super::rounds::{Progress, Rounds};
 use crate::cluster::PartitionId;
 use crate::{Partition, ReplicaManager};
 
-/// Longest time between two reviews.
+/// Maximum time between reconciliations.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(10);
-/// Shortest time between two reviews: each looks at every partition, and changes come in crowds.
+/// Minimum time between reconciliations, because each one scans all partitions and changes come in
+/// bursts.
 const REVIEW_PAUSE: Duration = Duration::from_millis(50);
 
-/// The work that remote storage needs of a replica in one leader epoch.
+/// A replica's tiered storage work for one leader epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Duty {
     pub leader_epoch: i32,
     pub is_leader: bool,
-    /// False when tiering was turned off, and the remote records are to go.
+    /// False if tiering was disabled and the remote records must be deleted.
     pub is_tiered: bool,
 }
 
-/// The tasks of the partitions.
+/// The per-partition tasks.
 #[derive(Debug, Default)]
 pub(super) struct Duties {
     pub changed: Notify,
     pub tasks: Mutex<HashMap<PartitionId, Task>>,
 }
 
-/// The task of one duty. It ends when this is dropped.
+/// One partition's task, which is aborted on drop.
 #[derive(Debug)]
 pub(super) struct Task {
     pub partition: Weak<Partition>,
@@ -51,11 +53,11 @@ impl Drop for Task {
 }
 
 impl RemoteLogManager {
-    /// Reviews the tasks after changes and by a timer.
+    /// Reconciles the tasks periodically and after every change.
     pub(super) async fn supervise(self: Arc<Self>, replicas: Weak<ReplicaManager>) {
         loop {
             let Some(replicas) = replicas.upgrade() else { return };
-            // Settings of an earlier day could delete records that are to be kept.
+            // Acting on stale settings could delete records that should be retained.
             if replicas.is_caught_up() {
                 self.review(&replicas.all());
                 self.accounts.retain(&replicas.cluster.image());
@@ -88,8 +90,9 @@ impl RemoteLogManager {
             if let Some(time) = task.progress.lock().stalled(highest_remote_offset, interval) {
                 tracing::warn!(
                     topic = %partition.topic(), partition = id.1, seconds = time.as_secs(),
-                    "a tiered partition makes no progress with remote storage, and keeps its segments on the disk; \
-                     hint: check the store, the copy quota and the topic __remote_log_metadata"
+                    "a tiered partition is not making progress with remote storage, so its \
+                     segments remain on disk; hint: check object storage, the copy quota and \
+                     the topic __remote_log_metadata"
                 );
             }
             tasks.insert(id, task);

@@ -1,4 +1,4 @@
-//! Start, configuration and stop of tiered storage.
+//! Startup, configuration and shutdown of tiered storage.
 
 use std::fmt;
 use std::sync::Arc;
@@ -19,13 +19,14 @@ use super::pool::Pool;
 use super::reads::{READ, Reads};
 use crate::ReplicaManager;
 
-/// Followers that begin from the store at one time.
+/// Maximum number of followers that are initialized from remote storage concurrently.
 const STARTS_MAX: usize = 10;
 
-/// The store of a broker, and the list of the segments in it.
+/// A broker's object store and its catalog of remote segments.
 pub struct RemoteStorageParts {
     pub store: Arc<dyn ObjectStore>,
-    /// The caller feeds it from `__remote_log_metadata`. Reads and rounds wait until it is loaded.
+    /// Populated by the caller from `__remote_log_metadata`. Reads and background tasks wait until
+    /// it is loaded.
     pub catalogue: Arc<Catalogue>,
     pub metadata: Arc<dyn MetadataLog>,
 }
@@ -48,7 +49,7 @@ pub(crate) struct RemoteLogManager {
     is_stopped: watch::Sender<bool>,
 }
 
-/// The keys that no pool and no quota keeps.
+/// The settings that are not stored in a pool or quota.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RemoteConfig {
     /// `remote.log.manager.task.interval.ms`.
@@ -64,10 +65,12 @@ pub(crate) struct RemoteConfig {
 }
 
 impl ReplicaManager {
-    /// Copies, expires and reads the segments of tiered partitions from now on, on the present runtime. Call it once,
-    /// before requests are served. Later values arrive by [`ReplicaManager::configure`].
+    /// Starts copying, expiring and reading the segments of tiered partitions on the current
+    /// runtime. Call this once, before serving requests. Later setting changes go through
+    /// [`ReplicaManager::configure`].
     ///
-    /// The segments of deleted topics are left to the caller, which gets the storage for a [`ottla_remote_log::Deleter`].
+    /// The caller is responsible for the segments of deleted topics, and can pass the returned
+    /// storage to a [`ottla_remote_log::Deleter`].
     pub fn start_remote_storage(
         self: &Arc<Self>,
         parts: RemoteStorageParts,
@@ -104,7 +107,8 @@ impl ReplicaManager {
         storage
     }
 
-    /// Ends all copies, reads, snapshots and uploads, and lets go of the parts. Call it before the logs are closed.
+    /// Stops all copies, reads, snapshots and uploads, and releases their resources. Call this
+    /// before closing the logs.
     pub async fn stop_remote_storage(&self) {
         self.cluster.log_store.store(None);
         let Some(remote) = self.cluster.remote.swap(None) else { return };
@@ -112,21 +116,21 @@ impl ReplicaManager {
         remote.is_stopped.closed().await;
     }
 
-    /// The time for which a fetch waits for remote records.
+    /// Returns how long a fetch waits for remote records.
     #[must_use]
     pub fn remote_fetch_wait_max(&self) -> Duration {
         let remote = self.cluster.remote.load_full();
         remote.map_or(Duration::ZERO, |remote| remote.config.load().fetch_wait_max)
     }
 
-    /// Has the tasks compared with the roles and settings of the partitions.
+    /// Requests that the tasks be reconciled with the partitions' roles and settings.
     pub(crate) fn review_remote_duties(&self) {
         self.cluster.review_duties();
     }
 }
 
 impl RemoteLogManager {
-    /// Applies the values in force.
+    /// Applies the current settings.
     pub fn configure(&self, values: &BrokerValues) {
         let time = |name: &str| values.duration(name).unwrap_or_default();
         self.config.store(Arc::new(RemoteConfig {
@@ -145,7 +149,7 @@ impl RemoteLogManager {
         self.storage.set_index_cache_bytes(index_bytes as u64);
     }
 
-    /// Has the tasks compared with the roles and settings of the partitions.
+    /// Requests that the tasks be reconciled with the partitions' roles and settings.
     pub fn request_review(&self) {
         self.duties.changed.notify_one();
     }

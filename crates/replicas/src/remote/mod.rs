@@ -1,14 +1,20 @@
-//! Tiered storage on a broker: the tasks that copy and expire segments, and reads of remote records.
+//! The broker's side of tiered storage: the tasks that copy and expire segments, and reads of
+//! remote records.
 //!
-//! `ottla_remote_log` knows the store and the segments in it. Here are the times, limits and counts of its work. A broker
-//! that has not called [`crate::ReplicaManager::start_remote_storage`] has none of this.
+//! `ottla_remote_log` manages the segments in object storage. This module adds scheduling, limits
+//! and metrics. It is inactive until [`crate::ReplicaManager::start_remote_storage`] is called.
 //!
 //! # Layout
-//! - `manager`: start, configuration and stop
-//! - `duties`: a task for each tiered partition and leader epoch; `rounds`: the work of one
-//! - `reads`: fetches and searches by time; `cache`: records that wait for their fetch; `chunk`: those of one read
-//! - `pool`: limits on the work at one time; `quota`: limits on its bytes
-//! - `counts`: counters by topic; `report`: all figures, for the metrics
+//! - `manager`: startup, configuration and shutdown
+//! - `duties`: starts a task for each tiered partition and leader epoch
+//! - `rounds`: one such task
+//! - `reads`: fetches and timestamp lookups
+//! - `cache`: records waiting to be fetched
+//! - `chunk`: the records from one read
+//! - `pool`: concurrency limits
+//! - `quota`: byte rate limits
+//! - `counts`: per-topic counters
+//! - `report`: metrics
 mod cache;
 mod chunk;
 mod counts;

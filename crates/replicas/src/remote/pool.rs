@@ -1,9 +1,9 @@
-//! A limit on the work at one time. It stands for one of Kafka's pools of threads.
+//! A concurrency limit that takes the place of one of Kafka's thread pools.
 
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-/// Lets so many futures run at once; others wait in their order.
+/// Limits how many futures run concurrently. The rest wait in FIFO order.
 #[derive(Debug)]
 pub(crate) struct Pool {
     permits: Semaphore,
@@ -13,7 +13,7 @@ pub(crate) struct Pool {
 #[derive(Debug)]
 struct Sizes {
     size: usize,
-    /// Permits beyond the size, which are taken out when they come by.
+    /// Excess permits left after shrinking, which are discarded as they are acquired.
     surplus: usize,
 }
 
@@ -22,7 +22,7 @@ impl Pool {
         Self { permits: Semaphore::new(size), sizes: Mutex::new(Sizes { size, surplus: 0 }) }
     }
 
-    /// Changes the size. Work that has begun goes on.
+    /// Changes the size without interrupting running work.
     pub fn resize(&self, size: usize) {
         let mut sizes = self.sizes.lock();
         self.permits.add_permits(size.saturating_sub(sizes.size));
@@ -31,7 +31,7 @@ impl Pool {
         sizes.size = size;
     }
 
-    /// Runs `work` in its turn.
+    /// Runs `work` once a permit is available.
     pub async fn run<T>(&self, work: impl Future<Output = T>) -> T {
         loop {
             let permit = self.permits.acquire().await.expect("the semaphore is never closed");
@@ -46,7 +46,7 @@ impl Pool {
         self.sizes.lock().size
     }
 
-    /// The number of futures that could begin now.
+    /// Returns the number of futures that could start immediately.
     pub fn idle(&self) -> usize {
         self.permits.available_permits().saturating_sub(self.sizes.lock().surplus)
     }

@@ -1,4 +1,4 @@
-//! A limit on the bytes that a broker copies to remote storage, or reads from it (KIP-956).
+//! A quota on the rate at which a broker copies to or reads from remote storage (KIP-956).
 
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use ottla_security::quota::{Rate, Windows};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
-/// Longest pause before the rate is looked at again. The limit may change meanwhile.
+/// Maximum sleep before the rate is checked again, since the quota may change.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// One quota.
+/// A byte rate quota.
 #[derive(Debug)]
 pub(super) struct Quota {
     begun: Instant,
@@ -32,7 +32,7 @@ impl Default for Quota {
 }
 
 impl Quota {
-    /// Applies the keys that begin with `prefix`.
+    /// Applies the settings whose names begin with `prefix`.
     pub fn configure(&self, values: &BrokerValues, prefix: &str) {
         let number = |name: &str| values.whole(&format!("{prefix}.{name}")).max(1);
         let mut state = self.state.lock();
@@ -43,20 +43,20 @@ impl Quota {
         };
     }
 
-    /// Waits until the rate is not above the limit, and counts bytes.
+    /// Waits until the rate is within the quota, then charges `bytes`.
     pub async fn take(&self, bytes: u64) {
         while let Some(pause) = self.try_take(bytes) {
             sleep(pause).await;
         }
     }
 
-    /// Counts the difference between the bytes that were taken and those that were used.
+    /// Corrects an earlier charge of `taken` bytes to the `used` amount.
     pub fn settle(&self, taken: usize, used: usize) {
         let State { windows, rate, .. } = &mut *self.state.lock();
         rate.record(used as f64 - taken as f64, *windows, self.now_ms());
     }
 
-    /// The sum of all pauses.
+    /// Returns the total time spent throttled.
     pub fn throttled(&self) -> Duration {
         self.state.lock().throttled
     }

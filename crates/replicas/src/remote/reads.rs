@@ -1,4 +1,4 @@
-//! Reads of remote records for fetches, and searches by time.
+//! Reads from remote storage for fetches and timestamp lookups.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,13 +16,13 @@ use super::cache::{Cache, Limits, Read, Source};
 use super::chunk::{Chunk, Part};
 use crate::partition::{ReplicaLog, timestamp};
 
-/// Pause before a read that has brought nothing is tried again.
+/// Backoff before retrying a read that returned nothing.
 const RETRY: Duration = Duration::from_millis(500);
-/// Shortest time between two warnings: every consumer of old records meets an outage.
+/// Minimum time between warnings, because an outage affects every consumer of old records.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Time without a failed read after which a partition no longer counts as failing. It exceeds the timeout of a request, and
-/// is shorter than the grace period, so a single failure is not listed.
+/// Time without a failed read after which a partition is no longer considered failing. It is longer
+/// than the request timeout but shorter than the grace period, so a single failure is not reported.
 const FAILURE_LIFETIME: Duration = Duration::from_secs(33);
 
 pub(super) const READ: JobKind = JobKind {
@@ -37,16 +37,16 @@ pub(super) const READ: JobKind = JobKind {
 #[derive(Debug, Default)]
 pub(super) struct Reads {
     pub cache: Mutex<Cache>,
-    /// The time that all reads took.
+    /// Total time spent in reads.
     pub time: Mutex<Duration>,
     warned_at: Mutex<Option<Instant>>,
-    /// The time of the last failed read of each partition. A successful read does not clear it, because it may be of
-    /// another segment.
+    /// The time of each partition's last failed read. A successful read does not clear it, because
+    /// that read may be from a different segment.
     failed_at: Mutex<HashMap<String, Instant>>,
 }
 
 impl Reads {
-    /// Frees the memory of records that no fetch has come for.
+    /// Frees cached records that have not been fetched recently.
     pub fn expire(&self) {
         self.cache.lock().expire(Instant::now());
     }
@@ -56,13 +56,14 @@ impl Reads {
         if warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
             *warned_at = Some(Instant::now());
             let error = failure as &dyn std::error::Error;
-            tracing::warn!(%partition, error, "cannot read remote records: consumers wait and try again");
+            tracing::warn!(%partition, error, "cannot read remote records: consumers will wait and retry");
         }
     }
 }
 
 impl RemoteLogManager {
-    /// The records from an offset before `local_start`. `None` until they are here: the partition's waiters are woken then.
+    /// Returns the records at an offset below `local_start`. Returns `None` if they are not cached
+    /// yet, and wakes the partition's waiters once the read completes.
     pub fn fetch(
         self: &Arc<Self>,
         log: ReplicaLog,
@@ -84,7 +85,7 @@ impl RemoteLogManager {
         part
     }
 
-    /// Withdraws the partitions whose reads have stopped failing from the job monitor.
+    /// Clears the job monitor's failures for partitions whose reads have stopped failing.
     pub(super) fn expire_read_failures(&self) {
         let mut failed_at = self.reads.failed_at.lock();
         failed_at.retain(|_, at| at.elapsed() < FAILURE_LIFETIME);
@@ -102,7 +103,8 @@ impl RemoteLogManager {
         log.partition.waiters().changed();
     }
 
-    /// A failure is not told to the consumer: it would stop, or skip records that are only out of reach.
+    /// Reads one chunk. Failures are not returned to the consumer, which would stop or skip records
+    /// that are only temporarily unavailable.
     async fn read(&self, log: &ReplicaLog, options: ReadOptions) -> Option<Chunk> {
         let (id, quota) = (log.partition.remote_id(), &self.accounts.fetch_quota);
         quota.take(options.max_bytes as u64).await;
@@ -128,7 +130,8 @@ impl RemoteLogManager {
         read.ok().and_then(Chunk::new)
     }
 
-    /// Finds the first record from a time on, or by [`timestamp::MAX`], among the remote and the local ones.
+    /// Searches remote and local records for the first record at or after `time`, or for
+    /// [`timestamp::MAX`].
     pub async fn search(
         &self,
         log: &ReplicaLog,

@@ -1,4 +1,4 @@
-//! The figures of tiered storage, for the metrics.
+//! Tiered storage metrics.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use super::duties::Task;
 use super::pool::Pool;
 use crate::{Partition, ReplicaManager};
 
-/// Tiered storage of a broker at one moment.
+/// The current state of a broker's tiered storage.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct RemoteReport {
@@ -20,16 +20,16 @@ pub struct RemoteReport {
     pub by_topic: BTreeMap<String, RemoteCounts>,
     /// The tiered partitions that the broker leads.
     pub partitions: Vec<RemotePartitionReport>,
-    /// Share of the places for copying and expiry that are free, from 0 to 1.
+    /// Idle fraction of the copy and expiration pools, from 0 to 1.
     pub tasks_idle: f64,
-    /// Share of the places for reads that are free.
+    /// Idle fraction of the reader pool, from 0 to 1.
     pub readers_idle: f64,
     pub waiting_reads: usize,
-    /// The time that all reads took.
+    /// Total time spent in reads.
     pub read_time: Duration,
-    /// The time for which reads have waited for their quota.
+    /// Total time that reads were throttled.
     pub fetch_throttled: Duration,
-    /// The time for which copies have waited for their quota.
+    /// Total time that copies were throttled.
     pub copy_throttled: Duration,
 }
 
@@ -44,14 +44,14 @@ pub struct RemotePartitionReport {
     pub status_time: Duration,
     /// Time since a round last succeeded or a segment was copied.
     pub since_progress: Duration,
-    /// Size of the whole log in percent of `retention.bytes`; 0 without a limit.
+    /// Total log size as a percentage of `retention.bytes`, or 0 if there is no limit.
     pub retention_percent: u64,
-    /// Size on the disk in percent of `local.retention.bytes`; 0 without a limit.
+    /// Local log size as a percentage of `local.retention.bytes`, or 0 if there is no limit.
     pub local_retention_percent: u64,
 }
 
 impl ReplicaManager {
-    /// The figures of tiered storage; `None` on a broker without it.
+    /// Returns tiered storage metrics, or `None` if tiered storage is disabled.
     #[must_use]
     pub fn remote_report(&self) -> Option<RemoteReport> {
         let remote = self.cluster.remote.load_full()?;

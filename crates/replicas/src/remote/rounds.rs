@@ -1,4 +1,5 @@
-//! The task of one tiered partition in one leader epoch.
+//! The task that periodically copies and expires one tiered partition's segments during one leader
+//! epoch.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +12,8 @@ use tokio::time::{Instant, sleep};
 use super::{Duty, RemoteLogManager};
 use crate::partition::{Partition, ReplicaLog};
 
-/// Time without progress, beyond the interval of the rounds, after which a warning is logged and repeated.
+/// Time without progress, in addition to the task interval, before a warning is logged. The warning
+/// repeats at this interval.
 const STALL: Duration = Duration::from_secs(5 * 60);
 
 /// Longer than the default interval between two rounds, so that a single failure is not listed.
@@ -45,7 +47,7 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    /// The time without progress, if a warning is due.
+    /// Returns the time since the last progress if a warning is due.
     pub fn stalled(&mut self, highest: Option<i64>, interval: Duration) -> Option<Duration> {
         let now = Instant::now();
         if std::mem::replace(&mut self.highest_remote_offset, highest) < highest {
@@ -59,7 +61,7 @@ impl Progress {
     }
 }
 
-/// The rounds of one replica.
+/// One replica's periodic tiering task.
 pub(super) struct Rounds {
     remote: Arc<RemoteLogManager>,
     id: PartitionId,
@@ -114,9 +116,9 @@ impl Rounds {
         }
     }
 
-    /// Copies and expires. Returns true if more segments may be due.
+    /// Copies and expires segments. Returns true if more segments may be ready.
     async fn lead(&self, leader: &mut Leader) -> Result<bool, Error> {
-        // Outside of the pools: local retention and ListOffsets wait for it.
+        // Bypass the pools, because local retention and ListOffsets wait for this step.
         if let Err(error) = leader.seed(&self.log).await {
             return self.report(&self.copy_job, Err(error));
         }
@@ -129,8 +131,9 @@ impl Rounds {
         copied.and_then(|copied| expired.map(|()| copied.has_more))
     }
 
-    /// Drops the remote records of a log whose tiering was turned off. The leader deletes their segments, but only after
-    /// a snapshot has the local records: earlier snapshots leave those that were copied to the remote segments.
+    /// Drops the remote records of a log whose tiering was disabled. The leader deletes the remote
+    /// segments only after a snapshot contains all local records, because earlier snapshots rely on
+    /// those segments.
     async fn delete_all(&self, leader: &mut Leader) -> Result<(), Error> {
         let forgotten =
             self.log.with_log(|log| log.tiering().is_none().then(|| log.forget_remote_records()));
@@ -162,7 +165,7 @@ impl Rounds {
         }
     }
 
-    /// Logs the first failure of a series, and its end.
+    /// Logs the first of consecutive failures, and the recovery from them.
     fn note(&mut self, failure: Option<Error>) {
         let partition = &self.id;
         match failure {

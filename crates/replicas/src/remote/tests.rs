@@ -1,4 +1,4 @@
-//! Tiered partitions on a disk and a store in memory.
+//! Tests of tiered partitions with an in-memory disk and object store.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::{Copiers, Fetch, Partition, PartitionRequest, Tier};
 const DIRECTORIES: [&str; 2] = ["/a", "/b"];
 const RECORDS: i64 = 30;
 
-/// A broker that leads topic `t`, whose records are on the disk. Broker 2 is a follower out of sync.
+/// Creates the leader of topic `t` with all records on disk. Broker 2 is an out-of-sync follower.
 fn filled(bucket: &Bucket, properties: &[(&str, &str)]) -> (Fixture, Uuid, Arc<Partition>) {
     let clock = Arc::new(ManualClock::new(START_MS));
     let mut fixture = Fixture::on(MemoryDisk::new(1), clock, &DIRECTORIES, MetadataImage::empty());
@@ -35,7 +35,7 @@ fn filled(bucket: &Bucket, properties: &[(&str, &str)]) -> (Fixture, Uuid, Arc<P
     (fixture, id, partition)
 }
 
-/// The offsets of the batches that a fetch gets.
+/// Returns the offsets of the fetched batches.
 fn fetch(
     partition: &Arc<Partition>,
     fetch_offset: i64,
@@ -62,7 +62,7 @@ fn fetch(
     Ok((batches.map(|batch| batch.base_offset).collect(), tier))
 }
 
-/// Expects that a consumer gets these offsets, each once.
+/// Asserts that a consumer receives each of `offsets` exactly once.
 async fn consume(partition: &Arc<Partition>, offsets: Range<i64>) {
     let mut seen: Vec<i64> = Vec::new();
     until(|| {
@@ -198,7 +198,8 @@ async fn internal_topics_are_not_tiered() {
 
 #[test]
 fn part_of_a_chunk_names_only_the_aborted_transactions_that_it_meets() {
-    // Producer 7 aborts 0 with the marker 1, commits 2 with 3, and aborts 4 after the chunk.
+    // Producer 7 aborts offset 0 (marker at 1), commits offset 2 (marker at 3), and aborts offset 4
+    // after the chunk.
     let one = |base_offset: i64| {
         let options = BatchOptions {
             base_offset,

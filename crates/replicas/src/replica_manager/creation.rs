@@ -1,8 +1,9 @@
-//! Creates the logs of many new partitions after their request is answered.
+//! Creates logs in the background when many partitions are added at once.
 //!
-//! A log is a directory and a few files: ten thousand of them take seconds. Beyond a few, partitions are
-//! *planned*. One thread creates their logs in order, and a request for a partition without a log creates
-//! it on the way, so that clients find every partition that exists.
+//! Each log needs a directory and several files, so creating ten thousand takes seconds. Beyond a
+//! small number, partitions are only marked as *planned*, and one thread creates their logs in
+//! order. A request for a planned partition creates its log on demand, so clients can use every
+//! partition immediately.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,10 +15,10 @@ use parking_lot::Mutex;
 use super::reconcile::Target;
 use super::{ReplicaManager, ReplicaState, TopicReplicas};
 
-/// The most logs that are created before a change of the metadata counts as applied.
+/// Maximum number of logs created synchronously while applying a metadata update.
 pub(super) const AT_ONCE: usize = 64;
 
-/// The time at which the log of a new partition is created.
+/// Whether a new partition's log is created immediately or in the background.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Creating {
     Now,
@@ -43,7 +44,7 @@ impl Creation {
         self.state.lock().planned.push_back((topic, index));
     }
 
-    /// The next log to create; `None` ends the thread.
+    /// Returns the next log to create, or `None` if the thread should exit.
     fn next(&self) -> Option<(Uuid, i32)> {
         let mut state = self.state.lock();
         let next = state.planned.pop_front();
@@ -70,7 +71,8 @@ impl ReplicaManager {
                 state.is_running = true;
                 state.thread = Some(thread);
             }
-            // The next change tries again, and a request for a log creates it meanwhile.
+            // The next metadata update retries, and requests create their logs on demand until
+            // then.
             Err(error) => tracing::error!(%error, "cannot start the thread that creates logs"),
         }
     }
@@ -83,7 +85,7 @@ impl ReplicaManager {
         }
     }
 
-    /// The state of a partition here. The log of a planned one is created first.
+    /// Returns the state of a local replica, first creating its log if it is planned.
     pub(super) fn replica_of(&self, topic: &TopicReplicas, index: i32) -> ReplicaState {
         match topic.replica(index) {
             ReplicaState::Planned => self.create_planned_at(topic, index),
@@ -110,8 +112,8 @@ impl ReplicaManager {
         topic.replica(index)
     }
 
-    /// Creates the logs that are still planned, and none from then on. Without a complete inventory, the next
-    /// start would take them for lost.
+    /// Creates the remaining planned logs and disables further creation. Without a complete
+    /// inventory, the next startup would treat them as lost.
     pub(super) fn finish_creating(&self) {
         let thread = self.creation.state.lock().thread.take();
         if thread.is_some_and(|thread| thread.join().is_err()) {
@@ -119,14 +121,14 @@ impl ReplicaManager {
         }
         self.create_all_planned();
         self.creation.state.lock().is_stopped = true;
-        // A request that was creating a log has finished once the lock on changes is free.
+        // Acquire the lock to wait for any request that is still creating a log.
         drop(self.changing.lock());
     }
 }
 
 #[cfg(test)]
 impl ReplicaManager {
-    /// Leaves planned logs to the requests that need them.
+    /// Suspends background creation, so that planned logs are created only on demand.
     fn hold_creation(&self) {
         self.creation.state.lock().is_running = true;
     }

@@ -1,6 +1,6 @@
-//! Deletes the logs of deleted partitions, and sets logs aside that the metadata does not know.
+//! Deletes the logs of deleted partitions, and sets aside stray logs that are not in the metadata.
 //!
-//! A deleted log is renamed at once and removed after `file.delete.delay.ms`.
+//! A deleted log is renamed immediately and removed after `file.delete.delay.ms`.
 
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
@@ -13,7 +13,7 @@ use ottla_world::Random;
 use super::ReplicaManager;
 use crate::partition::Partition;
 
-/// A log from disk that the metadata has not claimed.
+/// A log found on disk that has not been matched to a replica in the metadata.
 #[derive(Debug)]
 pub(super) struct Unclaimed {
     pub(super) directory: usize,
@@ -38,7 +38,7 @@ impl ReplicaManager {
         }
         let log = partition.take_log();
         self.jobs.forget(&partition.name());
-        // From here on no copy can take the log's place.
+        // From this point on, a future log can no longer be promoted.
         let copy = partition.take_future(|_| true);
         for (log, directory) in log.map(|log| (log, partition.directory())).into_iter().chain(copy)
         {
@@ -61,9 +61,9 @@ impl ReplicaManager {
         }
     }
 
-    /// Sets logs aside that the metadata does not know: of topics that were deleted while this broker was
-    /// down, or of metadata that was lost. Call it once, when lost replicas are reported and the metadata
-    /// is caught up with and reconciled.
+    /// Sets aside logs that are not in the metadata, either because their topic was deleted while
+    /// this broker was down or because metadata was lost. Call this once, after reporting lost
+    /// replicas and reconciling with up-to-date metadata.
     pub fn discard_unclaimed(&self) {
         let _changing = self.changing.lock();
         self.is_caught_up.store(true, Ordering::Release);
@@ -81,8 +81,8 @@ impl ReplicaManager {
         self.review_remote_duties();
     }
 
-    /// Handles a log without a partition: removed if its topic was deleted since the start or another broker has taken it
-    /// over, else set aside.
+    /// Disposes of a log that has no partition. It is deleted if its topic was deleted since
+    /// startup or the partition failed over to another broker, and is set aside otherwise.
     pub(super) fn discard(&self, directory: usize, log: Log) {
         let is_deleted = self.take_pending_deletion(log.partition(), log.topic_id());
         if is_deleted || self.was_taken_over(&log) {
@@ -94,13 +94,14 @@ impl ReplicaManager {
         }
     }
 
-    /// Notes that a replica was deleted while its log was not open.
+    /// Records that a replica was deleted while its log was not open.
     pub(super) fn delete_when_loaded(&self, name: &TopicPartition, topic_id: Uuid) {
-        // The log on disk is older than any later topic of its name.
+        // Keep the first ID, because the log on disk predates any later topic with the same name.
         self.delete_when_loaded.lock().entry(name.clone()).or_insert(topic_id);
     }
 
-    /// True, once, if the replica of a log from disk was deleted while the log was not open.
+    /// Removes a pending deletion, and returns true if this log's replica was deleted while the log
+    /// was not open.
     pub(super) fn take_pending_deletion(
         &self,
         name: &TopicPartition,
@@ -110,13 +111,14 @@ impl ReplicaManager {
         deleted.is_some_and(|deleted| topic_id.is_none_or(|own| own == deleted))
     }
 
-    /// The topic of a log from disk whose `partition.metadata` is absent or damaged, if other evidence shows it.
+    /// Infers the topic ID of a log whose `partition.metadata` is missing or corrupt, if possible.
     pub(super) fn former_topic_id(&self, directory: usize, name: &TopicPartition) -> Option<Uuid> {
         let listed = self.directories[directory].log_directory.inventory().topic_id(name);
         listed.or_else(|| self.delete_when_loaded.lock().get(name).copied())
     }
 
-    /// True for the log of a diskless partition that has gone to other brokers. Every restart leaves such logs.
+    /// Returns true if the log's diskless partition has failed over to other brokers. Such logs are
+    /// normal after a restart.
     fn was_taken_over(&self, log: &Log) -> bool {
         let image = self.cluster.image();
         let Some(topic) = log.topic_id().and_then(|id| image.topics.by_id(id)) else {
@@ -134,7 +136,7 @@ impl ReplicaManager {
         match self.directories[directory].log_directory.set_aside(log, &unique) {
             Ok(path) => tracing::warn!(
                 %partition, path = %path.display(),
-                "log set aside: the metadata does not know its topic; its records are kept"
+                "log set aside: its topic is not in the metadata; its records are kept"
             ),
             Err(error) => {
                 tracing::error!(%partition, %error, "cannot set a log aside");
@@ -143,7 +145,7 @@ impl ReplicaManager {
         }
     }
 
-    /// Deletes a copy that is not needed any more.
+    /// Deletes a copy of a log that is no longer needed.
     pub(super) fn delete_copy(&self, log: Log, directory: usize, now_ms: i64) {
         let delay_ms = log.config().file_delete_delay_ms;
         self.delete_log(directory, log, now_ms.saturating_add(delay_ms));
@@ -159,7 +161,7 @@ impl ReplicaManager {
     }
 }
 
-/// Thirty-two hexadecimal digits.
+/// Returns 32 random hexadecimal digits.
 pub(super) fn unique(random: &dyn Random) -> String {
     let mut bytes = [0; 16];
     random.fill(&mut bytes);

@@ -1,5 +1,5 @@
-//! Closes every log when the broker stops, on as many threads a directory as recover its logs: closing
-//! waits for the disk, and disks serve several syncs at once.
+//! Closes all logs at shutdown, using `num.recovery.threads.per.data.dir` threads per directory.
+//! Closing a log waits for a sync, and disks can handle several syncs concurrently.
 
 use ottla_log::{Log, OffsetsByPartition, TopicPartition};
 use ottla_metadata::MetadataImage;
@@ -12,7 +12,7 @@ use super::{ReplicaManager, ReplicaState};
 /// A log that is to be closed.
 struct Closing {
     log: Log,
-    /// True for the copy of a log that moves: no checkpoint names it.
+    /// True for a future log, which is not checkpointed.
     is_copy: bool,
 }
 
@@ -30,7 +30,8 @@ struct Ending {
 }
 
 impl ReplicaManager {
-    /// Closes every log. Where all logs of a directory closed well, it gets the clean shutdown marker.
+    /// Closes all logs, and writes the clean shutdown marker in each directory whose logs all
+    /// closed successfully.
     pub fn shutdown(&self, broker_epoch: i64, now_ms: i64) {
         self.stop_loading();
         self.finish_creating();
@@ -67,7 +68,7 @@ impl ReplicaManager {
         }
     }
 
-    /// Every open log, by directory. Logs that were not opened stay as the last run left them.
+    /// Takes all open logs, grouped by directory. Unopened logs are left untouched.
     fn folders_to_close(&self) -> Vec<ClosingDirectory> {
         let mut waiting: Vec<Vec<Closing>> = self.directories.iter().map(|_| Vec::new()).collect();
         for partition in self.all() {
@@ -105,19 +106,20 @@ impl ReplicaManager {
         waiting.into_iter().zip(known).enumerate().map(folder).collect()
     }
 
-    /// True unless the metadata has no partition here for a log that can't be opened.
+    /// Returns true if a log that failed to open may belong to a replica on this broker.
     fn may_need(&self, name: &TopicPartition) -> bool {
         let replica = || self.topic(&name.topic).map(|topic| topic.replica(name.partition));
         !self.is_caught_up() || matches!(replica(), Some(ReplicaState::Offline))
     }
 
-    /// True if a directory has the copy of a log that the last run has not closed, and this one has not opened.
+    /// Returns true if a directory has a future log that was not closed cleanly and has not been
+    /// recovered since.
     fn has_unclean_copy(&self, directory: usize) -> bool {
         let log_directory = &self.directories[directory].log_directory;
         log_directory.clean_shutdown_broker_epoch().is_none() && self.moves.has_found_in(directory)
     }
 
-    /// The current value of `num.recovery.threads.per.data.dir`.
+    /// Returns the current value of `num.recovery.threads.per.data.dir`.
     fn closing_threads(&self) -> usize {
         let image = self.image.lock().clone().unwrap_or_else(|| MetadataImage::empty().into());
         let values = self.settings.values(&image);
@@ -127,7 +129,7 @@ impl ReplicaManager {
 }
 
 impl ClosingDirectory {
-    /// Closes logs until none is left that another thread has not taken.
+    /// Closes logs from the shared queue until it is empty.
     fn close_all(&self, now_ms: i64) {
         loop {
             let next = self.waiting.lock().next();
@@ -158,19 +160,19 @@ impl Ending {
     }
 }
 
-/// Runs `work` on each task, on so many threads, and returns once all are done.
+/// Runs `work` on each task with that task's number of threads, and waits for all of them.
 fn on_threads<T: Sync>(tasks: &[(usize, T)], work: &(impl Fn(&T) + Sync)) {
     std::thread::scope(|scope| {
         for (threads, task) in tasks {
             for _ in 0..*threads {
                 let builder = std::thread::Builder::new().name("log-closing".to_owned());
                 if let Err(error) = builder.spawn_scoped(scope, move || work(task)) {
-                    tracing::warn!(%error, "cannot start a thread: logs are closed by fewer threads");
+                    tracing::warn!(%error, "cannot start a thread: closing logs with fewer threads");
                 }
             }
         }
     });
-    // Tasks for which no thread could be started.
+    // Finish any tasks for which no thread could be spawned.
     tasks.iter().for_each(|(_, task)| work(task));
 }
 

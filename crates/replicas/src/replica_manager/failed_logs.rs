@@ -24,7 +24,8 @@ impl ReplicaManager {
         self.failed.lock().insert(name.clone(), FailedLog { directory, topic_id });
     }
 
-    /// True if a failed log keeps this replica offline. The failed log of another topic is discarded.
+    /// Returns true if a failed log keeps this replica offline. A failed log from another topic is
+    /// discarded.
     pub(super) fn claim_failed(&self, name: &TopicPartition, topic_id: Uuid) -> bool {
         let mut failed = self.failed.lock();
         let Some(log) = failed.get_mut(name) else { return false };
@@ -35,7 +36,8 @@ impl ReplicaManager {
             return !self.discard_failed(name);
         }
         if !self.states.is_offline(directory) {
-            // Its records count as lost if an operator removes it, and its topic stays known if recovery removes the id.
+            // Add it to the inventory, so that it is reported as lost if an operator removes it,
+            // and its topic stays known if recovery removes the ID file.
             self.directories[directory].log_directory.inventory().add(name, topic_id);
         }
         true
@@ -49,13 +51,14 @@ impl ReplicaManager {
         }
     }
 
-    /// Frees the name of a failed log without opening the log: deletes it if its replica was deleted since the start, and sets
-    /// it aside otherwise. Returns false if the name is still taken.
+    /// Frees the name of a failed log without opening it. The log is deleted if its replica was
+    /// deleted since startup, and set aside otherwise. Returns false if the name is still in use.
     pub(super) fn discard_failed(&self, name: &TopicPartition) -> bool {
         let failed = self.failed.lock().get(name).copied();
         let Some(FailedLog { directory, topic_id }) = failed else { return true };
         let is_deleted = self.take_pending_deletion(name, topic_id);
-        // An offline directory is left as it is. The start that finds it again compares the topic ids.
+        // Leave an offline directory untouched. When it returns after a restart, the topic IDs are
+        // compared.
         if !self.states.is_offline(directory) {
             if let Err(error) = self.rename_failed(directory, name, is_deleted) {
                 tracing::error!(partition = %name, %error, "cannot rename a log that could not be opened");

@@ -1,4 +1,5 @@
-//! Changes of in-sync sets: found by time and by fetches, decided by the controller. Handovers to other brokers.
+//! Collects the ISR changes that timers and fetches trigger for the controller, and supports
+//! leadership handover.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -6,26 +7,28 @@ use std::time::{Duration, Instant};
 use super::ReplicaManager;
 use crate::partition::{InSyncProposal, Partition};
 
-/// Time for which busy partitions are waited for, all together. The rest is checked at the next call.
+/// Total time to wait for locked partitions. Any that remain are checked on the next call.
 const BUSY_TIMEOUT: Duration = Duration::from_millis(100);
 
 impl ReplicaManager {
-    /// Removes followers from in-sync sets that lag for longer than `replica.lag.time.max.ms`. Due at every half of that.
+    /// Proposes removing followers that have lagged for more than `replica.lag.time.max.ms`. Call
+    /// this at half that interval.
     pub fn shrink_in_sync_sets(&self) {
         let mut partitions = self.all();
         let now = Instant::now();
-        // A write that a slow disk holds up keeps its partition locked: the others must not wait for it.
+        // A write to a slow disk keeps its partition locked, which must not delay the other
+        // partitions.
         for deadline in [now, now + BUSY_TIMEOUT] {
             partitions.retain(|partition| !partition.shrink_in_sync_set(deadline));
         }
     }
 
-    /// Waits until an in-sync set is to change.
+    /// Waits until an ISR change is proposed.
     pub async fn in_sync_set_proposed(&self) {
         self.cluster.proposed().await;
     }
 
-    /// The proposed changes, each once.
+    /// Dequeues the proposed ISR changes.
     #[must_use]
     pub fn take_in_sync_proposals(&self) -> Vec<(Arc<Partition>, InSyncProposal)> {
         let proposing = self.cluster.take_proposing().into_iter();
@@ -38,26 +41,29 @@ impl ReplicaManager {
             .collect()
     }
 
-    /// Replicas that have joined in-sync sets of the partitions that this broker leads, and that have left them.
+    /// Returns the numbers of replicas that have joined and left the ISRs of partitions that this
+    /// broker leads.
     #[must_use]
     pub fn in_sync_changes(&self) -> (u64, u64) {
         self.cluster.in_sync_changes()
     }
 
-    /// Waits until this broker leads further partitions. The waiting fetches of followers are to be answered then, so that
-    /// they ask for those, too.
+    /// Waits until this broker becomes the leader of more partitions. Waiting follower fetches
+    /// should then be completed, so that the followers add those partitions.
     pub async fn leads_more(&self) {
         self.cluster.handovers.announced().await;
     }
 
-    /// The longest time for which a follower's fetch may wait, while followers may not know of a new leader yet.
+    /// Returns the limit on a follower's fetch wait while followers may not know about a new leader
+    /// yet.
     #[must_use]
     pub fn follower_wait_max(&self) -> Option<Duration> {
         self.cluster.handovers.wait_max(self.cluster.now())
     }
 
-    /// True while a full disk keeps this broker from writing a partition that other brokers have in sync. Those can go on
-    /// without it: as the leader it would refuse records, and as a follower hold back their commit.
+    /// Returns true if a full disk blocks a partition that has other in-sync replicas. Those
+    /// replicas can continue without this broker, which would reject records as the leader or hold
+    /// back the high watermark as a follower.
     #[must_use]
     pub fn is_replaceable_while_full(&self) -> bool {
         let (image, own_id) = (self.cluster.image(), self.broker_id());
@@ -70,7 +76,7 @@ impl ReplicaManager {
         })
     }
 
-    /// Has a proposal returned again that the controller has not decided.
+    /// Requeues a proposal that the controller has not decided.
     pub fn propose_again(&self, partition: &Partition) {
         self.cluster.propose((partition.topic_id(), partition.index()));
     }

@@ -1,9 +1,9 @@
-//! Opens the logs that were on disk at the start, while open ones are served.
+//! Opens the logs on disk in the background at startup.
 //!
-//! Each directory has a few threads. They look at the files of every log first and at once open those
-//! that need little reading; the others follow, the least work first. A partition serves as soon as its
-//! log is open. Until then requests get the errors of a partition whose leader is about to change, and
-//! clients try again.
+//! Each directory has several threads. They first list every log's files and immediately open the
+//! logs that need little recovery. The remaining logs follow, smallest first. A partition becomes
+//! available as soon as its log is open. Until then, requests get the same retriable errors as
+//! during a leader change.
 
 use std::collections::{BTreeMap, HashSet};
 use std::path::Path;
@@ -21,17 +21,17 @@ use parking_lot::{Condvar, Mutex};
 
 use super::{LoadError, ReplicaManager};
 
-/// The bytes to read beyond which a log waits until all others are open.
+/// A log with more than this many bytes to recover is deferred until the smaller logs are open.
 const QUICK_BYTES_MAX: u64 = 1024 * 1024;
 
-/// The number of opened logs between two lines of progress in the broker's log.
+/// Number of logs opened between progress messages.
 const LINE_EVERY: usize = 1000;
 
-/// The logs from disk and how many of them are not open yet.
+/// The state of log loading across all directories.
 #[derive(Debug)]
 pub(super) struct Loading {
     folders: Vec<LoadingDirectory>,
-    /// Logs whose files were not looked at yet: how long they take is unknown.
+    /// Number of logs whose files have not been listed, so that their recovery cost is unknown.
     unseen: Mutex<usize>,
     progress: Condvar,
     threads: Mutex<Vec<JoinHandle<()>>>,
@@ -49,19 +49,19 @@ struct LoadingDirectory {
     opened: AtomicUsize,
 }
 
-/// Logs that lie as the last run left them.
+/// Logs that are still as the previous process left them.
 #[derive(Debug, Default)]
 struct Unopened {
-    /// Not open yet, with those that a thread is opening.
+    /// Logs that are not open yet, including logs being opened.
     waiting: HashSet<TopicPartition>,
-    /// Can't be opened.
+    /// Logs that failed to open.
     failed: HashSet<TopicPartition>,
 }
 
 #[derive(Debug, Default)]
 struct Queues {
     unseen: std::vec::IntoIter<TopicPartition>,
-    /// By the bytes to read.
+    /// Deferred logs, sorted by the number of bytes to recover.
     large: BTreeMap<(u64, TopicPartition), UnopenedLog>,
 }
 
@@ -76,7 +76,7 @@ pub struct LoadingProgress<'a> {
 }
 
 impl Loading {
-    /// Nothing is opened before [`ReplicaManager::start_loading`].
+    /// Queues the listed logs. Nothing is opened until [`ReplicaManager::start_loading`] is called.
     pub(super) fn new(listings: Vec<Listing>, threads: usize) -> Self {
         let folder = |mut listing: Listing| {
             let partitions = std::mem::take(&mut listing.partitions);
@@ -106,12 +106,12 @@ impl Loading {
         }
     }
 
-    /// True while a log on disk is not open yet.
+    /// Returns true if a log is on disk but not open yet.
     pub(super) fn is_waiting(&self, name: &TopicPartition) -> bool {
         self.waiting_in(name).is_some()
     }
 
-    /// The directory of a log that is not open yet.
+    /// Returns the directory of a log that is not open yet.
     pub(super) fn waiting_in(&self, name: &TopicPartition) -> Option<usize> {
         self.folders.iter().position(|folder| folder.unopened.lock().waiting.contains(name))
     }
@@ -121,12 +121,12 @@ impl Loading {
         self.folders[directory].unopened.lock().failed.remove(name);
     }
 
-    /// True once every log is open or has failed to open.
+    /// Returns true once every log has been opened or has failed to open.
     pub(super) fn is_done(&self) -> bool {
         self.folders.iter().all(|folder| folder.unopened.lock().waiting.is_empty())
     }
 
-    /// The offsets in the last run's checkpoints of logs that are not open.
+    /// Returns the offsets that the previous process checkpointed for logs that are not open.
     pub(super) fn checkpointed<'a>(
         &'a self,
         directory: usize,
@@ -139,8 +139,8 @@ impl Loading {
         unopened.waiting.iter().chain(&unopened.failed).filter_map(known).collect()
     }
 
-    /// True if a log of a directory is not open: it was not closed in order then. One that can't be opened counts if
-    /// `is_needed` says so.
+    /// Returns true if a directory has an unopened log, which rules out a clean shutdown. A log
+    /// that failed to open is included only if `is_needed` returns true.
     pub(super) fn has_unopened(
         &self,
         directory: usize,
@@ -152,13 +152,13 @@ impl Loading {
         })
     }
 
-    /// Waits until the logs that need little reading are open, and for `wait_max` at most.
+    /// Waits up to `wait_max` for the logs that need little recovery to be opened.
     fn wait_for_quick(&self, wait_max: Duration) {
         let mut unseen = self.unseen.lock();
         self.progress.wait_while_for(&mut unseen, |unseen| *unseen > 0, wait_max);
     }
 
-    /// Ends before the next segment. Logs that are not open then stay as the last run left them.
+    /// Stops loading before the next segment, leaving unopened logs untouched.
     fn stop(&self) {
         for folder in &self.folders {
             folder.watches.iter().for_each(RecoveryWatch::stop);
@@ -191,15 +191,15 @@ struct Opener<Opened> {
     thread: usize,
     opened: Arc<Opened>,
     now_ms: i64,
-    /// The configuration of the last topic: logs come in the order of their names.
+    /// The previous topic's configuration, cached because logs are sorted by name.
     last: Option<(String, Arc<LogConfig>)>,
 }
 
 impl ReplicaManager {
-    /// Begins to open the logs, with the settings that `image` has, and calls `opened` for each open one.
+    /// Starts opening the logs with the settings in `image`, and calls `opened` after each log.
     ///
     /// # Errors
-    /// When no thread can be started.
+    /// Fails if a thread cannot be spawned.
     pub fn start_loading(
         self: &Arc<Self>,
         image: &Arc<MetadataImage>,
@@ -237,7 +237,7 @@ impl ReplicaManager {
         Ok(())
     }
 
-    /// Waits until the logs that need little reading are open, and for `wait_max` at most.
+    /// Waits up to `wait_max` for the logs that need little recovery to be opened.
     pub fn wait_for_quick_logs(&self, wait_max: Duration) {
         self.loading.wait_for_quick(wait_max);
     }
@@ -250,7 +250,7 @@ impl ReplicaManager {
         }
     }
 
-    /// The progress of each directory.
+    /// Returns the loading progress of each directory.
     pub fn loading_progress(&self) -> impl Iterator<Item = LoadingProgress<'_>> {
         self.loading.folders.iter().enumerate().map(|(directory, folder)| LoadingProgress {
             directory: self.path(directory),
@@ -265,16 +265,17 @@ impl ReplicaManager {
         self.loading.stop();
     }
 
-    /// Registers an opened log, or its failure: the metadata says whose it is, once it is known.
+    /// Registers an opened log or its failure. It is matched to a replica once metadata is
+    /// available.
     fn log_opened(&self, directory: usize, name: &TopicPartition, outcome: ottla_log::Result<Log>) {
         let _changing = self.changing.lock();
-        // The node stops; the next start continues.
+        // The node is shutting down. The next startup resumes recovery.
         if matches!(outcome, Err(Error::Stopped { .. })) {
             return;
         }
         let folder = &self.loading.folders[directory];
         if !folder.unopened.lock().waiting.contains(name) {
-            // The directory has failed meanwhile, and its logs were given up.
+            // The directory has failed in the meantime, and its logs were abandoned.
             return;
         }
         match outcome {
@@ -287,7 +288,8 @@ impl ReplicaManager {
                 folder.unopened.lock().failed.insert(name.clone());
             }
         }
-        // Last, so that the search for lost replicas finds the log in one place or the other at any time.
+        // Do this last, so that the check for lost replicas always finds the log in at least one
+        // collection.
         folder.unopened.lock().waiting.remove(name);
         let opened = folder.opened.fetch_add(1, Ordering::Relaxed) + 1;
         if opened == folder.total || opened.is_multiple_of(LINE_EVERY) {
@@ -321,7 +323,7 @@ impl<Opened: Fn(&TopicPartition)> Opener<Opened> {
         }
     }
 
-    /// Opens a log that needs little reading, and puts others off.
+    /// Opens a log if it needs little recovery, and defers it otherwise.
     fn look_at(&mut self, folder: &LoadingDirectory, name: &TopicPartition) {
         let config = self.config(name);
         let found = self.log_directory().find_log(name, &folder.listing, config, self.now_ms);

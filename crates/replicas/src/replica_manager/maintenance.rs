@@ -1,4 +1,4 @@
-//! Maintenance by the node's timers: retention, flushes, checkpoints.
+//! Periodic maintenance: retention, flushes and checkpoints.
 
 use ottla_log::{Error, Log, LogDirectory, OffsetsByPartition};
 use parking_lot::MutexGuard;
@@ -6,10 +6,10 @@ use parking_lot::MutexGuard;
 use super::deletion::Deleted;
 use super::{OpenDirectory, ReplicaManager};
 
-/// The pause before the removal of a deleted log is tried again.
+/// Backoff before retrying the removal of a deleted log.
 const REMOVAL_RETRY_MS: i64 = 60_000;
 
-/// The end of all checkpoints, before the logs are closed.
+/// A flag that stops periodic checkpoints before the logs are closed.
 #[derive(Debug, Default)]
 pub(super) struct CheckpointsEnd {
     pub(super) has_come: bool,
@@ -49,7 +49,7 @@ impl Checkpoint {
 }
 
 impl ReplicaManager {
-    /// Deletes segments that retention does not keep. Their files are removed when they are due.
+    /// Deletes segments that exceed their retention limits. The files are removed after a delay.
     pub fn run_retention(&self, now_ms: i64) {
         let mut failures = Vec::new();
         for partition in self.all() {
@@ -72,14 +72,14 @@ impl ReplicaManager {
         self.jobs.retention.finish_round(failures);
     }
 
-    /// Has logs take appends again whose disk was full and has room now.
+    /// Resumes appends to logs whose disk was full and now has space.
     pub fn resume_full_logs(&self, now_ms: i64) {
         for partition in self.all() {
             partition.resume(now_ms);
         }
     }
 
-    /// Removes the state of producers that were silent for `producer.id.expiration.ms`.
+    /// Expires producers that have been idle for `producer.id.expiration.ms`.
     pub fn expire_producers(&self, now_ms: i64) {
         for partition in self.all() {
             let _ = partition.with_log(|log| log.expire_producers(now_ms));
@@ -115,12 +115,12 @@ impl ReplicaManager {
         }
     }
 
-    /// Opens journals for which the disk had no room, once it has.
+    /// Retries creating the WALs for which the disk had no space.
     pub fn look_for_journal_room(&self) {
         let journals = self.directories.iter().filter_map(|each| each.log_directory.journal());
         for journal in journals {
             if let Err(error) = journal.look_for_room() {
-                tracing::warn!(%error, "still no room for a journal: acknowledgements wait for a flush");
+                tracing::warn!(%error, "still cannot create the write-ahead log: acknowledgments wait for a flush");
             }
         }
     }
@@ -144,8 +144,9 @@ impl ReplicaManager {
         self.checkpoint(Checkpoint::RecoveryPoints, Log::recovery_point);
     }
 
-    /// Writes every directory's `log-start-offset-checkpoint`: the logs that are tiered or start within
-    /// their first segment. Returns the directories in which it can't be written.
+    /// Writes every directory's `log-start-offset-checkpoint`, which lists the logs that are tiered
+    /// or start in the middle of their first segment. Returns the directories where the write
+    /// failed.
     pub fn checkpoint_log_starts(&self) -> Vec<usize> {
         let Some(_alone) = self.begin_checkpoint() else { return Vec::new() };
         let mut by_directory = self.last_checkpoints(Checkpoint::LogStarts);
@@ -182,14 +183,14 @@ impl ReplicaManager {
         drop(self.checkpointing.lock());
     }
 
-    /// Waits until the start of a log that another broker leads was raised. The leader hears of it, and answers
-    /// DeleteRecords, after the next [`ReplicaManager::checkpoint_log_starts`].
+    /// Waits until a follower advances its log start offset. The leader learns of it, and can
+    /// complete DeleteRecords, only after the next [`ReplicaManager::checkpoint_log_starts`].
     pub async fn log_start_raised(&self) {
         self.cluster.log_start_raised().await;
     }
 
-    /// The right to write a checkpoint. There is none before the metadata has claimed the logs, and none once they are
-    /// closed: the checkpoints on disk are more complete.
+    /// Acquires the checkpoint lock. Returns `None` before the logs have been matched to the
+    /// metadata and after they are closed, when the checkpoints on disk are more complete.
     fn begin_checkpoint(&self) -> Option<MutexGuard<'_, CheckpointsEnd>> {
         if !self.is_caught_up() {
             return None;
@@ -200,7 +201,7 @@ impl ReplicaManager {
 
     fn checkpoint(&self, kind: Checkpoint, offset: impl Fn(&Log) -> i64) {
         let Some(_alone) = self.begin_checkpoint() else { return };
-        // A log that opens meanwhile replaces the offset of its old checkpoint.
+        // If a log finishes opening in the meantime, its current offset replaces the old entry.
         let mut by_directory = self.last_checkpoints(kind);
         for partition in self.all() {
             if let Some(offset) = partition.with_log(|log| offset(log)) {
@@ -210,7 +211,7 @@ impl ReplicaManager {
         self.write_checkpoints(kind, &by_directory);
     }
 
-    /// The last run's checkpoints of logs that are not open, by directory.
+    /// Returns the previous process's checkpoint entries for unopened logs, by directory.
     pub(super) fn last_checkpoints(&self, kind: Checkpoint) -> Vec<OffsetsByPartition> {
         let of = |(directory, open): (usize, &OpenDirectory)| {
             self.loading.checkpointed(directory, |listing| match kind {
@@ -244,7 +245,7 @@ impl ReplicaManager {
         let path = log_directory.path().display();
         let subject = format!("{} in {path}", kind.contents());
         if self.states.is_offline(directory) {
-            // An offline directory is reported by itself, and nothing is retried there.
+            // An offline directory is reported separately and is not retried.
             self.jobs.checkpoint.succeeded(subject);
             return false;
         }
@@ -259,7 +260,7 @@ impl ReplicaManager {
     }
 }
 
-/// The log start offset, if the first segment's name does not give it.
+/// Returns the log start offset if it cannot be derived from the first segment's name.
 pub(super) fn own_log_start(log: &Log) -> Option<i64> {
     log.log_start_needs_checkpoint().then(|| log.log_start_offset())
 }

@@ -1,4 +1,4 @@
-//! The partitions of one node, and the look-ups of requests.
+//! The `ReplicaManager` struct and the partition lookups that requests use.
 
 use std::collections::{HashMap, HashSet};
 use std::io;
@@ -35,7 +35,7 @@ use crate::partition::{Counters, Counts, Flusher, Journals, Partition, SettingsS
 pub struct OpenDirectory {
     pub log_directory: LogDirectory,
     pub id: Uuid,
-    /// As `log.dirs` has it: the path may be relative.
+    /// The path as written in `log.dirs`, which may be relative.
     pub name: String,
 }
 
@@ -62,7 +62,7 @@ pub struct ReplicaManager {
     /// The directories of this broker's last registration; empty if the metadata has none.
     pub(super) previous_directories: Vec<Uuid>,
     pub(super) placement: Placement,
-    /// Directories that were requested for logs that were not there.
+    /// Directories requested for logs that do not exist yet.
     pub(super) requested_directories: RequestedDirectories,
     pub(super) moves: Moves,
     pub(super) assignments: Assignments,
@@ -74,26 +74,27 @@ pub struct ReplicaManager {
     /// The number of logs that this process has created.
     pub(super) created_logs: AtomicU64,
     pub(crate) cluster: Arc<Cluster>,
-    /// Copies partitions that other brokers lead; unset in a node by itself.
+    /// The replica fetchers. Unset on a standalone node.
     pub(crate) fetchers: OnceLock<ReplicaFetchers>,
-    /// Logs from disk that the metadata has not claimed yet.
+    /// Logs found on disk that have not been matched to the metadata yet.
     pub(super) unclaimed: Mutex<HashMap<TopicPartition, Unclaimed>>,
     /// Logs that could not be opened, or whose directory has failed.
     pub(super) failed: Mutex<HashMap<TopicPartition, FailedLog>>,
-    /// Logs that could not be created; each is tried again.
+    /// Logs whose creation failed and will be retried.
     pub(super) missing: Mutex<HashSet<TopicPartition>>,
     pub(super) deleted: Mutex<Vec<Deleted>>,
-    /// The counts of deleted partitions, so that the broker's totals never go back.
+    /// Counters of deleted partitions, kept so that the broker's totals never decrease.
     pub(super) retired: Mutex<Counts>,
-    /// Requests for partitions that are not here.
+    /// Counters of requests for partitions that this broker does not host.
     pub(super) unknown_partitions: Counters,
     pub(super) loading: Loading,
     pub(super) creation: Creation,
     /// Held while a checkpoint is gathered and written, so that an older one never replaces a newer one.
     pub(super) checkpointing: Mutex<CheckpointsEnd>,
-    /// The metadata that was reconciled last.
+    /// The most recently reconciled metadata image.
     pub(super) image: Mutex<Option<Arc<MetadataImage>>>,
-    /// True once the metadata is caught up with: logs that it does not know belong to no partition.
+    /// True once the broker has caught up with the metadata, after which any log not in it is a
+    /// stray.
     pub(super) is_caught_up: AtomicBool,
     /// Partitions that were deleted before their log was open, with the id of their topic.
     pub(super) delete_when_loaded: Mutex<HashMap<TopicPartition, Uuid>>,
@@ -116,16 +117,16 @@ impl std::fmt::Debug for Environment {
 }
 
 impl ReplicaManager {
-    /// The monitor to which the background jobs of this node report their failures.
+    /// Returns the monitor to which this node's background jobs report failures.
     #[must_use]
     pub fn jobs(&self) -> &JobMonitor {
         &self.environment.jobs
     }
 
-    /// Lists the logs on disk; [`ReplicaManager::start_loading`] opens them.
+    /// Lists the logs on disk. [`ReplicaManager::start_loading`] opens them.
     ///
     /// # Errors
-    /// When a directory can't be read, or no thread can be started.
+    /// Fails if a directory cannot be read or a thread cannot be spawned.
     pub fn new(
         mut parts: ReplicaManagerParts,
         environment: Environment,
@@ -149,7 +150,8 @@ impl ReplicaManager {
                     Listing::default()
                 }
             };
-            // Deleted before the last stop; the settings of their topics are gone.
+            // These logs were deleted before the last shutdown, so their topic settings are no
+            // longer known.
             let due_ms = now_ms.saturating_add(LogConfig::default().file_delete_delay_ms);
             let gone = std::mem::take(&mut listing.deleted).into_iter();
             deleted.extend(gone.map(|path| Deleted { due_ms, directory, path }));
@@ -205,13 +207,13 @@ impl ReplicaManager {
         })
     }
 
-    /// The id of this broker.
+    /// Returns this broker's ID.
     #[must_use]
     pub fn broker_id(&self) -> i32 {
         self.cluster.broker_id
     }
 
-    /// The partition, if this broker hosts it and can read it.
+    /// Returns the partition if it is online on this broker.
     #[must_use]
     pub fn get(&self, topic: &str, index: i32) -> Option<Arc<Partition>> {
         match self.topics.with(topic, |topic| self.replica_of(topic, index))? {
@@ -223,11 +225,12 @@ impl ReplicaManager {
         }
     }
 
-    /// The partition, or why there is none.
+    /// Returns the partition, or the error code for a request.
     ///
     /// # Errors
-    /// `KAFKA_STORAGE_ERROR`; `NOT_LEADER_OR_FOLLOWER` when other brokers host it or its log is about to
-    /// be opened; `UNKNOWN_TOPIC_OR_PARTITION`.
+    /// - `KAFKA_STORAGE_ERROR` if the replica is offline.
+    /// - `NOT_LEADER_OR_FOLLOWER` if it is hosted elsewhere or is still loading.
+    /// - `UNKNOWN_TOPIC_OR_PARTITION` if the partition does not exist.
     pub fn find(
         &self,
         topic: &str,
@@ -235,7 +238,8 @@ impl ReplicaManager {
         image: &MetadataImage,
     ) -> Result<Arc<Partition>, ErrorCode> {
         let replica = self.topics.with(topic, |hosted| {
-            // The replicas follow the metadata before requests do. A request for a deleted topic must not reach its successor.
+            // Replicas see a metadata update before requests do. A request for a deleted topic must
+            // not reach a new topic with the same name.
             let is_other = image.topics.id_of(topic).is_some_and(|id| id != hosted.id);
             if is_other { ReplicaState::Absent } else { self.replica_of(hosted, index) }
         });
@@ -252,7 +256,8 @@ impl ReplicaManager {
         }
     }
 
-    /// The partition, if its log is open. Unlike [`ReplicaManager::get`], this never creates a planned log.
+    /// Returns the partition if its log is open. Unlike [`ReplicaManager::get`], this never creates
+    /// a planned log.
     pub(crate) fn online(&self, name: &TopicPartition) -> Option<Arc<Partition>> {
         match self.topics.with(&name.topic, |topic| topic.replica(name.partition)) {
             Some(ReplicaState::Online(partition)) => Some(partition),
@@ -260,40 +265,41 @@ impl ReplicaManager {
         }
     }
 
-    /// True if the metadata assigns a replica of this name to this broker, whatever the state of its log.
+    /// Returns true if the metadata assigns this replica to this broker, regardless of the state of
+    /// its log.
     pub(super) fn hosts(&self, name: &TopicPartition) -> bool {
         let replica = self.topics.with(&name.topic, |topic| topic.replica(name.partition));
         !matches!(replica, None | Some(ReplicaState::Absent))
     }
 
-    /// The replicas of the topic with that id.
+    /// Looks up a topic's local replicas by ID.
     pub(crate) fn topic_by_id(&self, id: Uuid) -> Option<Arc<TopicReplicas>> {
         self.topics.by_id(id)
     }
 
-    /// The replicas of the topic of that name.
+    /// Looks up a topic's local replicas by name.
     #[must_use]
     pub fn topic(&self, name: &str) -> Option<Arc<TopicReplicas>> {
         self.topics.by_name(name)
     }
 
-    /// Every partition that is online.
+    /// Returns all online partitions.
     #[must_use]
     pub fn all(&self) -> Vec<Arc<Partition>> {
         self.topics.all().iter().flat_map(|topic| topic.online()).collect()
     }
 
-    /// True once the metadata has claimed all logs from disk.
+    /// Returns true once all logs on disk have been loaded and matched to the metadata.
     pub(crate) fn is_loaded(&self) -> bool {
         self.is_caught_up() && self.loading.is_done()
     }
 
-    /// True once the metadata is caught up with.
+    /// Returns true once the broker has caught up with the metadata.
     pub(crate) fn is_caught_up(&self) -> bool {
         self.is_caught_up.load(Ordering::Acquire)
     }
 
-    /// The number of partitions whose log could not be opened or has failed since.
+    /// Returns the number of partitions whose log could not be opened or has since failed.
     #[must_use]
     pub fn offline_count(&self) -> usize {
         let is_offline = |replica: &ReplicaState| match replica {
@@ -304,19 +310,19 @@ impl ReplicaManager {
         self.topics.all().iter().map(|topic| topic.count(is_offline)).sum()
     }
 
-    /// Counters of requests for partitions that this broker does not host.
+    /// Returns the counters of requests for partitions that this broker does not host.
     #[must_use]
     pub fn unknown_partitions(&self) -> &Counters {
         &self.unknown_partitions
     }
 
-    /// The counts of deleted partitions.
+    /// Returns the accumulated counters of deleted partitions.
     #[must_use]
     pub fn retired(&self) -> Counts {
         *self.retired.lock()
     }
 
-    /// The counts of each directory's journal, and the time that its commits took.
+    /// Returns each directory's WAL statistics and total commit time.
     pub fn journal_stats(&self) -> impl Iterator<Item = (usize, JournalStats, Duration)> {
         self.journals.stats()
     }

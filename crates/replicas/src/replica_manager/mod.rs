@@ -1,19 +1,23 @@
-//! The replicas of this node.
+//! Manages all replicas on this node.
 //!
-//! Look-ups take no lock and allocate nothing. The metadata alone decides which partitions exist; logs
-//! that are opened before the metadata is known wait here until it claims them.
+//! Lookups are lock-free and do not allocate. Only the metadata determines which partitions exist.
+//! A log that is opened before the metadata is available stays *unclaimed* until it is matched to a
+//! replica.
 //!
 //! # Layout
-//! - `manager`: [`ReplicaManager`], and the look-ups of requests
-//! - `topics`: every topic with a replica here; `topic`: the replicas of one
-//! - `loading`: opens the logs that were on disk at the start, in the background
-//! - `reconcile`: creates, deletes and configures partitions as the metadata says; `creation`: creates
-//!   many new logs in the background; `deletion`: deletes logs and sets unknown ones aside
-//! - `failed_logs`: logs from disk that cannot be used
-//! - `in_sync`: changes of in-sync sets, which the controller decides
-//! - `maintenance`: retention, flushes and checkpoints by timer; `ending`: closes every log
-//! - [`directories`]: state of the log directories, placement of new logs, failures
-//! - `moves`: moves of logs to other directories; [`Copiers`]: the threads that copy them
+//! - `manager`: [`ReplicaManager`] and partition lookups
+//! - `topics`: all topics with a local replica
+//! - `topic`: the replicas of one topic
+//! - `loading`: opens existing logs in the background at startup
+//! - `reconcile`: creates, deletes and configures partitions to match the metadata
+//! - `creation`: creates large numbers of logs in the background
+//! - `deletion`: deletes logs and sets aside stray logs
+//! - `failed_logs`: logs on disk that cannot be used
+//! - `in_sync`: ISR changes for the controller
+//! - `maintenance`: periodic retention, flushes and checkpoints
+//! - `ending`: closes all logs at shutdown
+//! - [`directories`]: directory state, placement of new logs, and failures
+//! - `moves`: moves logs between directories, using the [`Copiers`] threads
 mod creation;
 mod deletion;
 mod directories;

@@ -1,7 +1,7 @@
-//! Brings the hosted partitions in line with the metadata.
+//! Reconciles the hosted partitions with the cluster metadata.
 //!
-//! Partitions are created, deleted, and given leaders and settings here and nowhere else. Calls come from
-//! one task, in the order of the metadata log.
+//! This is the only module that creates and deletes partitions or updates their leaders and
+//! settings. It is called by a single task, in metadata log order.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use super::deletion::Unclaimed;
 use super::{ReplicaManager, ReplicaState, TopicReplicas};
 use crate::partition::{Assignment, Identity, Partition, Services, StoreKeys, TopicSettings};
 
-/// The metadata that partitions are brought in line with.
+/// The metadata and options for one reconciliation.
 #[derive(Clone, Copy)]
 pub(super) struct Target<'a> {
     pub(super) image: &'a MetadataImage,
@@ -28,7 +28,7 @@ pub(super) struct Target<'a> {
 }
 
 impl ReplicaManager {
-    /// Applies a change of the metadata; `image` contains it.
+    /// Applies a metadata update. `image` already includes `changes`.
     pub fn reconcile(self: &Arc<Self>, changes: &Changes, image: &Arc<MetadataImage>, now_ms: i64) {
         self.change(changes, image, now_ms);
         self.create_planned();
@@ -62,8 +62,8 @@ impl ReplicaManager {
         self.review_remote_duties();
     }
 
-    /// Tries again to create the logs that could not be created, for want of space or descriptors.
-    /// Returns those that were created now.
+    /// Retries creating logs that failed for lack of disk space or file descriptors, and returns
+    /// the logs that were created.
     pub fn create_missing(&self, now_ms: i64) -> Vec<TopicPartition> {
         let _changing = self.changing.lock();
         let missing = self.missing.lock().clone();
@@ -104,7 +104,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Brings partitions of a topic in line with the metadata; the lock on changes is held.
+    /// Reconciles some of a topic's partitions with the metadata. The caller holds the `changing`
+    /// lock.
     pub(super) fn take_over(
         &self,
         topic: &TopicImage,
@@ -139,7 +140,8 @@ impl ReplicaManager {
                     (settings, self.settings.tiering(image, &topic.name))
                 });
                 let replica = self.host(hosted, *index, partition, settings, target);
-                // It gets its remote records and its assignment before requests can find it.
+                // Apply the tiering settings and the assignment before requests can find the
+                // partition.
                 if let ReplicaState::Online(partition) = &replica {
                     partition.set_tiering(*tiering);
                 }
@@ -187,7 +189,7 @@ impl ReplicaManager {
         self.remove_found_copy(&name, now_ms);
     }
 
-    /// Hands an opened log to its partition; the lock on changes is held.
+    /// Attaches a newly opened log to its partition. The caller holds the `changing` lock.
     pub(super) fn place_opened(&self, name: &TopicPartition) {
         let image = self.image.lock().clone();
         if let Some(image) = image {
@@ -212,7 +214,7 @@ impl ReplicaManager {
         self.unclaimed.lock().insert(log.partition().clone(), Unclaimed { directory, log });
     }
 
-    /// Hosts a partition: with the loaded log, or a new one that is created now or soon.
+    /// Hosts a partition, using its loaded log or creating a new log now or in the background.
     fn host(
         &self,
         topic: &TopicReplicas,
@@ -265,7 +267,7 @@ impl ReplicaManager {
         ReplicaState::Online(partition)
     }
 
-    /// Creates a log in the best directory that takes it.
+    /// Creates a log in the first candidate directory where creation succeeds.
     fn create(
         &self,
         name: &TopicPartition,
@@ -275,7 +277,8 @@ impl ReplicaManager {
         now_ms: i64,
     ) -> Option<Unclaimed> {
         let places = self.places(name, assigned);
-        // It is tried again every few seconds, and may fail for days.
+        // Log only the first failure, because creation is retried every few seconds and may fail
+        // for days.
         let is_first = !self.missing.lock().contains(name);
         if places.is_empty() && is_first {
             tracing::error!(partition = %name, "cannot create a log: its directory is offline");
@@ -308,7 +311,7 @@ impl ReplicaManager {
         None
     }
 
-    /// The loaded log of a partition. A log of another topic with the same name is set aside.
+    /// Takes a partition's loaded log. A log from another topic with the same name is discarded.
     fn claim(&self, name: &TopicPartition, topic_id: Uuid) -> Option<Unclaimed> {
         let Unclaimed { directory, mut log } = self.unclaimed.lock().remove(name)?;
         let owner = log.topic_id().or_else(|| self.former_topic_id(directory, name));
@@ -356,7 +359,7 @@ impl ReplicaManager {
 
     fn assign(&self, replica: &ReplicaState, image: &PartitionImage, keys: StoreKeys) {
         let ReplicaState::Online(partition) = replica else { return };
-        // A leader epoch begins by the keys of the same metadata.
+        // A leader epoch must start with the settings from the same metadata image.
         partition.set_store_keys(keys);
         self.compare_assignment(partition, image);
         let assignment = Assignment {

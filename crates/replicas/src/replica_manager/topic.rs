@@ -13,7 +13,7 @@ pub(crate) enum ReplicaState {
     /// The partition has no replica here, or is unknown.
     #[default]
     Absent,
-    /// The log is created soon, or by the first request.
+    /// The log will be created in the background or by the first request.
     Planned,
     /// The log is about to be opened.
     Loading,
@@ -27,7 +27,8 @@ pub(crate) enum ReplicaState {
 pub struct TopicReplicas {
     pub name: Arc<str>,
     pub id: Uuid,
-    /// By partition index. One entry changes without the others; the list itself is replaced to grow.
+    /// Indexed by partition. Entries are updated independently, and the vector is replaced when it
+    /// grows.
     replicas: ArcSwap<Vec<Arc<ArcSwap<ReplicaState>>>>,
 }
 
@@ -42,7 +43,7 @@ impl TopicReplicas {
         replica.map(|replica| ReplicaState::clone(&replica.load())).unwrap_or_default()
     }
 
-    /// Calls come from one thread at a time.
+    /// Sets a replica's state. Must not be called concurrently.
     pub(super) fn set(&self, index: i32, replica: ReplicaState) {
         let Ok(at) = usize::try_from(index) else { return };
         self.grow(at);
@@ -51,7 +52,7 @@ impl TopicReplicas {
         }
     }
 
-    /// Makes room up to this index; calls come from one thread at a time.
+    /// Grows the vector to include index `last`. Must not be called concurrently.
     pub(super) fn grow(&self, last: usize) {
         let replicas = self.replicas.load();
         if last < replicas.len() {
@@ -63,19 +64,19 @@ impl TopicReplicas {
         self.replicas.store(Arc::new(grown));
     }
 
-    /// The index and the state of every partition.
+    /// Returns the index and state of every partition.
     pub(super) fn states(&self) -> Vec<(i32, ReplicaState)> {
         let replicas = self.replicas.load();
         let states = replicas.iter().map(|replica| ReplicaState::clone(&replica.load()));
         (0i32..).zip(states).collect()
     }
 
-    /// The number of partitions for which `is_counted` holds.
+    /// Counts the partitions for which `is_counted` returns true.
     pub(super) fn count(&self, is_counted: impl Fn(&ReplicaState) -> bool) -> usize {
         self.replicas.load().iter().filter(|replica| is_counted(&replica.load())).count()
     }
 
-    /// The partitions that are online, by index.
+    /// Returns the online partitions in index order.
     pub(crate) fn online(&self) -> Vec<Arc<Partition>> {
         let online = |replica: &Arc<ArcSwap<ReplicaState>>| match &**replica.load() {
             ReplicaState::Online(partition) => Some(Arc::clone(partition)),

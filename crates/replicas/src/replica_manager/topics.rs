@@ -1,4 +1,4 @@
-//! The topics that have replicas here, found by name or id without a lock.
+//! Lock-free lookup, by name or ID, of the topics that have a replica on this broker.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use super::TopicReplicas;
 
 type Table<Key> = papaya::HashMap<Key, Arc<TopicReplicas>, foldhash::fast::RandomState>;
 
-/// The topics that have replicas here. Requests look them up while one thread at a time changes them.
+/// The topics with a local replica. Supports concurrent readers and one writer at a time.
 #[derive(Debug, Default)]
 pub(super) struct Topics {
     by_name: Table<Arc<str>>,
@@ -24,7 +24,7 @@ impl Topics {
         self.by_id.pin().get(&id).cloned()
     }
 
-    /// The result of `look` for the topic of that name, without a reference count.
+    /// Calls `look` on the named topic without incrementing its reference count.
     pub(super) fn with<Seen>(
         &self,
         name: &str,
@@ -33,7 +33,7 @@ impl Topics {
         self.by_name.pin().get(name).map(|topic| look(topic))
     }
 
-    /// Every topic, with those whose name another one has taken.
+    /// Returns all topics, including any whose name has been reused by a newer topic.
     pub(super) fn all(&self) -> Vec<Arc<TopicReplicas>> {
         self.by_id.pin().values().cloned().collect()
     }
@@ -45,7 +45,7 @@ impl Topics {
 
     pub(super) fn remove(&self, id: Uuid) -> Option<Arc<TopicReplicas>> {
         let topic = self.by_id.pin().remove(&id).cloned()?;
-        // A topic of the same name and another id may be there by now.
+        // The name may already belong to a topic with a different ID.
         let by_name = self.by_name.pin();
         if by_name.get(&*topic.name).is_some_and(|named| named.id == id) {
             by_name.remove(&*topic.name);

@@ -1,4 +1,5 @@
-//! The bytes of version 1. Stores keep them, so a change needs a new version and a reader for this one.
+//! Pins the encoding of format version 1. Existing buckets contain it, so any change needs a new
+//! version and a reader for this version.
 use ottla_log_store::Error;
 use ottla_object_store::ObjectStore;
 use ottla_wire::records::crc32c;
@@ -6,7 +7,8 @@ use ottla_wire::records::crc32c;
 use super::{broker, journal_one, lead, take_over};
 use crate::node::{Kind, World, partition};
 
-/// Length of an object, and a checksum without its last bytes: with its own, every frame has the same.
+/// Returns an object's length and a checksum that excludes the trailing CRC. Including it would
+/// give every frame the same checksum.
 async fn fingerprint(world: &World, key: &str) -> (usize, u32) {
     let bytes = world.store.get(key).await.unwrap();
     (bytes.len(), crc32c(&bytes[..bytes.len() - 4]))

@@ -1,4 +1,4 @@
-//! Uploads, and the trimming of a journal.
+//! Tests of journal uploads and trimming.
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 

@@ -1,8 +1,11 @@
-//! One rule each, without faults but those that a test makes.
+//! Tests of individual rules, without random faults.
 //!
 //! # Layout
-//! - `formats`: the bytes of version 1
-//! - `snapshots`: pieces and their chain; `take_over`: fences and damage; `journal`: uploads; `sweep`: clean-up
+//! - `formats`: the encoding of version 1
+//! - `snapshots`: pieces and the manifest chain
+//! - `take_over`: fencing and corruption
+//! - `journal`: uploads
+//! - `sweep`: garbage collection
 mod formats;
 mod journal;
 mod snapshots;
@@ -26,7 +29,7 @@ fn broker(world: &World, node_id: i32) -> Node {
     Node::new(world, JournalId { node_id, broker_epoch: node_id.into() })
 }
 
-/// A leader that acknowledges by its disk.
+/// Creates a leader that is not diskless.
 fn lead(node: &Node, epoch: i32) -> Leader<Handle> {
     let (leader, handle) = node.lead(0, epoch, 10, false);
     handle.serve();
@@ -57,7 +60,7 @@ fn acknowledged(world: &World, index: usize) -> i64 {
     world.histories[index].lock().end()
 }
 
-/// The log that the store has, checked against the history.
+/// Rebuilds the log from object storage and checks it against the history.
 async fn rebuilt(world: &World, index: usize) -> Log {
     let mut log = world.new_log(index);
     world.log_store().rebuild(&partition(index), &mut log).await.unwrap().unwrap();
@@ -65,7 +68,7 @@ async fn rebuilt(world: &World, index: usize) -> Log {
     log
 }
 
-/// Flips a bit so many bytes into an object, counted from its end if negative.
+/// Flips a bit at byte `position` of an object. A negative position counts from the end.
 async fn damage(world: &World, key: &str, position: isize) {
     let mut bytes = world.store.get(key).await.unwrap().to_vec();
     let position = position.rem_euclid(bytes.len() as isize) as usize;

@@ -1,4 +1,4 @@
-//! Pieces, and the chain of manifests.
+//! Tests of pieces and the manifest chain.
 use ottla_log_store::Error;
 
 use super::{PRODUCER, broker, damage, journal_one, lead, produce, rebuilt, take_over};
@@ -51,7 +51,7 @@ async fn a_snapshot_ends_at_the_high_watermark_with_the_producers_of_that_offset
 
 #[tokio::test(start_paused = true)]
 async fn a_key_whose_tombstone_was_cleaned_between_two_snapshots_stays_deleted() {
-    // A claim puts the comparison of old pieces off, and has to make up for it.
+    // A claim defers the comparison of old pieces, which must then happen later.
     for is_claim in [false, true] {
         let world = World::new(1, &[Kind::Compacted], 200);
         let node = broker(&world, 1);
@@ -86,7 +86,7 @@ async fn a_producer_whose_batches_have_expired_is_known_to_the_next_leader() {
     assert!(second.log(0, |log| log.log_start_offset()) > 2);
     let expected = first.log(0, |log| log.active_producers());
     assert_eq!(second.log(0, |log| log.active_producers()), expected);
-    // Recovery without a checkpoint finds the producers in the batches alone.
+    // Without a checkpoint, recovery rebuilds producer state only from the batches.
     journal_one(&second, 0).await;
     second.disk.kill();
     let third = second.restart(5);

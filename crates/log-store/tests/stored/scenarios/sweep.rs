@@ -1,4 +1,4 @@
-//! Objects that no leader deletes, and objects that are lost.
+//! Tests of garbage collection and lost objects.
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -9,7 +9,7 @@ use super::{broker, journal_one, lead, produce, rebuilt, take_over};
 use crate::node::{HOUR, Kind, View, World, partition};
 use crate::topic::pass;
 
-/// An image without brokers. Leaders write by the one at offset 10.
+/// Returns an image without brokers. Leaders in these tests use the image at offset 10.
 fn view(offset: i64, wants_snapshots: Option<bool>) -> View {
     let topics = wants_snapshots.map(|wants| (partition(0).topic_id, wants)).into_iter().collect();
     View { offset, topics, ..View::default() }

@@ -1,4 +1,4 @@
-//! Fences, local logs of every kind, and damaged journals.
+//! Tests of fencing, of failover with different local logs, and of corrupt journals.
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -51,7 +51,7 @@ async fn a_writer_that_is_always_first_does_not_starve_the_taker() {
     let (first, second) = (broker(&world, 1), broker(&world, 2));
     let (_former, handle) = take_over(&first, 0, 0).await;
     world.store.set_faults(Faults { delay_max: Duration::from_millis(4), ..Faults::default() });
-    // The taker sleeps through three objects for each of its requests.
+    // The old leader writes three objects between every two requests of the new leader.
     let busy = async {
         for _ in 0..400 {
             second.link.is_paused.send_replace(true);
@@ -151,7 +151,8 @@ async fn records_that_the_disk_alone_has_acknowledged_outlast_a_take_over_of_a_c
     produce(&node, 0, 0, 30);
     node.journal.upload().await.unwrap();
     produce(&node, 0, 1, 3);
-    // Switched off, the topic acknowledges records of the claimed epoch. It is switched on again before a snapshot.
+    // With diskless mode disabled, the topic acknowledges records from the claimed epoch. It is
+    // re-enabled before the next snapshot.
     drop((former, lead(&node, 1)));
     node.maintain(0);
     node.disk.kill();
@@ -187,7 +188,7 @@ async fn deleted_records_stay_deleted() {
 
 #[tokio::test(start_paused = true)]
 async fn a_damaged_or_lost_object_stops_the_take_over_and_is_named() {
-    // Object and place of the damage: an index, a batch, the last index, no object.
+    // The object and position to corrupt: an index, a batch, the last index, and a missing object.
     for (number, position) in [(1, Some(20)), (1, Some(-1)), (2, Some(20)), (1, None)] {
         let world = World::new(1, &[Kind::Plain], 1000);
         let (first, second) = (broker(&world, 1), broker(&world, 2));

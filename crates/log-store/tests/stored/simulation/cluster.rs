@@ -1,4 +1,4 @@
-//! The controller, and the steps of a run.
+//! The simulated controller and the steps of a run.
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -14,15 +14,15 @@ use crate::topic::pass;
 
 pub const BROKERS: usize = 3;
 
-/// A partition as the controller has it.
+/// The controller's view of a partition.
 #[derive(Clone, Copy, Debug)]
 pub struct Assignment {
-    /// `None` while its broker is away.
+    /// `None` while the partition's broker is unavailable.
     pub leader: Option<usize>,
     pub epoch: i32,
     pub is_diskless: bool,
     pub wants_snapshots: bool,
-    /// The store has every acknowledged record.
+    /// True if every acknowledged record is in object storage.
     pub is_in_store: bool,
     /// The leader's disk may lack acknowledged records.
     pub needs_store: bool,
@@ -31,7 +31,7 @@ pub struct Assignment {
 pub struct Cluster<'a> {
     pub dice: Dice,
     pub world: World,
-    /// The current process of each broker, then those that were given up for dead.
+    /// The current process of each broker, followed by the zombie processes.
     pub processes: Vec<Process>,
     pub assignments: Vec<Assignment>,
     /// All images so far.
@@ -153,7 +153,7 @@ impl<'a> Cluster<'a> {
         Process::new(Node::new(&self.world, id))
     }
 
-    /// Notes what the leader of a partition has reached, before its epoch ends.
+    /// Records a leader's progress before its epoch ends.
     fn observe(&mut self, index: usize) {
         let assignment = &mut self.assignments[index];
         let Some(leader) = assignment.leader else { return };
@@ -164,7 +164,7 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    /// Begins the next epoch of a partition at its leader, which has no task for it.
+    /// Starts a partition's next epoch on its leader, which must have no task for the partition.
     pub fn appoint(&mut self, index: usize) {
         self.assignments[index].epoch += 1;
         let Assignment { leader, epoch, is_diskless, wants_snapshots, needs_store, .. } =
@@ -187,7 +187,7 @@ impl<'a> Cluster<'a> {
         process.run(index, (leader, handle), opening, wants_snapshots);
     }
 
-    /// Appends at every process that takes itself for the leader, a few times with short waits.
+    /// Appends a few times, with short waits, on every process that believes it is the leader.
     pub async fn produce_everywhere(&mut self, index: usize) {
         for _ in 0..=self.dice.below(4) {
             for process in self.processes.iter().filter(|process| !process.is_paused()) {
@@ -214,7 +214,8 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    /// Gives a partition to another broker, or to none. The former leader is not told.
+    /// Moves a partition to another broker or leaves it leaderless, without notifying the previous
+    /// leader.
     pub async fn give_away(&mut self, index: usize, taker: Option<usize>) {
         self.observe(index);
         let assignment = &mut self.assignments[index];
@@ -250,7 +251,8 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    /// The partitions of a broker that starts again. Those in the store cannot trust its disk.
+    /// Returns the partitions led by a restarting broker. Those in object storage can no longer
+    /// trust its disk.
     fn lose_leader(&mut self, broker: usize) -> Vec<usize> {
         let all = 0..self.assignments.len();
         let led: Vec<usize> =
@@ -277,7 +279,7 @@ impl<'a> Cluster<'a> {
         led.into_iter().for_each(|index| self.appoint(index));
     }
 
-    /// Starts a broker on an empty disk, while its former process goes on.
+    /// Starts a broker on an empty disk while its previous process keeps running.
     async fn replace(&mut self, broker: usize) {
         (0..self.assignments.len()).for_each(|index| self.observe(index));
         if self.assignments.iter().any(|it| it.leader == Some(broker) && !it.is_in_store) {
@@ -307,7 +309,7 @@ impl<'a> Cluster<'a> {
         self.observe(index);
         self.seen.switches += 1;
         let assignment = &mut self.assignments[index];
-        // The disk takes the store's place, so it has to have all records.
+        // The disk becomes the source of truth, so it must have all records.
         if assignment.is_diskless
             && self.processes[leader].node.log(index, |log| log.flush(0)).is_err()
         {
@@ -338,7 +340,7 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    /// Sweeps by any image, however old.
+    /// Starts a sweep with a randomly chosen, possibly stale, image.
     fn begin_sweep(&mut self) {
         let age = if self.dice.one_in(2) { 0 } else { self.dice.below(self.views.len() as u64) };
         let view = self.views[self.views.len() - 1 - age as usize].clone();

@@ -11,7 +11,7 @@ use crate::node::{HOUR, partition};
 use crate::topic::pass;
 
 impl Cluster<'_> {
-    /// Builds a log from the store alone, whenever that is.
+    /// Rebuilds a log from object storage only, which must work at any point in a run.
     pub async fn check_rebuild(&mut self, index: usize) {
         if let Err(error) = self.rebuild(index).await {
             judge(&error, None);
@@ -47,7 +47,7 @@ impl Cluster<'_> {
         assert_eq!([self.world.keys("snapshots/"), self.world.keys("wal/")].concat(), [""; 0]);
     }
 
-    /// Ends all faults, and demands that every partition acknowledges again.
+    /// Stops all faults and asserts that every partition acknowledges records again.
     async fn heal(&mut self) {
         self.world.store.set_faults(Faults::default());
         self.processes.iter().for_each(wake);
@@ -104,7 +104,7 @@ impl Cluster<'_> {
         let reach = |reach: i64, it: &ottla_remote_log::RemoteSegment| {
             if it.start_offset <= reach { reach.max(it.next_offset()) } else { reach }
         };
-        // A crash may have taken a raised log start back.
+        // A crash may have undone an advance of the log start offset.
         let start = stored.log_start.max(self.world.histories[index].lock().floor);
         assert!(segments.iter().fold(start, reach) >= log.local_log_start_offset());
     }

@@ -1,9 +1,13 @@
-//! Three brokers with partitions of one replica, which move while their former leaders go on.
+//! Simulates three brokers whose single-replica partitions fail over while their previous leaders
+//! keep running.
 //!
-//! `OTTLA_TEST_ROUNDS=20000` runs more seeds; `OTTLA_TEST_SEED` runs one, and prints the logs before each step.
+//! `OTTLA_TEST_ROUNDS=20000` runs more seeds. `OTTLA_TEST_SEED` runs one seed and prints the logs
+//! before each step.
 //!
 //! # Layout
-//! - `process`: the tasks of a broker; `cluster`: the controller and the steps; `ending`: the last checks
+//! - `process`: a broker's tasks
+//! - `cluster`: the controller and the simulation steps
+//! - `ending`: the final checks
 mod cluster;
 mod ending;
 mod process;
@@ -15,7 +19,7 @@ use cluster::Cluster;
 const SEEDS: u64 = 60;
 const STEPS: usize = 150;
 
-/// Numbers of the cases that a run has met.
+/// Counts of the situations that a run has covered.
 #[derive(Debug, Default)]
 struct Seen {
     records: u64,

@@ -1,4 +1,5 @@
-//! The tasks of a broker. They go on beside later steps, also when the broker is deposed and does not know it.
+//! A broker's tasks. They run concurrently with later steps, even if the broker has unknowingly
+//! lost leadership.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,13 +14,13 @@ const BACKOFF: Duration = Duration::from_millis(700);
 
 pub struct Process {
     pub node: Node,
-    /// By partition.
+    /// Indexed by partition.
     pub leaders: Vec<Option<(Arc<Handle>, JoinHandle<()>)>>,
     uploads: JoinHandle<()>,
     trim: Option<JoinHandle<()>>,
 }
 
-/// The first call of a leader.
+/// A leader's first operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Opening {
     TakeOver,
@@ -28,7 +29,7 @@ pub enum Opening {
     Snapshot,
 }
 
-/// Ends a task, and passes its panic on.
+/// Aborts a task and propagates any panic.
 pub async fn stop(task: JoinHandle<()>) {
     task.abort();
     if let Err(Ok(panic)) = task.await.map_err(tokio::task::JoinError::try_into_panic) {
@@ -60,7 +61,7 @@ impl Process {
         *self.node.link.is_paused.borrow()
     }
 
-    /// Runs a leader: its opening, then a snapshot and a copy whenever it is asked.
+    /// Runs a leader's first operation, followed by a snapshot and a segment copy on each request.
     pub fn run(
         &mut self,
         index: usize,
@@ -105,7 +106,7 @@ impl Process {
         self.leaders[index] = Some((handle, task));
     }
 
-    /// Ends the task of a leader. True if it was fenced.
+    /// Stops a leader's task. Returns true if the leader was fenced.
     pub async fn drop_leader(&mut self, index: usize) -> bool {
         let Some((handle, task)) = self.leaders[index].take() else { return false };
         stop(task).await;

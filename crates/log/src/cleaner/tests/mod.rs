@@ -1,4 +1,4 @@
-//! Compaction against a model, with transactions, and across crashes.
+//! Tests of compaction against a model, with transactions, and across crashes.
 mod unsynced;
 
 use std::collections::BTreeMap;
@@ -64,7 +64,7 @@ fn put(log: &mut Log, pairs: &[Pair]) -> i64 {
     append(log, AppendOrigin::Client, batch(BatchOptions::default(), pairs))
 }
 
-/// Every record that is no marker, by reading the whole log.
+/// Reads the whole log and returns every record except transaction markers.
 fn records(log: &Log) -> Vec<Found> {
     let mut found = Vec::new();
     let mut next = log.log_start_offset();
@@ -169,7 +169,7 @@ fn tombstones_go_after_a_while() {
     let offsets =
         |log: &Log| records(log).iter().map(|(offset, _, _)| *offset).collect::<Vec<i64>>();
     assert_eq!(offsets(&log), [1, 2, 3]);
-    // Each run needs something new, as in Kafka.
+    // As in Kafka, each run needs new dirty records.
     let mut more = |now_ms: i64, cleaned_to: Option<i64>| {
         log.roll(now_ms).unwrap();
         put(&mut log, &[pair("d", Some("1"))]);
@@ -201,13 +201,13 @@ fn aborted_records_are_removed_before_their_markers() {
     let values: Vec<Option<String>> =
         records(&log).into_iter().map(|(_, _, value)| value).collect();
     assert_eq!(values, [Some("kept".to_owned()), Some("kept".to_owned()), None]);
-    // The producer's last batch stays, empty, and what it wrote last is known after a restart.
+    // The producer's last batch is retained empty, so its last sequence survives a restart.
     let before = log.active_producers();
     assert_eq!((before[0].producer_id, before[0].last_sequence), (5, 3));
     let bytes = log.read(everything(0)).unwrap().slice.read().unwrap();
     let emptied = BatchViews::new(&bytes).map(Result::unwrap).find(|batch| batch.count == 0);
     let emptied = emptied.expect("the producer's last batch");
-    // Without the time of its last record the producer would be taken for one long gone.
+    // Without the timestamp of its last record, the producer would be expired.
     assert_eq!((emptied.base_sequence, emptied.max_timestamp), (2, NOW));
     assert_eq!(emptied.base_timestamp, -1);
     let isolation = Isolation::TransactionCommitted;
@@ -335,7 +335,7 @@ fn compaction_obeys_the_limit_of_decompressed_records() {
     let plan = log.plan_compaction(None, NOW).unwrap().unwrap();
     let failed = plan.run(&CleanerMemory::default(), NOW, &FullSpeed).unwrap_err();
     assert!(matches!(failed, crate::Error::RecordTooLarge { maximum: 50, .. }), "{failed}");
-    // Compacted before: the batch is met when it is written again.
+    // The batch is in the clean section, so it is not read until it is rewritten.
     let plan = log.plan_compaction(Some(1), NOW).unwrap().unwrap();
     let failed = plan.run(&CleanerMemory::default(), NOW, &FullSpeed).unwrap_err();
     assert!(matches!(failed, crate::Error::RecordTooLarge { maximum: 50, .. }), "{failed}");
@@ -343,7 +343,7 @@ fn compaction_obeys_the_limit_of_decompressed_records() {
     assert!(compact(&mut log, None, NOW).is_some());
 }
 
-/// Stops a run after so many bytes.
+/// Aborts a run after a given number of bytes.
 struct StopAfter(std::cell::Cell<u64>);
 
 impl Pace for StopAfter {
@@ -383,7 +383,7 @@ fn stopped_compaction_leaves_no_files() {
     assert_eq!(records(&log), kept);
 }
 
-/// Power fails at some point of a compaction: the last values are there in any case.
+/// The latest value of each key survives a power failure at any point during compaction.
 #[test]
 fn crashes() {
     for seed in 0..200 {

@@ -1,4 +1,4 @@
-//! A crash takes what is not on disk: the cleaner does nothing for the sake of that.
+//! Tests that the cleaner never relies on unsynced records, which a crash can lose.
 use super::*;
 
 const PRODUCER: i64 = 5;
@@ -28,7 +28,7 @@ fn compact_flushed(log: &mut Log, now_ms: i64) -> Option<i64> {
     Some(to)
 }
 
-/// Number of records in every batch, by base offset.
+/// Returns the base offset and record count of every batch.
 fn counts(log: &Log) -> Vec<(i64, i32)> {
     let bytes = log.read(everything(log.log_start_offset())).unwrap().slice.read().unwrap();
     BatchViews::new(&bytes)
@@ -82,8 +82,8 @@ fn unsynced_marker_of_killed_process_does_not_count() {
     assert_eq!(compact_flushed(&mut log, NOW), Some(1));
 }
 
-/// A snapshot lacks transactions that ended above the high watermark, where a truncation may take their
-/// markers.
+/// A producer snapshot omits transactions that ended above the high watermark, whose markers may
+/// still be truncated.
 #[test]
 fn marker_above_high_watermark_does_not_count_after_restart() {
     for is_commit in [false, true] {
@@ -112,7 +112,7 @@ fn emptied_marker_keeps_the_epoch() {
     let disk = disk(1);
     let mut log = open(&disk, false, 0);
     append(&mut log, AppendOrigin::Client, produced(0, 0, true, &[pair("a", Some("1"))]));
-    // KIP-890: the next epoch.
+    // KIP-890 bumps the producer epoch.
     end(&mut log, 1, true);
     put(&mut log, &[pair("a", Some("2"))]);
     for run in 0..3 {
@@ -150,7 +150,7 @@ fn last_synced_batch_stays_while_a_later_one_is_unsynced() {
     log.truncate_to(recovery_point, NOW).unwrap();
     let left = log.active_producers();
     assert_eq!((left[0].producer_epoch, left[0].last_sequence), (0, 0));
-    // Once the later ones are on disk they are enough.
+    // Once the later batches are on disk, the earlier batch is no longer needed.
     append(&mut log, AppendOrigin::Client, produced(0, 1, false, &[pair("b", Some("z"))]));
     compact(&mut log, None, NOW).expect("something to compact");
     assert_eq!(counts(&log)[0], (1, 1));

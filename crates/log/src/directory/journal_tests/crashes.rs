@@ -1,17 +1,19 @@
-//! The machine stops in any operation: what was acknowledged is there, and nothing that was not sent.
+//! Crashes the machine at every disk operation, and checks that all acknowledged records survive
+//! and no unsent records appear.
 use ottla_world::Random;
 use ottla_world::memory::SeededRandom;
 
 use super::*;
 
-/// Records sent to each log, and those acknowledged.
+/// The records sent to each log, and how many were acknowledged.
 #[derive(Clone, Debug, Default)]
 struct Model {
     sent: [Vec<String>; 2],
     acknowledged: [usize; 2],
 }
 
-/// Appends to two logs, commits, flushes, rolls, until the machine stops. The same each time.
+/// Runs a deterministic workload of appends, commits, flushes and rolls on two logs until the
+/// machine stops.
 fn live(place: &mut Place, model: &mut Model, random: &SeededRandom) {
     for step in 0..24 {
         for log in 0..place.logs.len() {
@@ -56,7 +58,7 @@ fn check(place: &Place, model: &Model, what: &str) {
     }
 }
 
-/// Two logs that are there for good.
+/// Returns a disk with two durably created logs.
 fn prepared(seed: u64) -> MemoryDisk {
     let disk = new_disk(seed);
     let mut place = Place::open(&disk);
@@ -120,7 +122,7 @@ fn restoration_survives_a_second_stop() {
     }
 }
 
-/// Opens everything, as far as it goes. True when the machine did not stop.
+/// Opens the directory and its logs, ignoring errors. Returns true if the machine did not stop.
 fn reopens(disk: &MemoryDisk) -> bool {
     let shared: Arc<dyn Disk> = Arc::new(disk.clone());
     if let Ok(mut directory) = LogDirectory::open(shared, Path::new("/data"))
@@ -142,7 +144,7 @@ fn log_survives_many_restarts() {
             let mut place = Place::open(&disk);
             check(&place, &model, &format!("seed {seed}, life {life}"));
             for (number, log) in place.logs.iter().enumerate() {
-                // Not acknowledged, and gone.
+                // Forget unacknowledged records that were lost.
                 model.sent[number].truncate(log.log_end_offset() as usize);
                 model.acknowledged[number] = log.log_end_offset() as usize;
             }

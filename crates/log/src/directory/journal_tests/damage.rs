@@ -1,4 +1,4 @@
-//! Journals that are not what was written, and disks that refuse.
+//! Tests of WAL corruption and disk errors.
 use ottla_world::OpenMode;
 use ottla_world::disk::read_exact_at;
 use ottla_world::memory::Faults;
@@ -12,7 +12,8 @@ const JOURNAL: &str = "/data/ottla-journal-0";
 const BLOCK_BYTES: u64 = 4096;
 const COMMIT_HEADER_BYTES: usize = 48;
 
-/// A directory whose log has lost its records: the journal has them, in three commits of one each.
+/// Returns a disk whose log has lost its records. The WAL still has them, in three commits of one
+/// record each.
 fn three_commits(seed: u64) -> MemoryDisk {
     let disk = new_disk(seed);
     let mut place = Place::open(&disk);
@@ -53,7 +54,7 @@ fn everything_before_a_damaged_commit_is_restored() {
         let disk = three_commits(1);
         overwrite(&disk, position, bytes);
         assert_eq!(found(&disk), numbered(0..left), "{what}");
-        // It goes on from there.
+        // The log accepts new appends from that point.
         let mut place = Place::open(&disk);
         place.put(0, left..left + 1);
         place.logs[0].flush(NOW).expect("a disk that works");
@@ -94,7 +95,7 @@ fn journal_of_another_directory_is_set_aside() {
     place.put(0, 0..1);
     place.logs[0].flush(NOW).expect("a disk that works");
     drop(place);
-    // Its own journal has another's number now.
+    // The directory's own WAL now reuses the file number of the foreign WAL.
     let place = Place::open_as(&disk, other);
     assert_eq!(values(&place.logs[0]), numbered(0..1));
 }
@@ -147,7 +148,7 @@ fn journal_keeps_records_of_a_failed_flush() {
         place.put(log, 0..5);
         place.put(other, 0..1);
         place.commit();
-        // After one that fails, the next sync may well succeed, and keep nothing.
+        // After a failed sync, the next sync may succeed without persisting anything.
         let faults = Faults { sync_error_one_in: 2, sync_says_full, ..Faults::default() };
         disk.set_faults_under(Path::new("/data/topic-0"), faults);
         if place.logs[log].flush(NOW).is_ok() {
@@ -156,7 +157,8 @@ fn journal_keeps_records_of_a_failed_flush() {
         refused += 1;
         disk.set_faults(Faults::default());
         assert!(place.logs[log].is_offline());
-        // Either way it keeps them; on a full disk other logs still use it.
+        // The WAL retains the records either way. If the disk is only full, other logs can still
+        // use the WAL.
         assert_eq!(place.journal.has_failed(), !sync_says_full);
         place.journal.close().expect_err("it is needed");
         let place = place.crash();
@@ -221,7 +223,7 @@ fn records_are_restored_into_segments_with_smaller_limits() {
     assert_eq!(values(&place.logs[0]), expected);
 }
 
-/// Cuts a file of the log's.
+/// Truncates one of the log's files.
 fn cut(disk: &MemoryDisk, name: &str, len: u64) {
     let path = Path::new("/data/topic-0").join(name);
     disk.open(&path, OpenMode::Write).expect("a file").set_len(len).expect("a disk that works");
@@ -242,7 +244,7 @@ fn holes_not_left_by_compaction_are_filled() {
         let points = [(TopicPartition::new("topic", 0), synced_to)].into();
         place.directory.checkpoint_recovery_points(&points).expect("a disk that works");
         drop(place);
-        // The size is behind: a whole batch is missing, and nothing looks torn.
+        // The file size is stale: a whole batch is missing, but nothing looks torn.
         cut(&disk, "00000000000000000000.log", whole);
         let compact = CleanupPolicy { delete: false, compact: true };
         let compacted = LogConfig { cleanup_policy: compact, ..(*config()).clone() };

@@ -1,4 +1,4 @@
-//! The journal of a directory on a disk in memory, and logs that rely on it.
+//! Tests of a directory's write-ahead log (WAL) and the logs that rely on it, on an in-memory disk.
 mod crashes;
 mod damage;
 mod room;
@@ -24,7 +24,7 @@ const DIRECTORY_ID: Uuid = Uuid::from_halves(7, 7);
 const TOPIC: Uuid = Uuid::from_halves(1, 1);
 const SMALL: JournalSize = JournalSize { files: 3, file_bytes: 8 * 4096 };
 
-/// A directory with logs that promise `fsync`.
+/// A log directory whose logs use `ottla.durability=fsync`.
 struct Place {
     disk: MemoryDisk,
     directory: LogDirectory,
@@ -61,7 +61,7 @@ impl Place {
         Place { disk: disk.clone(), directory, journal, logs: loaded.logs }
     }
 
-    /// A new log whose names are on disk, so that its records need the journal alone.
+    /// Creates a log and syncs its directory entries, so that its records depend only on the WAL.
     fn create(&mut self, partition: i32) -> usize {
         self.create_with_id(partition, TOPIC)
     }
@@ -99,14 +99,14 @@ impl Place {
         }
     }
 
-    /// Power fails; what a new process finds.
+    /// Simulates a power failure and reopens the directory.
     fn crash(self) -> Place {
         let disk = self.leave();
         disk.crash();
         Place::open(&disk)
     }
 
-    /// The process is killed; the page cache stays.
+    /// Kills the process, which preserves the page cache, and reopens the directory.
     fn kill(self) -> Place {
         let disk = self.leave();
         disk.kill();
@@ -131,7 +131,7 @@ fn append(log: &mut Log, leader_epoch: i32, value: &str) -> i64 {
         + 1
 }
 
-/// Every value in the log, with its offset.
+/// Returns every value in the log with its offset.
 fn values(log: &Log) -> Vec<(i64, String)> {
     let mut found = Vec::new();
     let mut start_offset = log.log_start_offset();
@@ -176,14 +176,14 @@ fn committed_records_are_restored_into_torn_segment() {
         lost += usize::from(without_journal(&disk).log_end_offset() < 10);
         let place = Place::open(&disk);
         assert_eq!(values(&place.logs[0]), numbered(0..10), "seed {seed}");
-        // Doing it again finds nothing to do.
+        // A second recovery has nothing to restore.
         let place = place.crash();
         assert_eq!(values(&place.logs[0]), numbered(0..10), "seed {seed}, again");
     }
     assert!(lost > 10, "the segments lost hardly anything: the journal had nothing to show");
 }
 
-/// The log as it is found without its journal; leaves the disk as it is.
+/// Opens the log without replaying the WAL, leaving the disk unchanged.
 fn without_journal(disk: &MemoryDisk) -> Log {
     let options = crate::OpenLog::new("/data/topic-0", config(), NOW);
     let found = crate::UnopenedLog::find(Arc::new(disk.clone()), options).expect("a log");
@@ -245,7 +245,7 @@ fn full_journal_waits_for_segments() {
             break commit.pressed;
         }
         acknowledged += 1;
-        // The busy one keeps up, the idle one sleeps.
+        // Only the busy log is flushed.
         place.logs[busy].flush(NOW).expect("a disk that works");
     };
     assert_eq!(pressed, [place.logs[idle].journal_key().expect("it has an id")]);
@@ -322,7 +322,8 @@ fn new_records_replace_truncated_ones_after_crash() {
     }
 }
 
-/// A cut between two batches of a follower: what comes next begins after a gap, and where the log ends on disk.
+/// A follower truncates between two batches. The next batch follows an offset gap and is written at
+/// the end of the file.
 #[test]
 fn records_after_truncation_within_a_gap_are_restored() {
     let replicate = |place: &mut Place, base_offset: i64| {
@@ -382,7 +383,7 @@ fn clean_shutdown_empties_the_journal() {
     place.journal.close().expect("every log is closed");
     place.directory.mark_clean_shutdown(1).expect("a disk that works");
     drop(place);
-    // A process without a journal uses the directory and cuts the log; the marker is gone afterwards.
+    // A process that does not use the WAL truncates the log and leaves no clean shutdown marker.
     let mut log = without_journal(&disk);
     log.truncate_to(3, NOW).expect("a disk that works");
     drop(log);
@@ -417,8 +418,9 @@ fn backlog_is_reported() {
     assert!(!place.logs[log].is_behind());
 }
 
-/// A hole that a crash has made looks like those of the cleaner, and the log's start hides it; but without the
-/// marker that was there the transaction would hold readers back for good.
+/// A gap left by a crash looks like a compaction gap, and this one is below the log start offset.
+/// It must still be restored: without its marker, the transaction would block `read_committed`
+/// consumers forever.
 #[test]
 fn end_of_a_deleted_transaction_is_restored() {
     for seed in 0..100 {

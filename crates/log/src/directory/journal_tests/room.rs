@@ -1,4 +1,4 @@
-//! A disk that has no room for a journal, or for all of it.
+//! Tests with too little disk space for some or all of the WAL files.
 
 use std::path::PathBuf;
 
@@ -7,7 +7,7 @@ use ottla_world::memory::Faults;
 
 use super::{NOW, Place, SMALL, new_disk, numbered, values};
 
-/// No byte more than there is goes into the journal's file of this number.
+/// Prevents the WAL file in `slot` from growing.
 fn no_room(disk: &ottla_world::memory::MemoryDisk, slot: usize) {
     let faults = Faults { capacity_bytes: 1, ..Faults::default() };
     disk.set_faults_under(&file(slot), faults);
@@ -37,7 +37,7 @@ fn logs_are_flushed_without_room_for_a_journal() {
         assert!(!has_file(&place, 0) && !has_file(&place, 1), "what there was is taken back");
         place.logs[log].flush(NOW).expect("a disk that works");
         assert_eq!(place.logs[log].durable_end(), 5);
-        // Without room the journal takes nothing.
+        // Without disk space, the WAL accepts no entries.
         place.put(log, 5..7);
         assert!(place.logs[log].waits_for_flush());
         place.logs[log].truncate_to(6, NOW).expect("a disk that works");
@@ -48,7 +48,7 @@ fn logs_are_flushed_without_room_for_a_journal() {
         assert_eq!(values(&place.logs[0]), numbered(0..6));
         let place = place.crash();
         assert_eq!(values(&place.logs[0])[..5], numbered(0..5)[..]);
-        // With room there is a journal again.
+        // The WAL is recreated once there is space.
         place.disk.set_faults(Faults::default());
         let mut place = place.kill();
         let end = place.logs[0].log_end_offset();
@@ -70,7 +70,7 @@ fn journal_without_room_for_all_files_uses_fewer() {
         let commit = place.commit();
         assert_eq!(commit.refused, []);
         if place.logs[log].durable_end() == number {
-            // Full: both files wait for the segment.
+            // The WAL is full: neither file can be reused until the segment is flushed.
             place.logs[log].flush(NOW).expect("a disk that works");
             place.commit();
         }
@@ -111,7 +111,7 @@ fn journal_starts_once_there_is_room() {
     assert_eq!(place.commit().refused.len(), 1);
     place.logs[log].not_journaled();
     place.logs[log].flush(NOW).expect("a disk that works");
-    // Still none: nothing is left behind, and nothing is handed in.
+    // There is still no space, so no files are left behind and no entries are submitted.
     assert!(!place.journal.look_for_room().expect("a disk that works"));
     assert!(!has_file(&place, 0) && !has_file(&place, 1));
     place.put(log, 5..6);

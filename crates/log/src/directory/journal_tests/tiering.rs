@@ -1,4 +1,4 @@
-//! Tiered logs with a journal, on a machine that stops at every operation.
+//! Tests of tiered logs with a WAL, crashing the machine at every disk operation.
 use super::{NOW, Place, everything, new_disk};
 use crate::{EpochStart, Log, Tiering};
 
@@ -10,8 +10,8 @@ const TIERING: Tiering = Tiering {
     is_copy_disabled: false,
 };
 
-/// A tiered log that starts at 1, with segments at 0, 3, 6 and 9, each of an epoch of its own. Only the journal has the
-/// records on disk.
+/// Creates a tiered log that starts at offset 1, with segments at 0, 3, 6 and 9, each in a
+/// different leader epoch. The records are durable only in the WAL.
 fn tiered(seed: u64) -> Place {
     let mut place = Place::open(&new_disk(seed));
     place.create(0);

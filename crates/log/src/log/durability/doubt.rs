@@ -1,12 +1,15 @@
-//! `ottla-doubt`: a mark that the page cache may show records that are not on disk.
+//! The `ottla-doubt` marker file, which indicates that the page cache may contain records that are
+//! not on disk.
 //!
-//! After a failed sync the kernel counts dropped pages as written, so later syncs succeed without them. A
-//! truncation that was not synced may be undone under the records written in its place. A start that finds the
-//! mark writes everything behind the recovery point again and syncs it. A process may be killed while a sync
-//! fails, so the mark is there during every sync. After a power loss it does no harm.
+//! After a failed sync, the kernel marks the unwritten pages as clean, so later syncs succeed
+//! without writing them. Similarly, a crash can undo an unsynced truncation underneath the records
+//! that were written after it. If startup finds the marker, it rewrites and syncs everything after
+//! the recovery point. The process could be killed while a sync is failing, so the marker exists
+//! for the duration of every sync. A marker that survives a power failure is harmless.
 //!
-//! After a truncation the file has an offset: the recovery point in a checkpoint may lie beyond it. While a log
-//! starts over the file has its new start offset as well, so that the next start finishes the work.
+//! After a truncation, the file contains an offset that caps the checkpointed recovery point, which
+//! may now be too high. During a full truncation it also contains the new log start offset, so that
+//! the next startup can finish the truncation.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -17,27 +20,27 @@ use ottla_world::{Disk, OpenMode};
 use crate::checkpoint::{Durability, read_lines, write_lines};
 use crate::error::{Error, Result};
 
-/// The file's name in the log's directory. Kafka knows nothing of it and leaves it alone.
+/// The marker's file name in the log's directory. Apache Kafka ignores the file.
 pub const DOUBT_FILE: &str = "ottla-doubt";
 
-/// The mark of one log.
+/// The state of one log's marker.
 #[derive(Debug)]
 pub(in crate::log) struct Doubt {
     disk: Arc<dyn Disk>,
     path: PathBuf,
     is_raised: bool,
-    /// End of the records that are known to be on disk, whatever a checkpoint has.
+    /// End offset of the records known to be on disk. Overrides a higher checkpoint.
     cut_at: Option<i64>,
-    /// The log is being emptied, and will begin here.
+    /// The new log start offset while a full truncation is in progress.
     starts_over_at: Option<i64>,
-    /// Largest recovery point that a checkpoint may have.
+    /// The highest recovery point that may have been checkpointed.
     told: i64,
-    /// Cloned by every sync that is under way.
+    /// Cloned by every sync in progress.
     syncs: Arc<()>,
 }
 
 impl Doubt {
-    /// Reads the mark that the last process has left; `told` is the checkpointed recovery point.
+    /// Reads the marker left by the previous process. `told` is the checkpointed recovery point.
     pub(in crate::log) fn find(
         disk: &Arc<dyn Disk>,
         directory: &Path,
@@ -47,8 +50,8 @@ impl Doubt {
         let path = directory.join(DOUBT_FILE);
         let mut offsets = Vec::new();
         if is_raised {
-            // An empty file has no offset. A file with offsets is synced before it is renamed into place, so a
-            // torn one counts as empty.
+            // A file with offsets is synced before it is renamed into place, so a torn file can be
+            // treated as empty.
             offsets = match read_lines(disk.as_ref(), &path, |line| line.parse::<i64>().ok()) {
                 Ok(offsets) => offsets,
                 Err(Error::Corrupt { .. }) => Vec::new(),
@@ -64,24 +67,24 @@ impl Doubt {
         self.is_raised
     }
 
-    /// Corrects a checkpointed recovery point.
+    /// Caps a checkpointed recovery point at the offset in the marker.
     pub(in crate::log) fn believe(&self, recovery_point: i64) -> i64 {
         self.cut_at.map_or(recovery_point, |cut_at| cut_at.min(recovery_point))
     }
 
-    /// Notes that a checkpoint may get this recovery point.
+    /// Records that this recovery point may be checkpointed.
     pub(in crate::log) fn told(&mut self, recovery_point: i64) {
         self.told = self.told.max(recovery_point);
     }
 
-    /// Leaves the mark before a sync, which is under way until the returned value is dropped. Where the file
-    /// can't be created the sync goes on without it.
+    /// Creates the marker before a sync. The sync is considered in progress until the returned
+    /// guard is dropped. If the file cannot be created, the sync proceeds without it.
     pub(in crate::log) fn raise_for_sync(&mut self) -> Arc<()> {
         self.is_raised = self.is_raised || mark(self.disk.as_ref(), &self.path).is_ok();
         Arc::clone(&self.syncs)
     }
 
-    /// Leaves the mark before a truncation that lowers the recovery point to this offset.
+    /// Creates the marker before a truncation that lowers the recovery point to `recovery_point`.
     pub(in crate::log) fn raise_for_cut(&mut self, recovery_point: i64) -> Result<()> {
         let lowest = self.cut_at.unwrap_or(self.told);
         if recovery_point < lowest {
@@ -93,7 +96,8 @@ impl Doubt {
         Ok(())
     }
 
-    /// Leaves the mark before a log starts over at `offset`. From then on the next start does so, too.
+    /// Creates the marker before a full truncation to `offset`. From this point on, crash recovery
+    /// completes the truncation.
     pub(in crate::log) fn raise_for_start_over(&mut self, offset: i64) -> Result<()> {
         let before = self.starts_over_at.replace(offset);
         let lowest = self.cut_at.unwrap_or(offset);
@@ -105,19 +109,19 @@ impl Doubt {
         Ok(())
     }
 
-    /// New start offset of a log that was starting over.
+    /// Returns the new log start offset of an unfinished full truncation.
     pub(in crate::log) fn starts_over_at(&self) -> Option<i64> {
         self.starts_over_at
     }
 
-    /// Notes that the log has started over and synced its new first segment.
+    /// Records that the full truncation is complete and the new first segment is synced.
     pub(in crate::log) fn has_started_over(&mut self) -> Result<()> {
         let (Some(offset), Some(cut_at)) = (self.starts_over_at.take(), self.cut_at) else {
             return Ok(());
         };
         let written = self.write(cut_at);
         if written.is_err() {
-            // The file still has the next start empty the log.
+            // The file still tells the next startup to empty the log.
             self.starts_over_at = Some(offset);
         }
         written
@@ -131,14 +135,15 @@ impl Doubt {
         Ok(())
     }
 
-    /// Notes that everything before this recovery point is on disk. Removes the mark once no checkpoint can be
-    /// beyond that, and no sync is under way.
+    /// Records that everything below `recovery_point` is on disk. Removes the marker once no
+    /// checkpoint can be higher and no sync is in progress.
     pub(in crate::log) fn settle(&mut self, recovery_point: i64) -> Result<()> {
         if !self.is_raised {
             return Ok(());
         }
         if let Some(cut_at) = self.cut_at.filter(|_| recovery_point < self.told) {
-            // From now on the cleaner may make holes up to here, which are not a crash's.
+            // The cleaner may now leave gaps below this offset, and recovery must not mistake them
+            // for crash damage.
             return if cut_at < recovery_point { self.write(recovery_point) } else { Ok(()) };
         }
         if Arc::strong_count(&self.syncs) > 1 {
@@ -151,7 +156,7 @@ impl Doubt {
             _ => {}
         }
         if self.cut_at.is_some() {
-            // It must not come back once the cleaner has made holes behind that offset.
+            // The marker must not reappear once the cleaner has left gaps after its offset.
             let directory = self.path.parent().unwrap_or(Path::new("/"));
             self.disk.sync_dir(directory).map_err(Error::io("sync", directory))?;
         }
@@ -160,18 +165,20 @@ impl Doubt {
     }
 }
 
-/// Leaves the mark after a failed sync. The file is empty: a full disk has no room for bytes.
+/// Creates the marker after a failed sync. The file is empty so that it can be created on a full
+/// disk.
 pub(in crate::log) fn raise(disk: &dyn Disk, directory: &Path) {
     match mark(disk, &directory.join(DOUBT_FILE)) {
         Err(error) if error.kind() != ErrorKind::NotFound => tracing::warn!(
             directory = %directory.display(), %error,
-            "cannot create ottla-doubt after a failed sync: the next start may miss lost records"
+            "cannot create ottla-doubt after a failed sync: the next startup may not detect \
+             lost records"
         ),
         _ => {}
     }
 }
 
-/// The name need not survive a power loss.
+/// Creates an empty marker, which does not need to survive a power failure.
 fn mark(disk: &dyn Disk, path: &Path) -> io::Result<()> {
     disk.open(path, OpenMode::Create).map(drop)
 }

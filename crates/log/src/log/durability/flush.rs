@@ -1,8 +1,8 @@
-//! Waiting for the disk.
+//! Flushes the log to disk.
 //!
-//! Files to sync are collected under the log's lock and synced without it. Everything before the recovery point
-//! is on disk. The segment that holds the recovery point is scanned after a crash, so only its records need a
-//! sync, and not its indexes.
+//! The files to sync are collected under the log's lock and synced without it. Everything below the
+//! recovery point is on disk. The segment that contains the recovery point is rescanned after a
+//! crash, so only its records need to be synced, not its indexes.
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -19,24 +19,25 @@ use crate::segment::{FileName, LazyFile};
 pub(in crate::log) struct Unsynced {
     /// Bytes of records since the last flush began.
     pub(in crate::log) bytes: u64,
-    /// Names in the log's directory.
+    /// True if the log's directory has unsynced entries.
     pub(in crate::log) names: bool,
-    /// Names of removed files, which a crash may bring back: a clean shutdown syncs them.
+    /// True if files were deleted, which a crash could undo. A clean shutdown syncs the deletions.
     pub(in crate::log) names_given_up: bool,
-    /// The name of the log's directory.
+    /// True if the log's entry in its parent directory is unsynced.
     pub(in crate::log) directory: bool,
     /// Small files that may be gone by the time they are synced.
     pub(in crate::log) paths: Vec<PathBuf>,
     /// First offset of the transactions whose markers are not synced.
     pub(in crate::log) ended_from: Option<i64>,
-    /// Changes that the last flush has taken over, until it succeeds.
+    /// The changes covered by the latest flush, kept until it succeeds.
     pub(in crate::log) under_way: Option<Box<Unsynced>>,
-    /// Number of flushes begun.
+    /// Number of flushes started.
     pub(in crate::log) flushes: u64,
 }
 
 impl Unsynced {
-    /// Takes the changes for a new flush, with those of one that is under way and may fail.
+    /// Takes the changes for a new flush. Includes the changes of any flush in progress, because
+    /// that flush may fail.
     fn begin(&mut self) -> Unsynced {
         let mut taken = Unsynced {
             names: std::mem::take(&mut self.names),
@@ -57,12 +58,12 @@ impl Unsynced {
         taken
     }
 
-    /// True until a flush that has the names in the log's directory has succeeded.
+    /// Returns true until a flush has successfully synced the directory entries.
     pub(super) fn has_names(&self) -> bool {
         self.names || self.under_way.as_ref().is_some_and(|taken| taken.names)
     }
 
-    /// Notes that the flush of this number has succeeded.
+    /// Records that flush `number` succeeded.
     fn end(&mut self, number: u64) {
         if number == self.flushes {
             self.under_way = None;
@@ -74,9 +75,10 @@ fn first_of<const N: usize>(offsets: [Option<i64>; N]) -> Option<i64> {
     offsets.into_iter().flatten().min()
 }
 
-/// Files to sync. Made under the log's lock, run without it, handed back with [`Log::finish_flush`].
+/// A prepared flush. Create it under the log's lock, run it without the lock, and pass the result
+/// to [`Log::finish_flush`].
 #[derive(Debug)]
-#[must_use = "a flush that is not run keeps nothing"]
+#[must_use = "a flush does nothing unless it is run"]
 pub struct PendingFlush {
     disk: Arc<dyn Disk>,
     files: Vec<(Arc<dyn File>, FileName)>,
@@ -90,15 +92,16 @@ pub struct PendingFlush {
 /// Proof that everything before an offset is on disk.
 #[derive(Clone, Copy, Debug)]
 pub struct FlushedTo {
-    /// The offset.
+    /// Everything below this offset is on disk.
     pub offset: i64,
     truncations: u64,
-    /// Number of the flush.
+    /// Sequence number of the flush.
     number: u64,
 }
 
 impl PendingFlush {
-    /// Waits for the disk. On an error hand the result back all the same: the log goes offline.
+    /// Syncs the files, blocking until done. Pass errors to `finish_flush` too, so that the log
+    /// goes offline.
     pub fn run(self) -> Result<FlushedTo> {
         let outcome = self.sync();
         if outcome.is_err() {
@@ -126,7 +129,8 @@ impl PendingFlush {
         Ok(())
     }
 
-    /// Small files and directories may have been removed or renamed by now, which is fine.
+    /// Ignores `NotFound`, because small files and directories may have been removed or renamed in
+    /// the meantime.
     fn unless_gone(path: &Path, synced: io::Result<()>) -> Result<()> {
         match synced {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
@@ -136,14 +140,14 @@ impl PendingFlush {
 }
 
 impl Log {
-    /// Offset up to which everything is on disk. It is never beyond the last record: a start scans the segment
-    /// that holds the record before it.
+    /// Returns the offset below which everything is on disk. It never exceeds the end of the last
+    /// record, because recovery scans the segment that contains the preceding record.
     pub fn recovery_point(&self) -> i64 {
         self.recovery_point.min(self.records_end)
     }
 
-    /// True when `flush.messages` or `flush.ms` asks for a flush now, or a segment was closed since
-    /// the last one.
+    /// Returns true if `flush.messages` or `flush.ms` requires a flush, or if a segment has been
+    /// rolled since the last flush.
     pub fn flush_is_due(&self, now_ms: i64) -> bool {
         let unflushed = self.log_end - self.recovery_point;
         unflushed > 0
@@ -153,8 +157,8 @@ impl Log {
                 || self.needs_flush_before_roll())
     }
 
-    /// True when a segment was closed since the last flush, or a transaction that a closed segment holds was
-    /// ended: that should reach the disk soon.
+    /// Returns true if, since the last flush, a segment was rolled or a transaction in a closed
+    /// segment was completed. Either should be flushed soon.
     pub fn has_closed_unflushed(&self) -> bool {
         let active = self.active().base_offset();
         self.recovery_point < active
@@ -162,13 +166,13 @@ impl Log {
                 && self.first_unsynced_end().is_some_and(|first| first < active))
     }
 
-    /// First offset of the transactions whose markers a crash may take.
+    /// Returns the first offset of the transactions whose markers could be lost in a crash.
     pub(in crate::log) fn first_unsynced_end(&self) -> Option<i64> {
         let under_way = self.unsynced.under_way.as_ref().and_then(|before| before.ended_from);
         first_of([self.producers.ended_from(), self.unsynced.ended_from, under_way])
     }
 
-    /// Collects what has to be synced to keep everything before the log end; `None` when nothing has.
+    /// Prepares a flush up to the log end offset. Returns `None` if there is nothing to sync.
     pub fn prepare_flush(&mut self) -> Result<Option<PendingFlush>> {
         if self.recovery_point >= self.log_end && !self.unsynced.names {
             self.require(Needs::Records)?;
@@ -178,7 +182,7 @@ impl Log {
         self.change(Needs::Records, |log| log.collect(false, |_| true)).map(Some)
     }
 
-    /// Records, indexes and names.
+    /// Syncs records, indexes and directory entries.
     pub(in crate::log) fn sync_everything(&mut self) -> Result<FlushedTo> {
         self.unsynced.names = true;
         let flushed = self.collect(true, |_| true)?.run()?;
@@ -202,7 +206,8 @@ impl Log {
         is_needed: impl Fn(&LazyFile) -> bool,
     ) -> Result<PendingFlush> {
         let active = self.active().base_offset();
-        // A segment that was on disk to its end has been sealed since: its size and its indexes are not.
+        // A fully flushed segment may have been sealed since, leaving its size and indexes
+        // unsynced.
         let from = self.floor_base(self.recovery_point().saturating_sub(1));
         let mut files = Vec::new();
         for (base_offset, segment) in self.segments.range_mut(from..) {
@@ -233,12 +238,13 @@ impl Log {
         })
     }
 
-    /// Takes the outcome of [`PendingFlush::run`]: advances the recovery point, or goes offline.
+    /// Applies the result of [`PendingFlush::run`], either advancing the recovery point or taking
+    /// the log offline.
     pub fn finish_flush(&mut self, outcome: Result<FlushedTo>, now_ms: i64) -> Result<()> {
         self.change(Needs::Records, |log| {
             let flushed = outcome?;
             log.unsynced.end(flushed.number);
-            // What was flushed may have been cut off and written anew since.
+            // The flushed records may have been truncated and replaced in the meantime.
             if flushed.truncations == log.truncations {
                 log.flushed_to(flushed.offset)?;
                 log.last_flush_ms = now_ms;
@@ -249,7 +255,7 @@ impl Log {
         })
     }
 
-    /// Prepare, run and finish in one: for shutdown and tests.
+    /// Prepares, runs and finishes a flush in one call. Intended for shutdown and tests.
     pub fn flush(&mut self, now_ms: i64) -> Result<()> {
         match self.prepare_flush()? {
             Some(pending) => self.finish_flush(pending.run(), now_ms),
@@ -257,7 +263,8 @@ impl Log {
         }
     }
 
-    /// Flushes, trims and closes: nothing may be appended after. Returns the recovery point.
+    /// Flushes, trims and closes the log, and returns the recovery point. Nothing may be appended
+    /// afterward.
     pub fn close(&mut self, now_ms: i64) -> Result<i64> {
         self.change(Needs::Records, |log| {
             log.write_doubted_files()?;

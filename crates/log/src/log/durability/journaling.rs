@@ -1,8 +1,9 @@
-//! Use of the directory's journal by a log.
+//! A log's use of its directory's write-ahead log (WAL).
 //!
-//! With `ottla.durability=fsync` every append is copied to the journal. It counts as durable once it is
-//! committed there and everything before it is on disk: earlier records, and the names of the files. So an
-//! ordinary flush anchors each run of journaled appends.
+//! With `ottla.durability=fsync`, every append is copied to the WAL. An append is durable once the
+//! WAL has committed it and everything it depends on is on disk: the earlier records and the log's
+//! directory entries. Each contiguous run of WAL appends must therefore be anchored by an ordinary
+//! flush.
 use std::sync::Arc;
 
 use ottla_journal::{Append, Committed, Event, Journal, LogKey};
@@ -11,15 +12,15 @@ use crate::config::Durability;
 use crate::error::{Error, Result};
 use crate::log::Log;
 
-/// A log's place in a journal.
+/// A log's WAL state.
 #[derive(Debug)]
 pub(in crate::log) struct Journaling {
     journal: Arc<Journal>,
-    /// The log's name there, once the journal may hold entries of it.
+    /// The log's key, set once the WAL may contain entries for the log.
     key: Option<LogKey>,
-    /// Appends that are in the journal without a gap.
+    /// The current contiguous run of appends in the WAL.
     run: Option<Run>,
-    /// End of the run's appends that are committed to the journal.
+    /// End offset of the appends in the run that the WAL has committed.
     committed: i64,
 }
 
@@ -31,20 +32,20 @@ struct Run {
 }
 
 impl Log {
-    /// Copies appends to `journal` from now on, if the settings say so. Without a topic
-    /// id, which the journal goes by, the log is flushed instead.
+    /// Copies future appends to `journal` if `ottla.durability` requires it. The WAL identifies
+    /// logs by topic ID, so a log without an ID is flushed instead.
     pub fn attach_journal(&mut self, journal: Arc<Journal>) {
         let committed = self.recovery_point;
         self.journaling = Some(Journaling { journal, key: None, run: None, committed });
     }
 
-    /// Key of the log in the journal, once its topic id is known.
+    /// Returns the log's key in the WAL, or `None` if its topic ID is unknown.
     pub fn journal_key(&self) -> Option<LogKey> {
         let partition = self.partition.partition;
         self.topic_id.map(|topic_id| LogKey { topic_id, partition })
     }
 
-    /// End of the records that are as durable as `ottla.durability` asks.
+    /// Returns the end offset of the records that satisfy `ottla.durability`.
     pub fn durable_end(&self) -> i64 {
         if self.config.durability == Durability::Os {
             return self.log_end;
@@ -56,8 +57,8 @@ impl Log {
         self.recovery_point.max(committed.unwrap_or(0)).min(self.log_end)
     }
 
-    /// True when what was appended becomes durable by a flush alone: the journal does not have it, or
-    /// not what comes before it.
+    /// Returns true if only a flush can make the appended records durable, because they or earlier
+    /// records are not in the WAL.
     pub fn waits_for_flush(&self) -> bool {
         if self.config.durability == Durability::Os || self.recovery_point >= self.log_end {
             return false;
@@ -66,14 +67,14 @@ impl Log {
         !run.is_some_and(|run| run.is_anchored)
     }
 
-    /// True when the journal is behind. Producers with acks=0 have to wait then: unsynced data must stay
-    /// bounded.
+    /// Returns true if the WAL has a backlog. Even producers with acks=0 must then wait, so that
+    /// unsynced data stays bounded.
     pub fn is_behind(&self) -> bool {
         let journaling = self.journaling.as_ref();
         journaling.is_some_and(|each| each.run.is_some() && each.journal.is_behind())
     }
 
-    /// Takes note of a commit of the journal.
+    /// Records a WAL commit.
     pub fn journaled(&mut self, committed: Committed) {
         if committed.truncations == self.truncations
             && let Some(journaling) = &mut self.journaling
@@ -82,19 +83,20 @@ impl Log {
         }
     }
 
-    /// Notes that the journal had no room for the log's appends: they are durable once they are flushed.
+    /// Records that the WAL had no space for the log's appends, which therefore need a flush to
+    /// become durable.
     pub fn not_journaled(&mut self) {
         if let Some(journaling) = &mut self.journaling {
             journaling.run = None;
         }
     }
 
-    /// True when the log relies on its directory's journal.
+    /// Returns true if the log relies on its directory's WAL.
     pub fn is_journaled(&self) -> bool {
         self.config.durability == Durability::Fsync && self.journaling.is_some()
     }
 
-    /// Copies an append to the journal.
+    /// Copies an append to the WAL.
     pub(in crate::log) fn journal(
         &mut self,
         base_offset: i64,
@@ -103,7 +105,8 @@ impl Log {
         records: [&[u8]; 2],
     ) -> Result<()> {
         let key = self.journal_key();
-        // A cut between two batches leaves nothing up to its offset: a start finds the end of the first one.
+        // After a truncation into an offset gap, recovery finds the end of the preceding batch, not
+        // the truncation offset.
         let (end, follows, truncations) = (self.log_end, self.next_base(), self.truncations);
         let Some(journaling) = &mut self.journaling else { return Ok(()) };
         let Some(key) = key.filter(|_| self.config.durability == Durability::Fsync) else {
@@ -129,11 +132,12 @@ impl Log {
         Ok(())
     }
 
-    /// Notes that everything before `offset` is on disk, names included.
+    /// Records that everything below `offset` is on disk, including directory entries.
     pub(in crate::log) fn flushed_to(&mut self, offset: i64) -> Result<()> {
         let flushed_to = self.recovery_point.max(offset);
         let recovery_point = flushed_to.min(self.records_end);
-        // First: the cleaner goes by the recovery point, and by nothing that the file contradicts.
+        // Update the marker first: the cleaner relies on the recovery point, so the marker must not
+        // contradict it.
         self.doubt.settle(recovery_point)?;
         self.recovery_point = flushed_to;
         self.is_settled = true;
@@ -146,7 +150,7 @@ impl Log {
         Ok(())
     }
 
-    /// Releases the log's entries in the journal after a clean close.
+    /// Releases the log's WAL entries after a clean close.
     pub(in crate::log) fn closed_to_journal(&self) {
         if let Some(journaling) = &self.journaling
             && let Some(key) = journaling.key
@@ -155,7 +159,8 @@ impl Log {
         }
     }
 
-    /// Releases journal files that only flushed records of this log have kept.
+    /// Reports the recovery point to the WAL, so that it can reuse files pinned only by flushed
+    /// records.
     pub(in crate::log) fn tell_flushed(&self) {
         if let Some(journaling) = &self.journaling
             && let Some(key) = journaling.key
@@ -164,7 +169,7 @@ impl Log {
         }
     }
 
-    /// Passes an event other than an append to the journal.
+    /// Writes an event other than an append to the WAL.
     pub(in crate::log) fn tell_journal(&mut self, event: Event) {
         let Some(journaling) = &mut self.journaling else { return };
         let Some(key) = journaling.key else { return };
@@ -176,7 +181,7 @@ impl Log {
                     journaling.run = None;
                 }
             }
-            // The files are others now: an ordinary flush comes first.
+            // The log has new files, which need an ordinary flush first.
             Event::StartedOver(_) | Event::Forgotten => {
                 journaling.run = None;
                 self.is_settled = false;
@@ -185,19 +190,20 @@ impl Log {
         }
     }
 
-    /// Removes the log from the journal: its directory gives it up.
+    /// Detaches the log from the WAL when the log is removed from its directory.
     pub(crate) fn leave_journal(&mut self) {
         self.tell_journal(Event::Forgotten);
         self.journaling = None;
     }
 
-    /// Secures acknowledged records of a log that goes offline: by a last flush, or by stopping the journal,
-    /// which keeps them for the next start. `is_unsynced`: an earlier sync has failed.
+    /// Protects the acknowledged records of a log that is going offline, either with a final flush
+    /// or by stopping the WAL, which preserves them for the next startup. `is_unsynced` is true if
+    /// an earlier sync failed.
     pub(in crate::log) fn leave_to_journal(&mut self, error: &Error, is_unsynced: bool) {
         let Some(journaling) = &self.journaling else { return };
         let Some(key) = journaling.key else { return };
         let journal = Arc::clone(&journaling.journal);
-        // A failed sync is never tried again: the kernel may have dropped the pages that it could not write.
+        // Never retry a failed sync: the kernel may have dropped the pages that it could not write.
         let kept = match is_unsynced || error.blames_disk() || error.is_failed_sync() {
             true => None,
             false => self.sync_everything().ok(),

@@ -1,8 +1,10 @@
 //! Durability of a log's records and files.
 //!
 //! # Layout
-//! - `flush`: waiting for the disk; `journaling`: copies in the journal
-//! - `doubt`: records that the page cache shows and the disk may not have; `whole`: logs that stay a prefix
+//! - `flush`: syncs the log to disk
+//! - `journaling`: copies appends to the write-ahead log (WAL)
+//! - `doubt`: detects records that are in the page cache but may not be on disk
+//! - `whole`: guarantees that a crash leaves a prefix of the log
 mod doubt;
 mod flush;
 mod journaling;

@@ -1,22 +1,25 @@
-//! Logs that a loss of power must leave a prefix of what they were, because another copy adds what follows.
+//! Guarantees that a power failure leaves a prefix of the log. This is required when the rest is
+//! restored by appending from another copy.
 //!
-//! Recovery ends a log where a segment lacks its end, but is blind to two losses: a first segment without a name looks like
-//! retention, and a hole in a compacted log like the cleaner's work. So a log that is kept whole syncs the names of its
-//! segments before it begins the next one, and a compacted one their records as well.
+//! Recovery truncates a log at a segment whose tail is missing, but it cannot detect two kinds of
+//! loss. A missing first segment looks like retention, and a gap in a compacted log looks like
+//! compaction. A log with this guarantee therefore syncs its directory before rolling a new
+//! segment, and a compacted log also syncs its records.
 use crate::error::{Error, Result};
 use crate::log::Log;
 use crate::log::condition::Needs;
 
-/// Unsynced bytes of a compacted log from which a flush is due: a roll syncs the rest under the log's lock.
+/// Unsynced bytes at which a compacted log is flushed. This bounds the amount that a roll must sync
+/// under the log's lock.
 const UNSYNCED_BYTES_MAX: u64 = 16 << 20;
 
 impl Log {
-    /// Keeps the segments that are closed from now on whole, until the log is opened again.
+    /// Enables the prefix guarantee for segments rolled from now on, until the log is reopened.
     pub fn keep_whole(&mut self) {
         self.is_kept_whole = true;
     }
 
-    /// Does the same, and syncs the earlier segments as far as necessary.
+    /// Like `keep_whole`, but also syncs earlier segments if necessary.
     pub fn make_whole(&mut self) -> Result<()> {
         self.keep_whole();
         match self.recovery_point < self.active().base_offset() {
@@ -25,7 +28,7 @@ impl Log {
         }
     }
 
-    /// True when the next roll would take long without a flush.
+    /// Returns true if the next roll would be slow unless the log is flushed first.
     pub fn needs_flush_before_roll(&self) -> bool {
         self.is_kept_whole
             && self.config.cleanup_policy.compact

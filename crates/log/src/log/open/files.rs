@@ -1,4 +1,4 @@
-//! Files in a log's directory, before any of them is read.
+//! Lists and cleans up the files in a log's directory before the log is opened.
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::path::Path;
@@ -14,8 +14,8 @@ use crate::log::truncate::finish_start_over;
 use crate::names::{CLEANED_SUFFIX, DELETED_SUFFIX, FileKind, SWAP_SUFFIX, TopicPartition};
 use crate::segment::{Home, Segment};
 
-/// A log whose files are listed and not read. It shows how much opening will read: short recoveries can go
-/// first.
+/// A log whose files have been listed but not read. It reports the cost of recovery, so that short
+/// recoveries can run first.
 #[derive(Debug)]
 pub struct UnopenedLog {
     pub(super) options: OpenLog,
@@ -23,24 +23,25 @@ pub struct UnopenedLog {
     pub(super) home: Arc<Home>,
     pub(super) is_new: bool,
     pub(super) segments: BTreeMap<i64, Box<Segment>>,
-    /// Segments with a missing or impossible index.
+    /// Segments with a missing or invalid index.
     pub(super) unindexed: BTreeSet<i64>,
     pub(super) snapshots: BTreeSet<i64>,
     pub(super) doubt: Doubt,
 }
 
 impl UnopenedLog {
-    /// Kafka timestamp of the request to open it.
+    /// Returns the wall-clock time passed in the open options.
     pub fn now_ms(&self) -> i64 {
         self.options.now_ms
     }
 
-    /// End of the records that are known to be on disk.
+    /// Returns the end offset of the records known to be on disk.
     pub(crate) fn recovery_point(&self) -> i64 {
         if self.options.clean { i64::MAX } else { self.options.recovery_point }
     }
 
-    /// Lists the directory, creating it when absent, and settles what deletions and compactions left.
+    /// Lists the directory, creating it if necessary, and cleans up after interrupted deletions and
+    /// compactions.
     pub fn find(disk: Arc<dyn Disk>, mut options: OpenLog) -> Result<UnopenedLog> {
         let partition = partition_of(&options.directory)?;
         let home = Arc::new(Home {
@@ -105,22 +106,23 @@ impl UnopenedLog {
                 FileKind::OffsetIndex | FileKind::TimeIndex | FileKind::TransactionIndex => {}
             }
         }
-        // Built as a whole, its nodes are full; one by one in order, they would stay half empty.
+        // Bulk loading fills the B-tree's nodes, whereas sequential inserts would leave them half
+        // empty.
         self.segments = segments.into_iter().collect();
         Ok(())
     }
 
-    /// The partition.
+    /// Returns the log's partition.
     pub fn partition(&self) -> &TopicPartition {
         &self.partition
     }
 
-    /// Bytes of records that opening it will read.
+    /// Returns the number of log bytes that recovery will read.
     pub fn bytes_to_recover(&self) -> u64 {
         self.to_recover().map(|segment| segment.bytes()).sum()
     }
 
-    /// Segments that opening it will scan.
+    /// Returns the number of segments that recovery will scan.
     pub fn segments_to_recover(&self) -> usize {
         self.to_recover().count()
     }
@@ -134,8 +136,8 @@ impl UnopenedLog {
         due.map(|(_, segment)| &**segment)
     }
 
-    /// Base offset of the first segment that may be torn: the one with the last record before the recovery
-    /// point, whose records are on disk and whose indexes need not be.
+    /// Returns the base offset of the first segment that may be torn. This segment contains the
+    /// last record below the recovery point: that record is on disk, but the indexes may not be.
     pub(super) fn torn_from(&self) -> i64 {
         if self.options.clean {
             return i64::MAX;
@@ -152,8 +154,8 @@ fn partition_of(directory: &Path) -> Result<TopicPartition> {
         .ok_or_else(|| Error::corrupt(directory, "its name is not <topic>-<partition>"))
 }
 
-/// Removes what deletions left, completes or undoes what compaction left, drops indexes without
-/// records. Returns the names that remain.
+/// Removes leftover deleted files and orphaned indexes, and completes or rolls back an interrupted
+/// compaction. Returns the remaining file names.
 fn settle_files(home: &Home, is_new: bool, mut names: Vec<String>) -> Result<Vec<String>> {
     let Home { disk, directory, .. } = home;
     let remove = |name: &str| {
@@ -187,7 +189,7 @@ fn settle_files(home: &Home, is_new: bool, mut names: Vec<String>) -> Result<Vec
     Ok(kept)
 }
 
-/// The files of the log's directory; `None` when there is none.
+/// Lists the files in the log's directory, or returns `None` if the directory does not exist.
 fn names_in(home: &Home) -> Result<Option<Vec<String>>> {
     match home.disk.read_dir(&home.directory) {
         Ok(entries) => {
@@ -200,8 +202,8 @@ fn names_in(home: &Home) -> Result<Option<Vec<String>>> {
 }
 
 impl Log {
-    /// Opens or creates the log, recovering it unless it was closed in order. The high watermark is the log
-    /// start until [`Log::update_high_watermark`] moves it.
+    /// Opens or creates the log, recovering it unless it was closed cleanly. The high watermark
+    /// stays at the log start offset until [`Log::update_high_watermark`] is called.
     pub fn open(disk: Arc<dyn Disk>, options: OpenLog) -> Result<Log> {
         UnopenedLog::find(disk, options)?.open(&super::RecoveryWatch::default())
     }

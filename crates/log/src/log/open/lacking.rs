@@ -1,4 +1,5 @@
-//! Restoration of journaled records that the segments lack after a crash.
+//! Restores records from the write-ahead log (WAL) that are missing from the segments after a
+//! crash.
 use ottla_journal::{LogPlan, PlannedAppend, Replay};
 use ottla_wire::records::{BatchView, BatchViews};
 
@@ -8,16 +9,19 @@ use crate::log::Log;
 use crate::log::condition::Needs;
 
 impl Log {
-    /// Appends records of the journal that are missing in the segments, and flushes. Idempotent.
-    /// Everything before `synced_to` was on disk when the last process wrote that down, and only from there
-    /// on a crash can have made holes; the cleaner's lie before it. Returns how many batches were lacking.
+    /// Appends the WAL records that are missing from the segments, flushes, and returns the number
+    /// of restored batches. This is idempotent.
+    ///
+    /// `synced_to` is the recovery point that the previous process recorded. Gaps below it come
+    /// from compaction, and only gaps at or above it can come from a crash.
     pub(crate) fn replay(&mut self, replay: &Replay, synced_to: i64, now_ms: i64) -> Result<usize> {
         let Some(plan) = self.journal_key().and_then(|key| replay.log(key)) else { return Ok(0) };
         let mut restored = 0;
         self.restore_start(plan, now_ms)?;
         let log_start = self.log_start;
         for append in &plan.appends {
-            // Its segment was deleted. What else the start hides is wanted: it may be a transaction's end.
+            // Skip appends whose segment was deleted. Other appends below the log start offset are
+            // still needed, because they may contain a transaction marker.
             if append.last_offset < self.first_base() {
                 continue;
             }
@@ -27,15 +31,15 @@ impl Log {
                 restored += self.restore(append, replay, synced_to, now_ms)?;
             }
         }
-        // The first batch that was restored may begin before it.
+        // The first restored batch may begin below the log start offset.
         if self.log_start < log_start.min(self.log_end) {
             self.change(Needs::Names, |log| log.move_log_start(log_start.min(log.log_end)))?;
         }
         if restored > 0 {
             let (batches, log_end) = (restored, self.log_end);
-            tracing::info!(partition = %self.name, batches, log_end, "records restored from the journal");
+            tracing::info!(partition = %self.name, batches, log_end, "records restored from the write-ahead log");
         }
-        // The journal is about to be emptied.
+        // The WAL is about to be emptied.
         let flushed = self.change(Needs::Records, Log::sync_everything)?;
         self.flushed_to(flushed.offset)?;
         Ok(restored)
@@ -54,7 +58,7 @@ impl Log {
         })
     }
 
-    /// Appends the batches that are not there.
+    /// Appends the missing batches of one WAL entry.
     fn restore(
         &mut self,
         append: &PlannedAppend,
@@ -63,9 +67,10 @@ impl Log {
         now_ms: i64,
     ) -> Result<usize> {
         if append.follows > self.log_end {
-            // What comes between was never on disk, so nothing after it was acknowledged.
+            // The records in between never reached the disk, so nothing after them was
+            // acknowledged.
             let PlannedAppend { follows, base_offset, .. } = *append;
-            tracing::warn!(partition = %self.name, follows, base_offset, log_end = self.log_end, "journaled records not restored: records before them are missing");
+            tracing::warn!(partition = %self.name, follows, base_offset, log_end = self.log_end, "cannot restore records from the write-ahead log: earlier records are missing");
             return Ok(0);
         }
         let records = replay.records(append.records)?;
@@ -90,9 +95,10 @@ impl Log {
         Ok(restored)
     }
 
-    /// True when a batch of the journal is missing. An offset and a leader epoch identify a batch. Where the
-    /// log has another one, or none, a segment has lost its end and the next one was kept. That one is cut off:
-    /// the journal has all of it.
+    /// Returns true if a batch from the WAL is missing from the log. A batch is identified by its
+    /// offset and leader epoch. If the log has a different batch or a gap there, a segment lost its
+    /// tail while the next segment survived. The log is then truncated, since the WAL has all later
+    /// records.
     fn lacks(&mut self, batch: &BatchView<'_>, synced_to: i64, now_ms: i64) -> Result<bool> {
         let (offset, epoch) = (batch.base_offset, batch.partition_leader_epoch);
         if batch.last_offset() < self.first_base() {
@@ -104,7 +110,8 @@ impl Log {
         if offset < synced_to || self.has_batches(offset, batch.last_offset(), epoch)? {
             return Ok(false);
         }
-        tracing::warn!(partition = %self.name, offset, "records missing after a crash: they and all later ones are restored from the journal");
+        tracing::warn!(partition = %self.name, offset, "records are missing after a crash: restoring them and all later records from the \
+             write-ahead log");
         self.truncate_to(offset, now_ms)?;
         Ok(true)
     }
@@ -113,7 +120,8 @@ impl Log {
         self.segments.first_key_value().map_or(self.log_start, |(base_offset, _)| *base_offset)
     }
 
-    /// True when contiguous batches cover these offsets, the last one of this leader epoch.
+    /// Returns true if contiguous batches cover `first..=last` and the last batch has
+    /// `leader_epoch`.
     fn has_batches(&self, first: i64, last: i64, leader_epoch: i32) -> Result<bool> {
         let base_offset = self.floor_base(first);
         let is_one_segment = base_offset == self.floor_base(last);

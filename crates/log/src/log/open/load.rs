@@ -1,4 +1,4 @@
-//! Opening of a log whose files are listed.
+//! Opens and recovers a log whose files have been listed.
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
@@ -22,20 +22,21 @@ use crate::segment::Segment;
 struct Doubts<'a> {
     /// Base offset of the first segment that may be torn.
     torn_from: i64,
-    /// Compaction has been at the segments that begin before.
+    /// Segments that begin below this offset have been compacted.
     cleaned_to: i64,
     /// Segments that lack an index.
     unindexed: BTreeSet<i64>,
-    /// True when the disk may lack records that a sync has covered.
+    /// True if a failed sync may have left records in the page cache only.
     is_unkept: bool,
     watch: &'a RecoveryWatch,
 }
 
 impl UnopenedLog {
-    /// Opens the log like [`Log::open`], recovering it unless it was closed in order.
+    /// Opens the log like [`Log::open`], recovering it unless it was closed cleanly.
     ///
     /// # Errors
-    /// [`Error::Stopped`] when `watch` stopped the recovery: the next start goes on.
+    /// Returns [`Error::Stopped`] if recovery was canceled through `watch`. The next startup
+    /// resumes it.
     pub fn open(self, watch: &RecoveryWatch) -> Result<Log> {
         let (remaining, torn_from) = (self.segments_to_recover(), self.torn_from());
         let UnopenedLog { options, partition, home, is_new, segments, unindexed, snapshots, doubt } =
@@ -62,7 +63,8 @@ impl UnopenedLog {
             records_end: 0,
             recovery_point: options.recovery_point.max(0),
             last_flush_ms: options.now_ms,
-            // A killed process may have left names unsynced; a new log's first segment brings its own.
+            // A killed process may have left unsynced directory entries. For a new log, creating
+            // the first segment sets `names`.
             unsynced: Unsynced {
                 directory: is_new || !options.clean,
                 names: !options.clean,
@@ -101,7 +103,7 @@ impl Log {
         if doubts.is_unkept {
             tracing::warn!(
                 partition = %self.name, recovery_point = self.recovery_point,
-                "a sync may have failed: records behind the recovery point are written again"
+                "a sync may have failed: rewriting the records after the recovery point"
             );
             self.doubt_small_files();
             let written = self.write_doubted_files();
@@ -110,11 +112,12 @@ impl Log {
         let base_offsets: BTreeSet<i64> = self.segments.keys().copied().collect();
         self.producers.remove_stray_snapshots(&base_offsets)?;
         if !options.clean {
-            // A crash may have kept a snapshot and lost its records, and others came in their place.
+            // A snapshot may have survived a crash that lost its records, which were then replaced
+            // by others.
             self.producers.remove_snapshots_after(doubts.torn_from)?;
         }
         if epochs_are_lost {
-            // Those of the segments that are scanned anyway are read there.
+            // The recovery scan reads the epochs of the remaining segments.
             for segment in self.segments.range(..doubts.torn_from).map(|(_, segment)| segment) {
                 Recovery::read_epochs(&mut self.epochs, segment)?;
             }
@@ -126,7 +129,8 @@ impl Log {
         let was_cut = self.recover_segments(doubts, options.now_ms)?;
         self.settle_offsets(options)?;
         if options.clean && !had_snapshots && self.log_end > self.log_start {
-            // Closed in order and no snapshot: written by a version that kept no producers.
+            // A clean shutdown without a snapshot means that the log was written by a version
+            // without producer state.
             self.producers.begin_unread_at(self.log_end);
         } else {
             self.reload_producers(options.now_ms)?;
@@ -137,16 +141,17 @@ impl Log {
             self.go_on_without_room(taken)?;
         }
         if was_cut || doubts.is_unkept || self.doubt.starts_over_at().is_some() {
-            // Otherwise the next crash could bring back the records that were cut off, in place of newer ones.
+            // Otherwise, another crash could bring back the truncated records in place of newer
+            // records.
             let flushed = self.sync_everything();
             if let Some(flushed) = self.go_on_without_room(flushed)? {
                 self.recovery_point = flushed.offset;
                 self.doubt.has_started_over()?;
             }
         }
-        // A checkpoint may get this recovery point before any flush.
+        // This recovery point may be checkpointed before the first flush.
         self.doubt.told(self.recovery_point());
-        // Without room nothing was synced, and the mark has to stay.
+        // On a full disk nothing was synced, so the marker must stay.
         if !self.is_out_of_room() && (was_cut || doubts.is_unkept || options.clean) {
             let recovery_point = self.recovery_point();
             let settled = self.doubt.settle(recovery_point);
@@ -182,7 +187,7 @@ impl Log {
             watch: &watch,
         };
         if self.recover_segments(&doubts, now_ms)? || sizes(self) != before {
-            let detail = "records were lost when the full disk could not be synced";
+            let detail = "records were lost when a sync failed on the full disk";
             return Err(Error::corrupt(&self.directory, detail));
         }
         self.recent.clear();
@@ -192,14 +197,14 @@ impl Log {
         self.active_mut().unseal(&config)
     }
 
-    /// Scans the segments that a crash may have torn, and those without usable indexes.
-    /// Says whether anything was cut off.
+    /// Scans the segments that may be torn or lack usable indexes. Returns true if the log was
+    /// truncated.
     fn recover_segments(&mut self, doubts: &Doubts<'_>, now_ms: i64) -> Result<bool> {
         let base_offsets: Vec<i64> = self.segments.keys().copied().collect();
         let newest = base_offsets.last().copied();
         for base_offset in base_offsets {
             let is_torn = base_offset >= doubts.torn_from;
-            // The indexes of older segments are looked at when they are needed.
+            // The indexes of older segments are checked lazily.
             let is_usable = !doubts.unindexed.contains(&base_offset)
                 && (newest != Some(base_offset)
                     || self.segments[&base_offset].indexes_are_plausible()?);
@@ -220,7 +225,7 @@ impl Log {
             if newest != Some(base_offset) {
                 self.segments[&base_offset].release();
             }
-            // What is known to be whole can only lack what compaction took.
+            // In a segment that is known to be intact, gaps can only come from compaction.
             let cleaned_to = if is_torn { doubts.cleaned_to } else { i64::MAX };
             if self.is_broken_after(base_offset, cut, cleaned_to)? {
                 self.drop_segments_after(base_offset)?;
@@ -251,7 +256,7 @@ impl Log {
         };
         let cut = recovery.run(segment)?;
         let sealed = segment.seal();
-        // The snapshot keeps producers whose batches all lie before the log start.
+        // The snapshot preserves producers whose batches are all below the log start offset.
         self.producers.set_end_offset(segment.next_offset()?);
         let taken = self.producers.take_snapshot();
         self.go_on_without_room(sealed)?;
@@ -260,7 +265,7 @@ impl Log {
         Ok(cut)
     }
 
-    /// Syncs a segment before the recovery point, which flushes pass over.
+    /// Syncs a segment below the recovery point, which a flush would skip.
     fn sync_segment(&mut self, base_offset: i64) -> Result<()> {
         let segment = self.segments.get_mut(&base_offset).expect("listed from these segments");
         let was_raised = self.doubt.is_raised();
@@ -283,9 +288,9 @@ impl Log {
         segment.write_again()
     }
 
-    /// True when a crash has taken the end of this segment and kept the next one. Compaction leaves such holes
-    /// as well, also in topics that are no longer compacted; and where there is no hole, only an incomplete
-    /// batch was cut off.
+    /// Returns true if a crash lost the tail of this segment while the next segment survived.
+    /// Compaction also leaves such gaps, even in topics that are no longer compacted. If there is
+    /// no gap, only an incomplete batch was truncated.
     fn is_broken_after(&self, base_offset: i64, cut: u64, cleaned_to: i64) -> Result<bool> {
         let Some((next, _)) = self.segments.range(base_offset + 1..).next() else {
             return Ok(cut > 0);
@@ -295,7 +300,8 @@ impl Log {
         Ok(is_hole && (cut > 0 || !is_compacted))
     }
 
-    /// Removes the segments after a torn one: their records were written later.
+    /// Removes the segments that follow a torn segment, because their records come after the lost
+    /// records.
     fn drop_segments_after(&mut self, base_offset: i64) -> Result<()> {
         let end = self.segments[&base_offset].next_offset()?;
         self.doubt.raise_for_cut(self.recovery_point.min(end))?;
@@ -321,11 +327,11 @@ impl Log {
             (self.log_end, self.records_end) = (self.log_start, self.log_start);
         } else if self.log_end < self.log_start {
             let (log_start, log_end) = (self.log_start, self.log_end);
-            tracing::warn!(partition = %self.name, log_start, log_end, "the log ends before its start offset and is emptied");
+            tracing::warn!(partition = %self.name, log_start, log_end, "the log end offset is below the log start offset; truncating the whole log");
             self.start_over_at(log_start, options.now_ms)?;
         }
         self.recovery_point = match options.clean {
-            // What was closed in order was flushed.
+            // A cleanly closed log is fully flushed.
             true => self.log_end,
             false => self.recovery_point.clamp(0, self.log_end),
         };
@@ -353,7 +359,7 @@ fn open_epochs(
             Ok((epochs, false))
         }
         Err(error @ Error::Corrupt { .. }) => {
-            tracing::warn!(%error, "leader epochs are rebuilt from the records");
+            tracing::warn!(%error, "rebuilding the leader epochs from the records");
             Ok((LeaderEpochs::empty(Arc::clone(disk), directory), has_records))
         }
         Err(error) => Err(error),

@@ -1,9 +1,11 @@
-//! Opening of a log, with recovery when it was not closed in order.
+//! Opens a log, recovering it after an unclean shutdown.
 //!
 //! # Layout
-//! - `files`: listing the directory; `load`: opening; `recover`: the scan of a segment
-//! - `lacking`: restoration of records from the journal
-//! - `watch`: progress of a recovery
+//! - `files`: lists the directory
+//! - `load`: opens the log
+//! - `recover`: scans a segment
+//! - `lacking`: restores records from the write-ahead log (WAL)
+//! - `watch`: recovery progress and cancellation
 mod files;
 mod lacking;
 mod load;
@@ -20,29 +22,29 @@ use ottla_world::Descriptors;
 
 use crate::config::LogConfig;
 
-/// Options of opening a log.
+/// Options for opening a log.
 #[derive(Clone, Debug)]
 pub struct OpenLog {
     /// The partition's directory, `<topic>-<partition>` (created when absent).
     pub directory: PathBuf,
-    /// Settings.
+    /// The log's settings.
     pub config: Arc<LogConfig>,
     /// End of the records that are known to be on disk.
     pub recovery_point: i64,
-    /// First offset as last checkpointed (DeleteRecords), or 0.
+    /// The checkpointed log start offset (set by DeleteRecords), or 0.
     pub log_start_offset: i64,
-    /// End of the compacted part as last checkpointed, or 0: compaction leaves holes before it.
+    /// The checkpointed cleaner offset, or 0. Offset gaps below it are expected.
     pub cleaned_to: i64,
-    /// The log was closed in order: nothing needs to be checked.
+    /// True if the log was closed cleanly and needs no recovery.
     pub clean: bool,
-    /// Kafka timestamp.
+    /// Wall-clock time in milliseconds since the Unix epoch.
     pub now_ms: i64,
-    /// Shared with the other logs of the broker.
+    /// The open file limit, shared with the broker's other logs.
     pub descriptors: Arc<Descriptors>,
 }
 
 impl OpenLog {
-    /// Options for a log in `directory` without checkpoints.
+    /// Creates options for a log in `directory` that has no checkpoints.
     pub fn new(directory: impl Into<PathBuf>, config: Arc<LogConfig>, now_ms: i64) -> OpenLog {
         OpenLog {
             directory: directory.into(),

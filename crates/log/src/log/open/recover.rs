@@ -1,5 +1,5 @@
-//! The scan of a segment after a crash: whole batches are kept, a torn tail is cut off, the indexes are
-//! rebuilt.
+//! Recovers a segment after a crash: keeps the valid batches, truncates a torn tail, and rebuilds
+//! the indexes.
 use ottla_wire::records::{BatchError, BatchView, NO_PARTITION_LEADER_EPOCH, is_old_message};
 
 use crate::append::transaction_marker;
@@ -22,7 +22,7 @@ pub(super) struct Recovery<'a> {
 }
 
 impl Recovery<'_> {
-    /// Scans the segment, which the caller closes; returns how many bytes were cut off.
+    /// Scans the segment and returns the number of bytes truncated. The caller seals the segment.
     pub(super) fn run(&mut self, segment: &mut Segment) -> Result<u64> {
         let records = segment.records().duplicate();
         let end = records.len()?;
@@ -55,7 +55,8 @@ impl Recovery<'_> {
         if let Some(error @ BatchError::OldMagic { .. }) = &broken
             && has_old_message(&records, segment.bytes(), end)?
         {
-            // Whole records of a format from before 2017, and not a torn tail: nothing to cut off.
+            // These are valid records in a pre-2017 message format, not a torn tail, so they must
+            // not be truncated.
             return Err(segment.corrupt(error.to_string()));
         }
         let cut = end - segment.bytes();
@@ -64,7 +65,7 @@ impl Recovery<'_> {
         {
             tracing::warn!(
                 file = %records.path().display(), position = segment.bytes(), cut, %error,
-                "the end of a segment is not whole; cut off"
+                "truncating incomplete or corrupt data at the end of a segment"
             );
             self.doubt.raise_for_cut(self.recovery_point.min(expected))?;
         }
@@ -80,7 +81,7 @@ impl Recovery<'_> {
     ) -> Result<()> {
         let header = &located.header;
         if !segment.can_hold(header.last_offset()) {
-            let detail = format!("offset {} is too far from its base", header.last_offset());
+            let detail = format!("offset {} is too far from the segment's base offset", header.last_offset());
             return Err(segment.corrupt(detail));
         }
         let appended = AppendedBatch {
@@ -105,8 +106,8 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    /// Reads the leader epochs of a segment whose batches are known to be whole. The file is written after all
-    /// segments were read: a crash must not leave it with a part of them.
+    /// Reads the leader epochs of an intact segment. The checkpoint is written only after all
+    /// segments have been read, so that a crash cannot leave it incomplete.
     pub(super) fn read_epochs(epochs: &mut LeaderEpochs, segment: &Segment) -> Result<()> {
         let mut scan = Scan::headers(segment.records(), 0, segment.bytes());
         while let Some(located) = scan.next()? {
@@ -121,7 +122,7 @@ impl Recovery<'_> {
     }
 }
 
-/// True when a whole message of a format from before 2017 lies at `position`.
+/// Returns true if there is a valid message in a pre-2017 format at `position`.
 fn has_old_message(records: &LazyFile, position: u64, end: u64) -> Result<bool> {
     let mut head = [0; 12];
     records.read_up_to(&mut head, position)?;

@@ -1,7 +1,7 @@
-//! Progress of a recovery, and a flag that stops it.
+//! Progress reporting and cancellation for log recovery.
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-/// Watches the recovery of logs, one after the other.
+/// Tracks the recovery of one log at a time.
 #[derive(Debug, Default)]
 pub struct RecoveryWatch {
     remaining_segments: AtomicUsize,
@@ -9,17 +9,17 @@ pub struct RecoveryWatch {
 }
 
 impl RecoveryWatch {
-    /// Segments of the log at hand that are still to be scanned.
+    /// Returns the number of segments left to scan in the current log.
     pub fn remaining_segments(&self) -> usize {
         self.remaining_segments.load(Ordering::Relaxed)
     }
 
-    /// Ends the recovery before its next segment; the next start does it all.
+    /// Cancels recovery before the next segment. The next startup recovers the log again.
     pub fn stop(&self) {
         self.is_stopped.store(true, Ordering::Relaxed);
     }
 
-    /// True when the recovery has to stop.
+    /// Returns true if recovery has been canceled.
     pub fn is_stopped(&self) -> bool {
         self.is_stopped.load(Ordering::Relaxed)
     }

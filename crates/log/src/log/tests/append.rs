@@ -1,4 +1,4 @@
-//! Appending: offsets, epochs, timestamps, codecs, producers, refusals.
+//! Tests of appends: offsets, epochs, timestamps, codecs, producers and rejections.
 use bytes::{Bytes, BytesMut};
 use ottla_wire::ErrorCode;
 use ottla_wire::records::{
@@ -73,12 +73,13 @@ fn codec_of_the_broker_wins() {
 #[test]
 fn records_with_bad_offsets_are_rewritten() {
     let mut records = BytesMut::from(&batch(&[NOW, NOW, NOW])[..]);
-    // All records are alike; a record is its length, its attributes, its time delta, its number.
+    // All records have the same size, and begin with length, attributes, timestamp delta and offset
+    // delta.
     let record = (records.len() - HEADER_BYTES) / 3;
     for (place, number) in [(1, 0), (2, 2)] {
         records[HEADER_BYTES + place * record + 3] = 2 * number;
     }
-    // Another largest timestamp brings a checksum that is true.
+    // Changing the maximum timestamp recomputes the checksum.
     BatchMut::first(&mut records).unwrap().set_max_timestamp(TimestampType::CreateTime, NOW + 1);
     let records = records.freeze();
     assert_eq!(offsets(&records), [0, 0, 2]);
@@ -157,7 +158,7 @@ fn compressed_batches_with_too_large_records_are_refused() {
         let compression = Compression::of(CompressionType::Gzip);
         batch_with(BatchOptions { compression, ..BatchOptions::default() }, &[NOW])
     };
-    // The record of such a batch has 28 bytes.
+    // The record in this batch is 28 bytes long.
     let mut log = log_with(|config| config.max_decompressed_message_bytes = 28);
     append(&mut log, compressed());
     let mut log = log_with(|config| config.max_decompressed_message_bytes = 27);
@@ -191,7 +192,7 @@ fn sequences_of_a_producer() {
         let appended = append(&mut log, produced(9, 0, number * 2, 2));
         assert_eq!((appended.base_offset, appended.duplicate), (i64::from(number) * 2, false));
     }
-    // The five last batches are known.
+    // The last five batches are detected as duplicates.
     for number in 1..6 {
         let again = append(&mut log, produced(9, 0, number * 2, 2));
         let expected = (i64::from(number) * 2, i64::from(number) * 2 + 1, true, 0);
@@ -213,7 +214,8 @@ fn sequences_of_a_producer() {
         "Epoch of producer 9 at offset 13 in topic-0 is 0, which is < the last seen epoch 1 (TV-1)"
     );
     assert_eq!(log.log_end_offset(), 13);
-    // A producer that the log does not know may start anywhere: its past may have been deleted.
+    // An unknown producer can start at any sequence, because its earlier records may have been
+    // deleted.
     append(&mut log, produced(77, 4, 100, 1));
     let active = log.active_producers();
     assert_eq!(
@@ -252,7 +254,8 @@ fn followers_take_offsets_as_given() {
     let appended = follower.append_as_follower(cut, 2, NOW).unwrap();
     assert_eq!((appended.base_offset, appended.last_offset, appended.record_count), (0, 7, 8));
     assert_eq!(follower.latest_epoch(), Some(2));
-    // What it has already is refused; what is of a newer epoch is left out.
+    // Batches that the follower already has are rejected, and batches from a newer epoch are
+    // dropped.
     assert!(follower.append_as_follower(bytes.clone(), 2, NOW).is_err());
     let rest = leaders.read(everything(8)).unwrap().slice.read().unwrap();
     assert_eq!(follower.append_as_follower(rest.clone(), 1, NOW).unwrap().bytes, 0);
@@ -272,7 +275,7 @@ fn empty_follower_begins_with_the_batch_that_its_start_lies_in() {
     assert_eq!((appended.base_offset, appended.log_start_offset), (0, 5));
     assert_eq!((follower.log_start_offset(), follower.log_end_offset()), (5, 12));
     assert_eq!(ranges(&follower, 5), ranges(&leaders, 5));
-    // A log with records is no beginning, and neither is one behind the batch.
+    // The batch is rejected if the log is not empty or starts after the batch.
     assert!(follower.append_as_follower(bytes.clone(), 0, NOW).is_err());
     let mut later = log_with(|_| {});
     later.truncate_fully_and_start_at(10, NOW).unwrap();

@@ -1,4 +1,4 @@
-//! Crashes from seeds: whatever was flushed survives, and what survives is a prefix.
+//! Seeded crash tests: flushed records survive, and the recovered log is a prefix of the original.
 use ottla_world::Random;
 use ottla_world::memory::{Faults, MemoryDisk, SeededRandom};
 
@@ -106,7 +106,7 @@ fn check(log: &Log, model: &mut Model, seed: u64, life: i32) {
     }
 }
 
-/// The producer goes on after its last surviving record.
+/// Returns the sequence that follows the producer's last surviving record.
 fn restored_sequence(log: &Log, sequence: i32) -> i32 {
     let restored = log.active_producers().first().map_or(0, |producer| producer.last_sequence + 1);
     assert!(restored <= sequence);

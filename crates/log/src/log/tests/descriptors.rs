@@ -1,11 +1,11 @@
-//! A log with many more files than may be open.
+//! Tests of a log with far more files than the open file limit.
 use ottla_world::memory::MemoryDisk;
 
 use super::*;
 use crate::cleaner::{CleanerMemory, FullSpeed};
 use crate::{CleanupPolicy, Descriptors, RecoveryWatch, UnopenedLog};
 
-/// Two batches a segment.
+/// Configures two batches per segment.
 fn many_segments(config: &mut LogConfig) {
     config.segment_bytes = 300;
     config.file_delete_delay_ms = 0;
@@ -47,7 +47,7 @@ fn log_works_with_two_open_files() {
     log.update_high_watermark(120).unwrap();
     log.flush(NOW).unwrap();
     let plan = log.plan_compaction(None, NOW).unwrap().expect("all of it is dirty");
-    // Retention may come between: what is compacted has other names then, and is found.
+    // Retention may rename the source segments before the compaction runs. They are still found.
     assert!(log.increment_log_start_offset(30).unwrap());
     assert!(log.delete_old_segments(NOW).unwrap() > 2);
     let cleaned = plan.run(&CleanerMemory::default(), NOW, &FullSpeed).unwrap();

@@ -1,4 +1,4 @@
-//! Starts after a process was killed and the disk may lack what it wrote.
+//! Tests of restarts after a process was killed and its writes may not have reached the disk.
 use ottla_wire::Uuid;
 use ottla_world::OpenMode;
 use ottla_world::memory::{Faults, MemoryDisk};
@@ -22,7 +22,7 @@ fn append_in(log: &mut Log, leader_epoch: i32) {
     log.append(batch(&[NOW]), AppendOrigin::Client, leader(leader_epoch)).unwrap();
 }
 
-/// Base offset and leader epoch of every batch.
+/// Returns the base offset and leader epoch of every batch.
 fn batches(log: &Log) -> Vec<(i64, i32)> {
     let epoch_at = |at| {
         let bytes = log.read(everything(at)).unwrap().slice.read().unwrap();
@@ -31,8 +31,8 @@ fn batches(log: &Log) -> Vec<(i64, i32)> {
     ranges(log, 0).into_iter().map(|(base, _)| (base, epoch_at(base))).collect()
 }
 
-/// Has the machine stop in each operation of what is done to a log of eight batches, one after the other,
-/// and looks at what that has left. Says how often it stopped.
+/// Runs `act` on a log of eight batches, stopping the machine at each disk operation in turn, and
+/// checks the result with `look`. Returns the number of stops.
 fn stopped_everywhere(
     seed: u64,
     is_flushed: bool,
@@ -101,7 +101,7 @@ fn full_disk_takes_the_doubt_file() {
     let disk = disk(1);
     let mut log = open(&disk);
     append(&mut log, batch(&[NOW]));
-    // A name may not find its place on a full disk; bytes never do.
+    // On a full disk, creating an empty file sometimes fails, and writing data always fails.
     while !is_doubted(&disk) {
         disk.set_faults(Faults { capacity_bytes: 1, ..Faults::default() });
         crate::log::durability::raise_doubt(&disk, Path::new(DIRECTORY));
@@ -118,7 +118,7 @@ fn unsynced_truncation_of_killed_process_is_kept() {
         let cut = |log: &mut Log| log.truncate_to(3, NOW).is_ok();
         let stops = stopped_everywhere(seed, true, cut, |disk, stop, _| {
             disk.kill();
-            // The checkpoint is from before the cut.
+            // The checkpoint predates the truncation.
             let mut log = small_segments(disk, 8);
             (0..4).for_each(|_| append_in(&mut log, 7));
             let expected = batches(&log);
@@ -153,7 +153,7 @@ fn checkpoint_from_before_a_truncation_is_ignored() {
         let found = batches(&log);
         found_torn += usize::from(found.len() < expected.len());
         assert!(expected.starts_with(&found), "seed {seed}: {found:?} of {expected:?}");
-        // It is believed as soon as it is right.
+        // The checkpoint is trusted again once the log has been flushed up to it.
         while log.log_end_offset() < checkpoint {
             append_in(&mut log, 8);
         }
@@ -221,7 +221,7 @@ fn starting_over_is_all_or_nothing() {
             if start == 50 {
                 assert_eq!((log.latest_epoch(), log.active_producers()), (None, Vec::new()));
             }
-            // What comes next is not taken for what was to go.
+            // New records must not be mistaken for records that were to be truncated.
             let end = log.log_end_offset();
             append_in(&mut log, 3);
             drop(log);
@@ -282,7 +282,7 @@ fn clean_shutdown_syncs_changed_files_alone() {
     let before = disk.operations();
     log.close(NOW).unwrap();
     assert_eq!(disk.operations(), before, "it was not touched");
-    // What is given up is gone for good all the same.
+    // Deleted segments still stay deleted.
     let mut log = reopen();
     log.update_high_watermark(8).unwrap();
     log.increment_log_start_offset(5).unwrap();
@@ -314,7 +314,8 @@ fn clean_shutdown_keeps_a_new_log() {
     }
 }
 
-/// The log starts at a segment's base, so no checkpoint has its start, and earlier segments must not come back.
+/// The log starts at a segment's base offset, so its start is not checkpointed and earlier segments
+/// must not reappear.
 #[test]
 fn clean_shutdown_makes_deletions_durable() {
     for seed in 0..40 {
@@ -348,7 +349,7 @@ fn clean_shutdown_makes_deletions_durable() {
     }
 }
 
-/// A log whose very first flush fails, in the file with the topic's id.
+/// The log's first flush fails while syncing `partition.metadata`.
 #[test]
 fn topic_id_of_failed_sync_is_written_again() {
     let topic_id = Uuid::from_halves(1, 2);
@@ -363,7 +364,7 @@ fn topic_id_of_failed_sync_is_written_again() {
         drop(log);
         disk.kill();
         let mut log = open(&disk);
-        // Where the page cache does not show it either, the broker assigns the id again.
+        // If the ID is not in the page cache either, the broker assigns it again.
         let is_known = log.topic_id().is_some();
         append_in(&mut log, 0);
         log.flush(NOW).unwrap();
@@ -391,7 +392,7 @@ fn doubt_file_exists_during_a_sync() {
     assert!(is_doubted(&disk), "the first one may fail yet");
     log.finish_flush(under_way.run(), NOW).unwrap();
     assert!(!is_doubted(&disk));
-    // One that is given up is as good as over.
+    // An abandoned flush is no longer in progress.
     append_in(&mut log, 1);
     drop(log.prepare_flush().unwrap().expect("something to sync"));
     assert!(is_doubted(&disk));

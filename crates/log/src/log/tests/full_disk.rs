@@ -1,4 +1,4 @@
-//! A disk that is full, is freed by what the log may still do, and takes writes again.
+//! Tests of filling the disk, freeing space, and resuming writes.
 use ottla_wire::Uuid;
 use ottla_world::memory::{Faults, MemoryDisk};
 
@@ -10,7 +10,7 @@ fn used_bytes(disk: &MemoryDisk) -> u64 {
     space.total_bytes - space.free_bytes
 }
 
-/// Leaves room for so many more bytes.
+/// Limits the disk to `free_bytes` of free space.
 fn fill(disk: &MemoryDisk, free_bytes: u64) {
     let capacity_bytes = used_bytes(disk) + free_bytes;
     disk.set_faults(Faults { capacity_bytes, ..Faults::default() });
@@ -29,7 +29,7 @@ fn segments_of(disk: &MemoryDisk, segment_bytes: i32, batches: usize) -> Log {
     log
 }
 
-/// A full disk may have no place for a new name, and has one at the next attempt.
+/// Retries `attempt`, because creating a file on a full disk fails intermittently.
 fn soon(mut attempt: impl FnMut() -> bool) -> bool {
     (0..30).any(|_| attempt())
 }
@@ -93,7 +93,7 @@ fn retention_frees_full_disk_so_that_log_resumes() {
             |log: &mut Log| log.delete_old_segments(NOW + 2_000).is_ok() && log.size() == 0;
         assert!(soon(|| is_empty(&mut log)));
         assert_eq!((log.log_start_offset(), log.log_end_offset()), (40, 40));
-        // This disk frees the room of removed files once their names are synced.
+        // The simulated disk frees the space of deleted files only when their directory is synced.
         disk.sync_dir(Path::new(DIRECTORY)).unwrap();
         assert!(soon(|| log.try_resume(NOW).unwrap()), "{:?}", names(&disk));
         assert_eq!(append(&mut log, batch(&[NOW])).base_offset, 40);
@@ -171,7 +171,8 @@ fn failed_sync_of_full_disk_is_made_up_for_before_the_log_resumes() {
                 let log = open_with(&disk, |options, _| options.recovery_point = recovery_point);
                 assert!(log.log_end_offset() >= 20, "seed {seed}");
             }
-            // The page cache has dropped records: only a start may decide what is left.
+            // The page cache dropped records, so only recovery at startup can determine what
+            // remains.
             Err(error) => {
                 lost += 1;
                 assert!(matches!(error, Error::Corrupt { .. }), "seed {seed}: {error}");
@@ -194,7 +195,7 @@ fn recovery_that_finds_no_room_does_not_make_up_for_a_failed_sync() {
     assert_eq!((log.is_out_of_room(), log.is_offline()), (true, true));
 }
 
-/// The process may have been killed during a sync, whose end nobody has seen.
+/// The process may have been killed during a sync whose outcome is unknown.
 #[test]
 fn log_opens_on_full_disk_after_a_crash_and_resumes() {
     for (seed, is_doubted) in (0..30).flat_map(|seed| [(seed, false), (seed, true)]) {

@@ -1,4 +1,4 @@
-//! A directory that Apache Kafka wrote: opened, and written again byte for byte.
+//! Tests that open a log written by Apache Kafka and reproduce it byte for byte.
 use std::path::PathBuf;
 
 use ottla_world::RealDisk;
@@ -17,7 +17,7 @@ const FILES: [&str; 7] = [
     "leader-epoch-checkpoint",
     "partition.metadata",
 ];
-/// Of all these, what can't be made from the others.
+/// The files that cannot be rebuilt from the others.
 const RECORDS: [&str; 2] = ["00000000000000000000.log", "partition.metadata"];
 
 fn golden(name: &str) -> Vec<u8> {
@@ -34,7 +34,7 @@ fn copied(names: &[&str]) -> MemoryDisk {
     disk
 }
 
-/// With the settings that Kafka had. The producers are not to expire.
+/// Opens the log with the settings that Kafka used, and with producer expiration disabled.
 fn open_golden(disk: &MemoryDisk, clean: bool) -> Log {
     open_with(disk, |options, config| {
         options.clean = clean;

@@ -1,4 +1,4 @@
-//! One partition's log, on a disk in memory.
+//! Tests of a partition's log on an in-memory disk.
 mod append;
 mod crash;
 mod descriptors;
@@ -31,7 +31,7 @@ use crate::{
 
 pub(super) const DIRECTORY: &str = "/data/topic-0";
 
-/// Small files, so that the disk in memory stays small.
+/// Configures small files to keep the in-memory disk small.
 pub(super) fn small() -> LogConfig {
     LogConfig {
         segment_bytes: 10_000,
@@ -56,12 +56,12 @@ pub(super) fn open(disk: &MemoryDisk) -> Log {
     open_with(disk, |_, _| {})
 }
 
-/// A log with these settings on a disk of its own.
+/// Creates a log with modified settings on a new disk.
 pub(super) fn log_with(change: impl FnOnce(&mut LogConfig)) -> Log {
     open_with(&MemoryDisk::new(1), |_, config| change(config))
 }
 
-/// A batch of records with these timestamps, each with key and value.
+/// Builds a batch with one record, including key and value, for each timestamp.
 pub(super) fn batch_with(options: BatchOptions, timestamps: &[i64]) -> Bytes {
     let mut builder = BatchBuilder::new(options);
     for (index, timestamp) in timestamps.iter().enumerate() {
@@ -98,7 +98,7 @@ pub(super) fn refused(log: &mut Log, records: Bytes) -> Refusal {
     }
 }
 
-/// Base and last offset of every batch from `start` to the end, over all segments.
+/// Returns the base and last offset of every batch from `start` to the end of the log.
 pub(super) fn ranges(log: &Log, start: i64) -> Vec<(i64, i64)> {
     let mut found = Vec::new();
     let mut next = start;
@@ -116,7 +116,7 @@ pub(super) fn ranges(log: &Log, start: i64) -> Vec<(i64, i64)> {
     found
 }
 
-/// The names in the log's directory.
+/// Lists the file names in the log's directory.
 pub(super) fn names(disk: &MemoryDisk) -> Vec<String> {
     let entries = disk.read_dir(Path::new(DIRECTORY)).unwrap();
     entries.into_iter().map(|entry| entry.name).collect()

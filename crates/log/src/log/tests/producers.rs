@@ -1,4 +1,5 @@
-//! Repeated batches after a restart: a snapshot has only a producer's last batch.
+//! Tests of duplicate detection after a restart, when a snapshot has only each producer's last
+//! batch.
 use ottla_wire::ErrorCode;
 use ottla_world::memory::{Faults, MemoryDisk};
 
@@ -7,12 +8,13 @@ use super::*;
 
 const PRODUCER: i64 = 4;
 
-/// Batch `number` of a producer that sends two records at once.
+/// Returns batch `number` of a producer that sends two records per batch.
 fn sent(number: i32) -> Bytes {
     produced(PRODUCER, 0, number * 2, 2)
 }
 
-/// Writes six of its batches, each followed by a record of another producer, and rolls after each of `rolls`.
+/// Writes six of the producer's batches, each followed by another producer's record, and rolls
+/// after each batch in `rolls`.
 fn write(log: &mut Log, rolls: &[i32]) {
     for number in 0..6 {
         append(log, sent(number));
@@ -23,8 +25,8 @@ fn write(log: &mut Log, rolls: &[i32]) {
     }
 }
 
-/// These batches are answered with the offsets that they got, what came before them is refused, and what
-/// comes next is appended.
+/// Asserts that the `known` batches return their original offsets, the previous batch is rejected,
+/// and the next batch is appended.
 fn knows(log: &mut Log, known: std::ops::Range<i32>, when: &str) {
     let before = sent(known.start - 1);
     let code = refused(log, before.clone()).code;
@@ -74,7 +76,7 @@ fn remaining_batches_are_known_after_truncation() {
         let mut log = log_with(|_| {});
         write(&mut log, rolls);
         log.truncate_to(15, NOW).unwrap();
-        // The first one was forgotten when the sixth came, and may be found again.
+        // The sixth batch evicted the first, which may or may not be found again.
         let when = format!("rolled after {rolls:?}");
         for number in 1..5 {
             let again = append(&mut log, sent(number));
@@ -104,13 +106,13 @@ fn non_contiguous_batches_are_not_duplicates() {
         })
     };
     write(&mut log, &[2]);
-    // Its next epoch begins anew, in memory and on disk.
+    // A new producer epoch resets the sequence, in memory and on disk.
     append(&mut log, produced(PRODUCER, 1, 0, 2));
     append(&mut log, produced(PRODUCER, 1, 2, 2));
     let mut log = reopen(log, 0);
     assert_eq!(append(&mut log, produced(PRODUCER, 1, 0, 2)).base_offset, 18);
     assert_eq!(refused(&mut log, sent(5)).code, ErrorCode::InvalidProducerEpoch);
-    // Others are known by their last batch, and begin anew once that is forgotten.
+    // Other producers are known by their last batch, and start from scratch once they expire.
     for base_sequence in [0, 1, 2] {
         append(&mut log, produced(9, 0, base_sequence, 1));
     }
@@ -119,7 +121,7 @@ fn non_contiguous_batches_are_not_duplicates() {
     append(&mut log, produced(9, 0, 7, 1));
     let mut log = reopen(log, 0);
     assert_eq!(refused(&mut log, produced(9, 0, 2, 1)).code, ErrorCode::OutOfOrderSequenceNumber);
-    // Deleted records leave no producer.
+    // No producer state is rebuilt from deleted records.
     append(&mut log, produced(9, 0, 8, 1));
     append(&mut log, produced(9, 0, 9, 1));
     log.update_high_watermark(log.log_end_offset()).unwrap();
@@ -147,7 +149,7 @@ fn transaction_continues_after_a_restart() {
         let again = append(&mut log, record(sequence));
         assert_eq!((again.duplicate, again.base_offset), (true, i64::from(sequence)));
     }
-    // Nor does it matter that it has ended meanwhile.
+    // The duplicate is still detected after the transaction has ended.
     log.append(marker(PRODUCER, true), AppendOrigin::Coordinator, leader(0)).unwrap();
     assert!(append(&mut log, record(0)).duplicate);
 }

@@ -1,10 +1,10 @@
-//! Reading by offset and by time, and how far.
+//! Tests of reads by offset and timestamp, and of their bounds.
 use ottla_wire::records::{Compression, CompressionType};
 
 use super::*;
 use crate::{Error, ReadError};
 
-/// Ten batches of two records in several segments; timestamps ascend by ten.
+/// Creates ten batches of two records across several segments, 10 ms apart.
 fn ten() -> Log {
     let mut log = log_with(|config| config.segment_bytes = 400);
     for number in 0..10 {
@@ -94,7 +94,7 @@ fn look_ups_by_time_obey_the_limit_of_decompressed_records() {
     let compression = Compression::of(CompressionType::Gzip);
     let options = BatchOptions { compression, ..BatchOptions::default() };
     let mut log = log_with(|_| {});
-    // The later timestamp takes a byte more: records of 28 and 29 bytes.
+    // The later timestamp needs one more byte, so the records are 28 and 29 bytes long.
     append(&mut log, batch_with(options, &[NOW, NOW + 100]));
     let lowered = LogConfig { max_decompressed_message_bytes: 28, ..(**log.config()).clone() };
     log.update_config(Arc::new(lowered));
@@ -140,7 +140,7 @@ fn batches_of_a_slice_are_found_by_their_headers() {
     let found: Vec<_> = slice.batches().map(Result::unwrap).collect();
     let offsets: Vec<i64> = found.iter().map(|batch| batch.header.base_offset).collect();
     assert_eq!(offsets, (2..100).map(|number| number * 2).collect::<Vec<_>>());
-    // A batch that is cut is none.
+    // A partial batch is skipped.
     let length = slice.len();
     assert_eq!(slice.clone().truncated(length - 1).batches().count(), found.len() - 1);
     let (third, last) = (found[2], found[found.len() - 1]);

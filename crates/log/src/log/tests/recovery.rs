@@ -1,4 +1,4 @@
-//! Opening what was closed in order, and what was not.
+//! Tests of opening logs after clean and unclean shutdowns.
 use std::io::IoSlice;
 use std::path::Path;
 
@@ -22,7 +22,7 @@ fn bytes_of(disk: &MemoryDisk, name: &str) -> Vec<u8> {
     read_file(disk, &file(name), 1 << 20).unwrap()
 }
 
-/// Thirty batches over several segments, closed in order.
+/// Writes thirty batches across several segments and closes the log cleanly.
 fn closed(disk: &MemoryDisk) -> Vec<(i64, i64)> {
     let mut log = open_with(disk, |_, config| config.segment_bytes = 1000);
     for number in 0..30 {
@@ -50,7 +50,7 @@ fn closing_trims_and_opening_restores() {
     assert_eq!(append(&mut log, produced(4, 0, 60, 2)).base_offset, 60);
 }
 
-/// A producer asks again for all that it had no answer for, up to five batches.
+/// A producer retries all of its unacknowledged batches, of which there can be five.
 #[test]
 fn batches_in_flight_are_known_after_crash() {
     let disk = MemoryDisk::new(1);
@@ -113,7 +113,7 @@ fn garbage_in_an_index_loses_no_records() {
                 let expected = closed(&disk);
                 let whole = bytes_of(&disk, name);
                 overwrite(&disk, name, 0, garbage);
-                // Everything is flushed, so an unclean start looks at the last segment only.
+                // Everything is flushed, so recovery scans only the last segment.
                 let log = open_with(&disk, |options, _| {
                     (options.clean, options.recovery_point) = (clean, 60)
                 });
@@ -184,7 +184,7 @@ fn records_of_formats_before_2017_are_not_cut_off() {
     let options = OpenLog::new(DIRECTORY, Arc::new(small()), NOW);
     let failed = Log::open(Arc::new(disk.clone()), options.clone());
     assert!(matches!(failed, Err(Error::Corrupt { .. })));
-    // Half a header has an old format's number too, where a crash left zeros in place of its own.
+    // A header that a crash partly zeroed also has the magic byte of an old format.
     overwrite(&disk, "00000000000000000000.log", 12, &[0; 22]);
     assert_eq!(Log::open(Arc::new(disk), options).unwrap().log_end_offset(), 0);
 }
@@ -240,7 +240,7 @@ fn producers_of_deleted_records_survive_a_crash() {
     assert_eq!(producers(&log), [5, 6]);
 }
 
-/// The states in which Kafka's cleaner can be interrupted, too.
+/// Also covers the states in which Kafka's cleaner can be interrupted.
 #[test]
 fn interrupted_swaps_are_finished_or_undone_as_in_kafka() {
     let copy = |disk: &MemoryDisk, from: &str, to: &str| {
@@ -249,13 +249,13 @@ fn interrupted_swaps_are_finished_or_undone_as_in_kafka() {
         overwrite(disk, to, 0, &bytes);
     };
     let segment = "00000000000000000000";
-    // Complete, with the indexes still to be renamed: it takes the old one's place.
+    // The new segment is complete but its indexes are not renamed yet. It replaces the old segment.
     let disk = MemoryDisk::new(1);
     let expected = closed(&disk);
     copy(&disk, &format!("{segment}.log"), &format!("{segment}.log.swap"));
     copy(&disk, &format!("{segment}.index"), &format!("{segment}.index.swap"));
     assert_eq!(ranges(&open_with(&disk, |options, _| options.clean = true), 0), expected);
-    // The records have their name, the transaction index does not.
+    // The `.log` file has been renamed, but the transaction index has not.
     let disk = MemoryDisk::new(1);
     closed(&disk);
     let index = format!("{segment}.txnindex");
@@ -263,7 +263,7 @@ fn interrupted_swaps_are_finished_or_undone_as_in_kafka() {
     drop(open_with(&disk, |options, _| options.clean = true));
     let found = names(&disk);
     assert!(found.contains(&index) && !found.contains(&format!("{index}.swap")), "{found:?}");
-    // A later part of what a segment was divided into is ready, the first is not: neither counts.
+    // A segment was split, and a later part is ready but the first is not. Both are discarded.
     let disk = MemoryDisk::new(1);
     let expected = closed(&disk);
     disk.open(&file(&format!("{segment}.log.cleaned")), OpenMode::Create).unwrap();

@@ -1,10 +1,10 @@
-//! Rolling, retention, deletion and truncation.
+//! Tests of rolling, retention, deletion and truncation.
 use ottla_world::memory::MemoryDisk;
 
 use super::*;
 use crate::CleanupPolicy;
 
-/// Batches of one record, a second apart, four to a segment.
+/// Creates twelve single-record batches, one second apart, with four per segment.
 fn twelve(disk: &MemoryDisk, change: impl FnOnce(&mut LogConfig)) -> Log {
     let mut log = open_with(disk, |_, config| {
         config.segment_bytes = 90 * 4;

@@ -1,4 +1,4 @@
-//! Zeros ahead of a log that is written fast.
+//! Tests of the zero padding that is added at high write rates.
 use ottla_world::memory::{Faults, MemoryDisk};
 
 use super::*;
@@ -24,7 +24,7 @@ fn offsets(count: i64) -> Vec<(i64, i64)> {
     (0..count).map(|offset| (offset, offset)).collect()
 }
 
-/// A log that grew fast, and the bytes of its records.
+/// Returns a log that was written quickly, and the size of its records.
 fn grown(disk: &MemoryDisk) -> (Log, u64) {
     let mut log = fast(disk);
     let bytes = (0..5).map(|_| append(&mut log, value(30_000)).bytes).sum();
@@ -84,7 +84,7 @@ fn records_fit_where_zeros_ahead_do_not() {
     }
     let path = |name: &String| Path::new(DIRECTORY).join(name);
     let used: u64 = names(&disk).iter().map(|name| disk.metadata(&path(name)).unwrap().len).sum();
-    // The records take 30,000 of it, and up to the next multiple of 64 KiB it would be 41,000.
+    // The records need 30,000 bytes, and padding to the next multiple of 64 KiB would need 41,000.
     disk.set_faults(Faults { capacity_bytes: used + 40_000, ..Faults::default() });
     append(&mut log, value(30_000));
     assert!(log.has_room());

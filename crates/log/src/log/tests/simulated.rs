@@ -1,4 +1,4 @@
-//! Findings of the simulated disk, each reduced to a small test.
+//! Regression tests for bugs found with the simulated disk.
 use ottla_wire::Uuid;
 use ottla_world::OpenMode;
 use ottla_world::memory::{Faults, MemoryDisk};
@@ -13,7 +13,7 @@ pub(super) fn disk(seed: u64) -> MemoryDisk {
 fn truncated_segment_keeps_its_largest_timestamp() {
     let disk = disk(1);
     let mut log = open(&disk);
-    // The first one has no entry in the index.
+    // The first batch has no index entry.
     for timestamp in [NOW + 5000, NOW] {
         append(&mut log, batch(&[timestamp]));
     }
@@ -207,7 +207,8 @@ fn interrupted_rebuild_of_epochs_is_repeated() {
     }
 }
 
-/// A log of several segments with an aborted transaction in the first one, all of it on disk. Says where it ends.
+/// Writes and flushes several segments, with an aborted transaction in the first. Returns the log
+/// end offset.
 fn with_aborted(disk: &MemoryDisk) -> i64 {
     let mut log = open(disk);
     append(&mut log, batch_with(in_transaction(5, 0), &[NOW]));

@@ -1,4 +1,4 @@
-//! Retention and compaction of a log whose topic has an Iceberg table.
+//! Tests of retention and compaction for a topic with an Iceberg table.
 
 use super::*;
 use crate::names::FileKind;

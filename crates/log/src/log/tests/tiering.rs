@@ -1,4 +1,4 @@
-//! Logs with records in remote storage.
+//! Tests of logs with records in remote storage.
 use std::path::Path;
 
 use ottla_world::Disk;
@@ -12,7 +12,8 @@ fn tiering() -> Option<Tiering> {
     Some(Tiering { local_retention_ms: 1000, ..Tiering::default() })
 }
 
-/// Segments at 0, 2, 4 and 6, each with a producer and an epoch of its own; the log ends at 8.
+/// Creates segments at 0, 2, 4 and 6, each with a different producer and epoch. The log end offset
+/// is 8.
 fn written(disk: &MemoryDisk) -> Log {
     let mut log = open(disk);
     for epoch in 0..4 {
@@ -23,7 +24,7 @@ fn written(disk: &MemoryDisk) -> Log {
     log
 }
 
-/// The same log with offsets 0 to 3 in remote storage only.
+/// Like `written`, but offsets 0 to 3 are only in remote storage.
 fn tiered(disk: &MemoryDisk) -> Log {
     let mut log = written(disk);
     log.set_tiering(tiering()).unwrap();

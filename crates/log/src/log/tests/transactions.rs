@@ -1,4 +1,4 @@
-//! Transactions: the last stable offset, markers, the aborted ones a reader must skip.
+//! Tests of transactions: the last stable offset, markers, and aborted transactions.
 use bytes::Bytes;
 use ottla_wire::ErrorCode;
 use ottla_wire::records::{BatchOptions, EndTransactionMarker};
@@ -153,14 +153,14 @@ fn transaction_begins_with_a_guard() {
     assert_eq!(try_append(&mut log, 1, 0, guard), Err(ErrorCode::InvalidTxnState));
     let next = log.verify(verifying(1, 0), NOW);
     assert_ne!(next, guard);
-    // The marker of the transaction before may come again while the coordinator verifies.
+    // The previous transaction's marker may be retried during verification.
     log.append(records, AppendOrigin::Coordinator, options).unwrap();
     assert_eq!(try_append(&mut log, 1, 0, next), Ok(false));
 }
 
 #[test]
 fn marker_ends_a_verification_of_its_own_transaction() {
-    // transaction.version, the marker's epoch, and the answer to what follows under epoch 3
+    // `transaction.version`, the marker's epoch, and the result of the next append in epoch 3.
     for (version, epoch, expected) in [
         (2, 3, Ok(false)),
         (2, 4, Err(ErrorCode::InvalidTxnState)),
@@ -187,7 +187,7 @@ fn guard_requires_the_lowest_sequence_and_expires() {
     assert_eq!(try_append(&mut log, 1, 0, guard), Err(ErrorCode::InvalidTxnState));
 }
 
-/// A batch that comes late or twice asks for a guard as well; what runs does not wait for it.
+/// A late or duplicate batch also requests a guard, which must not hold up the current transaction.
 #[test]
 fn late_batch_does_not_delay_rolling() {
     let mut log = log_with(|_| {});
@@ -205,7 +205,7 @@ fn late_batch_does_not_delay_rolling() {
     begin(&mut log, 1, 0);
     log.verify(verifying(0, 0), NOW);
     assert_eq!(try_append(&mut log, 1, 1, None), Ok(false), "its transaction is open");
-    // Of what the log does not know the lowest comes first, still.
+    // Among batches that the log has not seen, the lowest sequence must still come first.
     log.verify(verifying(2, 0), NOW);
     let guard = log.verify(verifying(2, 1), NOW);
     assert_eq!(try_append(&mut log, 2, 1, guard), Err(ErrorCode::OutOfOrderSequenceNumber));

@@ -1,4 +1,4 @@
-//! A closed segment with all that is copied to remote storage.
+//! A closed segment and all the data that is copied with it to remote storage.
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -16,15 +16,15 @@ use crate::segment::Segment;
 /// Offsets and size of a closed segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SegmentSummary {
-    /// Offset in the names of its files.
+    /// Base offset of the segment.
     pub base_offset: i64,
     /// Base offset of the next segment.
     pub next_offset: i64,
-    /// Bytes of records.
+    /// Size of the `.log` file in bytes.
     pub bytes: u64,
 }
 
-/// The five files that go with the records of a remote segment, in Kafka's formats.
+/// The five files that accompany a remote segment, in Kafka's formats.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SegmentIndexes {
     /// `.index`.
@@ -39,23 +39,24 @@ pub struct SegmentIndexes {
     pub transaction: Bytes,
 }
 
-/// A closed segment, read without the log's lock. Its bytes are the log's unless the log was truncated meanwhile.
+/// A closed segment that can be read without the log's lock. Its contents match the log unless the
+/// log has been truncated in the meantime.
 #[derive(Debug)]
 pub struct ClosedSegment {
     summary: SegmentSummary,
     max_timestamp: i64,
-    /// From the log start to the end of the segment.
+    /// Leader epochs from the log start offset to the end of the segment.
     epochs: Vec<EpochStart>,
     transaction_index: Bytes,
     records: Arc<dyn File>,
-    /// This segment after all before it: a missing snapshot is made from their batches.
+    /// All segments up to and including this segment, used to rebuild a missing producer snapshot.
     segments: Vec<Segment>,
-    /// No producers.
+    /// An empty producer state to start from.
     producers: Producers,
 }
 
 impl Log {
-    /// The closed segments that hold `offset` or later ones, oldest first.
+    /// Returns the closed segments that contain `offset` or higher offsets, oldest first.
     pub fn closed_segments(&self, offset: i64) -> impl Iterator<Item = SegmentSummary> {
         let segments = self.segments.range(self.floor_base(offset)..);
         segments.clone().zip(segments.skip(1)).map(|((base_offset, segment), (next_offset, _))| {
@@ -67,7 +68,7 @@ impl Log {
         })
     }
 
-    /// The first of [`Log::closed_segments`].
+    /// Opens the first of [`Log::closed_segments`].
     pub fn closed_segment(&self, offset: i64) -> Result<Option<ClosedSegment>> {
         let Some(summary) = self.closed_segments(offset).next() else { return Ok(None) };
         let segment = &self.segments[&summary.base_offset];
@@ -87,27 +88,27 @@ impl Log {
 }
 
 impl ClosedSegment {
-    /// Offsets and size.
+    /// Returns the segment's offsets and size.
     pub fn summary(&self) -> SegmentSummary {
         self.summary
     }
 
-    /// The largest timestamp, or the file's time when no record has one.
+    /// Returns the maximum timestamp, or the file's modification time if no record has a timestamp.
     pub fn max_timestamp(&self) -> i64 {
         self.max_timestamp
     }
 
-    /// The leader epochs of this segment; none starts before it.
+    /// Returns the segment's leader epochs, with start offsets clamped to its base offset.
     pub fn leader_epochs(&self) -> Vec<EpochStart> {
         epochs_within(&self.epochs, self.summary.base_offset..self.summary.next_offset)
     }
 
-    /// True when the segment has the marker of an aborted transaction.
+    /// Returns true if the segment contains an abort marker.
     pub fn has_aborted(&self) -> bool {
         !self.transaction_index.is_empty()
     }
 
-    /// Reads a range of the records. Blocks.
+    /// Reads a byte range of the `.log` file. Blocks on disk I/O.
     pub fn read(&self, range: Range<u64>) -> Result<Bytes> {
         let mut bytes = vec![0; (range.end - range.start) as usize];
         read_exact_at(self.records.as_ref(), &mut bytes, range.start)
@@ -115,7 +116,7 @@ impl ClosedSegment {
         Ok(bytes.into())
     }
 
-    /// Reads the indexes. Blocks.
+    /// Reads the indexes. Blocks on disk I/O.
     pub fn read_indexes(&self) -> Result<SegmentIndexes> {
         let (offset, time) = self.segment().search_index_bytes()?;
         Ok(SegmentIndexes {
@@ -131,7 +132,8 @@ impl ClosedSegment {
         self.segments.last().expect("the segment itself is among them")
     }
 
-    /// The newest whole snapshot, with the batches from there to the end of the segment.
+    /// Builds the producer snapshot for the end of the segment by replaying batches on top of the
+    /// latest valid snapshot.
     fn producer_snapshot(&self) -> Result<Bytes> {
         let end = self.summary.next_offset;
         let mut producers = self.producers.beginning_at(0);

@@ -1,4 +1,4 @@
-//! Local retention: copied segments leave the disk, and the log start stays.
+//! Local retention, which deletes copied segments from disk without changing the log start offset.
 use std::io::ErrorKind;
 use std::path::Path;
 
@@ -11,7 +11,7 @@ use crate::log::{Log, Tiering};
 use crate::names::FileKind;
 
 impl Log {
-    /// Deletes segments beyond `local.retention.*` that are remote. Returns how many.
+    /// Deletes copied segments that exceed `local.retention.*`, and returns their number.
     pub(in crate::log) fn delete_copied(
         &mut self,
         tiering: &Tiering,
@@ -36,7 +36,7 @@ impl Log {
         let mut deleted = 0;
         for base_offset in self.deletable(reason)? {
             let Some((&next, _)) = self.segments.range(base_offset + 1..).next() else {
-                // Only a closed segment is copied.
+                // Only closed segments can be copied.
                 if !self.is_out_of_room() {
                     self.roll_at(self.next_base(), now_ms)?;
                 }
@@ -58,20 +58,21 @@ impl Log {
         if deleted > 0 {
             tracing::info!(
                 partition = %self.name, ?reason, segments = deleted, local_log_start_offset = self.log_start,
-                "segments that are in remote storage deleted from the disk"
+                "deleted local segments that are in remote storage"
             );
         }
         Ok(deleted)
     }
 
-    /// Makes the producer snapshot at a segment's base durable. A loss of power may have taken it, and the batches before
-    /// it are about to go, with the beginnings of open transactions.
+    /// Makes the producer snapshot at a segment's base offset durable. A power failure may have
+    /// lost the snapshot, and the earlier batches, which include the starts of open transactions,
+    /// are about to be deleted.
     fn keep_producers_at(&mut self, offset: i64, now_ms: i64) -> Result<()> {
         if !self.producers.beginning_at(offset).read_snapshot_at(offset)? {
             let snapshot = self.producers_at(offset, None)?.read(now_ms)?;
             match self.producers.add_snapshot(offset, &snapshot) {
                 Ok(_) => self.sync_names()?,
-                // Deleting segments is the way to get room.
+                // Continue on a full disk, because deleting segments frees space.
                 Err(error) if error.is_out_of_room() => {}
                 Err(error) => return Err(error),
             }

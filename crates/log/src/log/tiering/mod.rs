@@ -1,17 +1,20 @@
-//! The log's side of tiered storage (KIP-405). It knows no store.
+//! The local log's part of tiered storage (KIP-405). This module does not access object storage.
 //!
 //! ```text
 //! log start      local log start   highest remote offset      log end
 //!     |-- remote only --|------ both ------|------ local only ------|
 //! ```
 //!
-//! Leader epochs are kept from the log start on, and their file is synced at every change: with
-//! `log-start-offset-checkpoint` it tells the next start where the log begins. No file is added to Kafka's.
+//! Leader epochs are retained from the log start offset, and their checkpoint is synced on every
+//! change. Together with `log-start-offset-checkpoint`, it determines the log start offset at
+//! startup, so no files beyond Kafka's are needed.
 //!
 //! # Layout
-//! - `settings`: the keys of a topic; `state`: the three offsets
-//! - `closed`: a segment for the copier; `local_retention`: its removal from the disk
-//! - `remote_part`: epochs and producers of records that are remote only
+//! - `settings`: topic settings
+//! - `state`: the three offsets
+//! - `closed`: a segment that is ready to be copied
+//! - `local_retention`: deletes copied segments from disk
+//! - `remote_part`: epochs and producer state of records that exist only remotely
 mod closed;
 mod local_retention;
 mod remote_part;

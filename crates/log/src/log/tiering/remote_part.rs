@@ -1,4 +1,4 @@
-//! Epochs and producers of the records that are remote only.
+//! Leader epochs and producer state of the records that exist only in remote storage.
 use bytes::Bytes;
 
 use crate::epochs::{EpochStart, epochs_within};
@@ -6,21 +6,22 @@ use crate::error::Result;
 use crate::log::Log;
 use crate::log::condition::Needs;
 
-/// The beginning of a tiered log, without its records.
+/// Metadata about the remote-only part of a tiered log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RemotePart {
     /// Log start offset.
     pub log_start: i64,
     /// Local log start offset.
     pub local_start: i64,
-    /// Leader epochs of the records between both, ascending.
+    /// Leader epochs of the records between the two offsets, in ascending order.
     pub leader_epochs: Vec<EpochStart>,
-    /// Producers at the local start, as a `.snapshot` file has them.
+    /// Producer state at the local log start offset, in the `.snapshot` file format.
     pub producer_snapshot: Bytes,
 }
 
 impl Log {
-    /// The part before the local log start, for the copy in another directory; `None` when all records are local.
+    /// Describes the part below the local log start offset, to initialize a future log. Returns
+    /// `None` if all records are local.
     pub fn remote_part(&self) -> Result<Option<RemotePart>> {
         let (log_start, local_start) = (self.log_start_offset(), self.log_start);
         if log_start == local_start {
@@ -36,11 +37,13 @@ impl Log {
         }))
     }
 
-    /// Drops everything and goes on after `part`, which is shown once the log is tiered. A crash leaves the old log,
-    /// the new one, or an empty one at the new log start.
+    /// Truncates the whole log and restarts it after `part`, which becomes visible once tiering is
+    /// enabled. A crash leaves the old log, the new log, or an empty log at the new log start
+    /// offset.
     ///
     /// # Errors
-    /// [`crate::Error::Corrupt`] for a damaged snapshot, which changes nothing; faults of the disk.
+    /// Returns [`crate::Error::Corrupt`] for a corrupt snapshot, leaving the log unchanged. Also
+    /// fails on I/O errors.
     pub fn start_after_remote(&mut self, part: &RemotePart, now_ms: i64) -> Result<()> {
         if part.log_start >= part.local_start {
             return self.truncate_fully_and_start_at(part.local_start, now_ms);
@@ -52,12 +55,13 @@ impl Log {
         })
     }
 
-    /// True when the leader epochs of the remote records are unknown, since their file was lost.
+    /// Returns true if the leader epochs of the remote records are unknown because the checkpoint
+    /// was lost.
     pub fn lacks_remote_epochs(&self) -> bool {
         self.log_start_offset() < self.log_start && !self.has_remote_epochs()
     }
 
-    /// Takes the epochs that the log lacks from the checkpoint of a remote segment.
+    /// Restores the missing epochs from a remote segment's checkpoint.
     pub fn restore_remote_epochs(&mut self, epochs: &[EpochStart]) -> Result<()> {
         let epochs = epochs_within(epochs, self.log_start_offset()..self.log_start);
         let Some(start) = epochs.first().map(|first| first.start_offset) else { return Ok(()) };
@@ -67,7 +71,7 @@ impl Log {
         })
     }
 
-    /// Gives an emptied log its remote part.
+    /// Initializes the remote part of a fully truncated log.
     pub(in crate::log) fn take_remote_part(
         &mut self,
         part: &RemotePart,
@@ -78,7 +82,7 @@ impl Log {
         self.epochs.set_irreplaceable(true);
         let epochs = epochs_within(&part.leader_epochs, log_start..local_start);
         self.epochs.prepend(&epochs, local_start)?;
-        // On a full disk that has not written the file.
+        // `prepend` skips the write on a full disk.
         self.epochs.write_announced()?;
         let snapshot = self.producers.add_snapshot(local_start, &part.producer_snapshot)?;
         self.unsynced.paths.push(snapshot);

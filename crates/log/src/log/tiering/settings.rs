@@ -1,21 +1,22 @@
 //! Settings of a topic with `remote.storage.enable=true`.
 use crate::config::LogConfig;
 
-/// Value of `local.retention.*` that stands for `retention.*`.
+/// The value of `local.retention.*` that means to use `retention.*`.
 const AS_TOTAL: i64 = -2;
 
-/// Settings of a tiered log, with Kafka's values and defaults; [`crate::Log::set_tiering`] takes them.
+/// Settings of a tiered log for [`crate::Log::set_tiering`], with Kafka's values and defaults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tiering {
-    /// `local.retention.ms`: -2 is `retention.ms`, -1 keeps for ever.
+    /// `local.retention.ms`: -2 uses `retention.ms`, and -1 means no limit.
     pub local_retention_ms: i64,
-    /// `local.retention.bytes`: -2 is `retention.bytes`, -1 keeps everything.
+    /// `local.retention.bytes`: -2 uses `retention.bytes`, and -1 means no limit.
     pub local_retention_bytes: i64,
-    /// `remote.copy.lag.ms`: 0 copies at once, -1 is the local retention.
+    /// `remote.copy.lag.ms`: 0 copies immediately, and -1 uses the local retention.
     pub copy_lag_ms: i64,
-    /// `remote.copy.lag.bytes`: 0 copies at once, -1 is the local retention.
+    /// `remote.copy.lag.bytes`: 0 copies immediately, and -1 uses the local retention.
     pub copy_lag_bytes: i64,
-    /// `remote.log.copy.disable`: remote segments are read and expire, local ones live by `retention.*`.
+    /// `remote.log.copy.disable`: remote segments can still be read and still expire. Local
+    /// segments follow `retention.*`.
     pub is_copy_disabled: bool,
 }
 
@@ -32,7 +33,8 @@ impl Default for Tiering {
 }
 
 impl Tiering {
-    /// Age beyond which a copied segment leaves the disk; negative for none.
+    /// Returns the age at which a copied segment is deleted locally. A negative value means no
+    /// limit.
     pub fn effective_local_retention_ms(&self, config: &LogConfig) -> i64 {
         match self.local_retention_ms {
             AS_TOTAL => config.retention_ms,
@@ -40,7 +42,8 @@ impl Tiering {
         }
     }
 
-    /// Local bytes beyond which copied segments leave the disk; negative for no limit.
+    /// Returns the local size above which copied segments are deleted. A negative value means no
+    /// limit.
     pub fn effective_local_retention_bytes(&self, config: &LogConfig) -> i64 {
         match self.local_retention_bytes {
             AS_TOTAL => config.retention_bytes,

@@ -1,34 +1,35 @@
-//! Log start, local log start and highest remote offset.
+//! Tracks the log start offset, the local log start offset and the highest remote offset.
 use crate::epochs::EpochStart;
 use crate::error::Result;
 use crate::log::condition::Needs;
 use crate::log::{AbortedTransaction, Log, Tiering};
 use crate::segment::Scan;
 
-/// Knowledge of a log about remote storage.
+/// A log's tiered storage state.
 #[derive(Debug, Default)]
 pub(in crate::log) struct Remote {
     pub(in crate::log) tiering: Option<Tiering>,
-    /// The log start, while it lies before the local one. Without `tiering` it is kept and not shown: the settings
-    /// may be unknown yet.
+    /// The log start offset, if it is below the local log start offset. Without `tiering` it is
+    /// retained but hidden, because the settings may not be known yet.
     pub(in crate::log) start: Option<i64>,
     pub(in crate::log) highest_offset: Option<i64>,
 }
 
 impl Log {
-    /// Settings of tiered storage; `None` for a log that is not tiered.
+    /// Returns the tiered storage settings, or `None` if the log is not tiered.
     pub fn tiering(&self) -> Option<&Tiering> {
         self.remote.tiering.as_ref()
     }
 
-    /// Sets whether and how the log is tiered: with every [`Log::update_config`], and on a log that was just opened
-    /// or moved, before it serves or retention runs. A log is opened as not tiered, so it starts with its first local
-    /// segment until then.
+    /// Sets the tiered storage settings. Call this with every [`Log::update_config`], and after
+    /// opening or moving a log, before it serves requests or retention runs. Until then, the log is
+    /// not tiered and starts at its first local segment.
     ///
-    /// `None` hides the remote records and forgets nothing, so outdated settings do no harm.
+    /// `None` hides the remote records without discarding any state, so stale settings are
+    /// harmless.
     ///
     /// # Errors
-    /// A fault of the disk. The settings hold all the same.
+    /// Fails on an I/O error, but the settings still take effect.
     pub fn set_tiering(&mut self, tiering: Option<Tiering>) -> Result<()> {
         let was_tiered = std::mem::replace(&mut self.remote.tiering, tiering).is_some();
         if tiering.is_none() {
@@ -42,8 +43,9 @@ impl Log {
         if was_tiered { Ok(()) } else { self.complete_local_epochs() }
     }
 
-    /// Drops the remote records for good: the log starts at its local start. For every replica of a topic whose
-    /// tiering was turned off with `remote.log.delete.on.disable=true`.
+    /// Permanently forgets the remote records, so that the log starts at its local log start
+    /// offset. Called on every replica when tiering is disabled with
+    /// `remote.log.delete.on.disable=true`.
     pub fn forget_remote_records(&mut self) -> Result<()> {
         if self.remote.start.is_none() {
             return Ok(());
@@ -51,19 +53,21 @@ impl Log {
         self.change(Needs::Names, |log| log.move_log_start(log.log_start))
     }
 
-    /// First offset that [`Log::read`] serves. Offsets from [`Log::log_start_offset`] up to it are remote only.
+    /// Returns the first offset that [`Log::read`] can read. Lower offsets, down to
+    /// [`Log::log_start_offset`], exist only in remote storage.
     pub fn local_log_start_offset(&self) -> i64 {
         self.log_start
     }
 
-    /// True when `log-start-offset-checkpoint` has to list the log: as in Kafka, every tiered one and those that start
-    /// within their first segment.
+    /// Returns true if the log belongs in `log-start-offset-checkpoint`. As in Kafka, that is every
+    /// tiered log and every log that starts in the middle of its first segment.
     pub fn log_start_needs_checkpoint(&self) -> bool {
         self.remote.tiering.is_some() || self.log_start_is_within_segment()
     }
 
-    /// Last offset up to which the local records are remote as well; -1 when nothing is remote. `None` until it was
-    /// set since the log was opened or truncated: local retention deletes nothing then.
+    /// Returns the highest offset that has been copied to remote storage, or -1 if nothing has.
+    /// Returns `None` if it has not been set since the log was opened or truncated, in which case
+    /// local retention deletes nothing.
     pub fn highest_remote_offset(&self) -> Option<i64> {
         self.remote.highest_offset
     }
@@ -73,12 +77,12 @@ impl Log {
         self.remote.highest_offset = self.remote.tiering.map(|_| offset);
     }
 
-    /// The leader epochs of a tiered log from its start on, oldest first.
+    /// Returns the leader epochs of a tiered log from its log start offset, oldest first.
     pub fn leader_epochs(&self) -> &[EpochStart] {
         self.epochs.entries()
     }
 
-    /// Bytes of the local batches that end at `offset` or later.
+    /// Returns the size of the local batches that end at or after `offset`.
     pub fn bytes_from(&self, offset: i64) -> Result<u64> {
         let first = self.floor_base(offset);
         let bytes: u64 = self.segments.range(first..).map(|(_, segment)| segment.bytes()).sum();
@@ -89,7 +93,8 @@ impl Log {
         Ok(bytes - segment.find_offset(offset)?.map_or(segment.bytes(), |place| place.position))
     }
 
-    /// Aborted transactions that begin before `bound`, with a local marker at `marker_start` or later.
+    /// Returns the aborted transactions that begin below `bound` and have a local marker at or
+    /// after `marker_start`.
     pub fn aborted_transactions(
         &self,
         marker_start: i64,
@@ -105,13 +110,13 @@ impl Log {
         Ok(aborted)
     }
 
-    /// Offset from which epochs and producer snapshots are kept.
+    /// Returns the offset from which epochs and producer snapshots are retained.
     pub(in crate::log) fn kept_start(&self) -> i64 {
         let may_be_tiered = self.remote.tiering.is_some() || self.has_remote_epochs();
         self.remote.start.filter(|_| may_be_tiered).unwrap_or(self.log_start)
     }
 
-    /// True when the log has remote records that it does not show.
+    /// Returns true if the log has remote records that are currently hidden.
     pub(in crate::log) fn hides_remote_start(&self) -> bool {
         self.remote.tiering.is_none() && self.kept_start() < self.log_start
     }
@@ -120,8 +125,9 @@ impl Log {
         self.epochs.earliest().is_some_and(|earliest| earliest.start_offset < self.log_start)
     }
 
-    /// Finds the start that an opened log has if it is tiered. In doubt it is the lower one: the leader raises a start
-    /// that no remote segment holds, and deletes the segments before one that is too high.
+    /// Determines the start offset that a newly opened log has if it is tiered. Erring low is safe:
+    /// the leader advances a start offset that no remote segment contains, whereas an offset that
+    /// is too high would make it delete segments.
     pub(in crate::log) fn find_remote_start(&mut self, checkpointed: i64) {
         let earliest = self.epochs.earliest().filter(|_| self.has_remote_epochs());
         let start = checkpointed.max(earliest.map_or(0, |earliest| earliest.start_offset));
@@ -129,8 +135,9 @@ impl Log {
         self.epochs.set_irreplaceable(self.hides_remote_start());
     }
 
-    /// Reads the epochs of local records before the earliest known one. A crash leaves such records when it takes
-    /// back a raised log start, and a remote segment is found by its epochs.
+    /// Reads the epochs of local records that precede the earliest known epoch. Such records appear
+    /// when a crash undoes an advance of the log start offset. Their epochs are needed because
+    /// remote segments are looked up by epoch.
     fn complete_local_epochs(&mut self) -> Result<()> {
         let known_from = self.epochs.earliest().map_or(self.log_end, |at| at.start_offset);
         if known_from <= self.log_start {

@@ -1,4 +1,4 @@
-//! Missing objects, deletions that have to wait, and the job monitor.
+//! Tests of missing objects, deferred deletions and the job monitor.
 
 use std::time::Duration;
 
@@ -43,7 +43,8 @@ impl Host {
         segments.iter().filter(|(_, state)| *state == SegmentState::CopyFinished).count()
     }
 
-    /// A leader whose snapshot leaves records to remote segments, and whose disk still has all 30 records.
+    /// Creates a leader whose snapshot refers to remote segments and whose disk still has all 30
+    /// records.
     async fn tiered() -> Self {
         let host = Self::new(&[&TIERED[..], &DISKLESS].concat());
         host.produce(30).await;
@@ -59,7 +60,7 @@ impl Host {
         ]);
     }
 
-    /// The log start offset and the high watermark of a next leader with an empty disk.
+    /// Returns the log start offset and high watermark of a new leader with an empty disk.
     async fn offsets_after_failover(&self) -> (i64, i64) {
         self.fixture.partitions().stop_remote_storage().await;
         let next = self.successor(MemoryDisk::new(2), &[]);

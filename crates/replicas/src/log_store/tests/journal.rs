@@ -1,4 +1,4 @@
-//! Acknowledgements of diskless partitions, and switches of the key.
+//! Tests of diskless acknowledgments and of toggling `ottla.diskless.enable`.
 
 use std::time::Duration;
 
@@ -131,7 +131,7 @@ async fn same_leader_claims_again_in_a_new_epoch_and_goes_on_serving() {
     assert_eq!(host.partition.is_acknowledged(&after, 1), Ok(false));
     host.acknowledged(&before).await;
     host.acknowledged(&after).await;
-    // A controlled shutdown takes the leadership before the last snapshot.
+    // A controlled shutdown gives up leadership before the final snapshot.
     host.fixture.lead_elsewhere(host.id, -1);
     host.fixture.partitions().write_last_snapshots().await;
     let stored = host.stored().await.expect("a snapshot");

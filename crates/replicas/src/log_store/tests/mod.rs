@@ -1,8 +1,10 @@
-//! Snapshots and diskless partitions on a disk and a store in memory.
+//! Tests of snapshots and diskless partitions, with an in-memory disk and object store.
 //!
 //! # Layout
-//! - `snapshots`: their times; `journal`: acknowledgements and switches; `take_over`: new leaders and fences
-//! - `failures`: missing objects, deletions that have to wait, and the job monitor
+//! - `snapshots`: snapshot scheduling
+//! - `journal`: acknowledgments, and enabling and disabling diskless mode
+//! - `take_over`: failover and fencing
+//! - `failures`: missing objects, deferred deletions and the job monitor
 mod failures;
 mod journal;
 mod snapshots;
@@ -25,7 +27,7 @@ use crate::fixture::remote::{Bucket, until};
 use crate::fixture::{BROKER, Fixture, START_MS, append, batch, config};
 
 const DISKLESS: [(&str, &str); 1] = [(DISKLESS_ENABLE, "true")];
-/// Longer than every time-out, and shorter than [`until`] waits.
+/// Longer than every timeout, but shorter than the limit of [`until`].
 const OUTAGE: Duration = Duration::from_secs(1200);
 
 /// A broker that has topic `t` with one partition.
@@ -37,12 +39,12 @@ struct Host {
 }
 
 impl Host {
-    /// The only replica, in a new cluster.
+    /// Creates a new cluster in which this broker has the only replica.
     fn new(configs: &[(&str, &str)]) -> Self {
         Self::replicated(configs, &[BROKER])
     }
 
-    /// The leader, with all replicas in sync.
+    /// Creates a leader with all replicas in sync.
     fn replicated(configs: &[(&str, &str)], replicas: &[i32]) -> Self {
         let (mut fixture, bucket) = (Fixture::new(), Bucket::default());
         bucket.attach_all(fixture.partitions(), 1, &[]);
@@ -51,7 +53,8 @@ impl Host {
         Self { fixture, bucket, id, partition }
     }
 
-    /// Another process with this disk, which leads in the next epoch but one. This one does not hear of it.
+    /// Starts another process on `disk` that becomes leader two epochs later, without notifying
+    /// this broker.
     fn successor(&self, disk: MemoryDisk, records: &[MetadataRecord]) -> Self {
         let mut delta = MetadataDelta::new(self.fixture.image.as_ref().clone());
         delta.apply(&self.election(-1, false)).expect("a known partition");
@@ -65,7 +68,7 @@ impl Host {
         Self { fixture, bucket: self.bucket.clone(), id: self.id, partition }
     }
 
-    /// Closes the logs without a last snapshot, and starts again on the same disk.
+    /// Closes the logs without a final snapshot and restarts on the same disk.
     async fn restart(self) -> Self {
         self.fixture.partitions().stop_remote_storage().await;
         self.fixture.partitions().shutdown(1, START_MS);
@@ -83,7 +86,7 @@ impl Host {
         })
     }
 
-    /// Turns the key off as the controller does: with a new leader epoch.
+    /// Disables diskless mode as the controller does, with a new leader epoch.
     fn switch_off(&mut self) {
         let records = [config("t", DISKLESS_ENABLE, None), self.election(BROKER, false)];
         self.fixture.apply(records);
@@ -97,7 +100,7 @@ impl Host {
         self.partition.append(batch(&["value"]), append(1)).expect("a leader that serves")
     }
 
-    /// Appends so many records, and waits for the acknowledgement of each.
+    /// Appends `records` records, waiting for each acknowledgment.
     async fn produce(&self, records: usize) {
         self.served().await;
         for _ in 0..records {
@@ -118,13 +121,13 @@ impl Host {
         report.by_topic.get("t").copied().unwrap_or_default()
     }
 
-    /// The names of the jobs that the monitor lists once their grace periods have passed.
+    /// Returns the jobs that the monitor reports as failing once their grace periods have passed.
     fn failing_jobs(&self) -> Vec<&'static str> {
         self.fixture.clock.advance(Duration::from_secs(60));
         self.fixture.partitions().jobs().failing().iter().map(|job| job.kind.name).collect()
     }
 
-    /// The newest snapshot.
+    /// Describes the latest snapshot.
     async fn stored(&self) -> Option<Stored> {
         let store = LogStore::new(Parts {
             store: self.bucket.store.clone(),

@@ -1,4 +1,4 @@
-//! The times at which snapshots are written.
+//! Tests of snapshot scheduling.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::fixture::config;
 use crate::fixture::remote::until;
 
 const SNAPSHOTS: [(&str, &str); 1] = [(SNAPSHOT_ENABLE, "true")];
-/// The default interval, and a moment.
+/// Slightly longer than the default interval.
 const INTERVAL: Duration = Duration::from_secs(61);
 
 #[tokio::test(start_paused = true)]

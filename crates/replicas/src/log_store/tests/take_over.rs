@@ -1,4 +1,4 @@
-//! New leaders of diskless partitions, and the former ones.
+//! Tests of diskless failover, covering both the new and the previous leader.
 
 use std::sync::Arc;
 
@@ -17,7 +17,8 @@ use crate::fixture::{BROKER, START_MS, append, batch, config};
 use crate::partition::LedLog;
 use crate::{Fetch, InSyncDecision, OffsetQuery, Partition, PartitionRequest, timestamp};
 
-/// The errors of a produce, a fetch, ListOffsets, OffsetForLeaderEpoch, DeleteRecords and DescribeProducers.
+/// Returns the errors of Produce, Fetch, ListOffsets, OffsetForLeaderEpoch, DeleteRecords and
+/// DescribeProducers.
 fn errors(partition: &Arc<Partition>) -> [Option<ErrorCode>; 6] {
     let request = PartitionRequest {
         fetch_offset: 0,

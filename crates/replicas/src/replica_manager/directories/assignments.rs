@@ -1,7 +1,7 @@
-//! Reports the directories of replicas to the controller (KIP-858).
+//! Reports replicas' log directories to the controller (KIP-858).
 //!
-//! The metadata names a directory for every replica. Where the log is in another one, the broker sends
-//! AssignReplicasToDirs, until the controller accepts it.
+//! The metadata assigns a directory to every replica. If the log is in a different directory, the
+//! broker sends AssignReplicasToDirs until the controller accepts it.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ use crate::replica_manager::ReplicaManager;
 /// A partition by topic id and index.
 type Replica = (Uuid, i32);
 
-/// The most replicas in one request, as in Kafka.
+/// Maximum number of replicas per request, as in Kafka.
 pub(super) const REPLICAS_PER_REQUEST_MAX: usize = 2_250;
 
 /// Replicas to report, with their directory. Bounded by the number of hosted partitions.
@@ -29,7 +29,7 @@ pub(super) const REPLICAS_PER_REQUEST_MAX: usize = 2_250;
 pub(in crate::replica_manager) struct Assignments(Mutex<BTreeMap<Replica, Uuid>>);
 
 impl ReplicaManager {
-    /// Reports a replica's directory to the controller, if the metadata has another one.
+    /// Reports a replica's directory to the controller if it differs from the metadata.
     pub(in crate::replica_manager) fn compare_assignment(
         &self,
         partition: &Partition,
@@ -42,7 +42,8 @@ impl ReplicaManager {
         let is_active = self.cluster.image().broker(own).is_some_and(|broker| broker.is_active());
         if known == Some(actual) {
             if is_active && candidacy(image, own) == Candidacy::Next {
-                // Apache Kafka's controller elects by the directories before a report: the next one elects.
+                // Apache Kafka's controller elects based on the directories before a report, so a
+                // second report is needed to trigger the election.
                 self.report_assignment(replica, actual);
             } else {
                 self.assignments.0.lock().remove(&replica);
@@ -54,13 +55,15 @@ impl ReplicaManager {
             return;
         }
         if self.directories.len() == 1 && self.absent.is_empty() && known == Some(Uuid::ZERO) {
-            // Metadata that names no directories: with a single one there is nothing to report.
+            // The metadata does not track directories, and with only one directory there is nothing
+            // to report.
             return;
         }
         self.report_assignment(replica, actual);
     }
 
-    /// Compares the directories of partitions without a leader: this broker may be able to lead them now.
+    /// Rechecks the directories of leaderless partitions, which this broker may now be able to
+    /// lead.
     pub(in crate::replica_manager) fn compare_leaderless(&self, image: &MetadataImage) {
         for partition in self.all() {
             let known = image.partition(partition.topic_id(), partition.index());
@@ -80,7 +83,7 @@ impl ReplicaManager {
         }
     }
 
-    /// The next replicas to report; `None` when the controller knows all.
+    /// Returns the next assignments to report, or `None` if there are none.
     #[must_use]
     pub fn next_assignments(&self) -> Option<Vec<DirectoryData>> {
         let waiting = self.assignments.0.lock();
@@ -89,7 +92,8 @@ impl ReplicaManager {
         (!directories.is_empty()).then_some(directories)
     }
 
-    /// Notes what the controller has accepted. Replicas that have moved since are still reported.
+    /// Dequeues the assignments that the controller accepted. Replicas that have moved since remain
+    /// queued.
     pub fn assignments_accepted(&self, accepted: &[DirectoryData]) {
         let mut waiting = self.assignments.0.lock();
         for directory in accepted {
@@ -105,7 +109,7 @@ impl ReplicaManager {
     }
 }
 
-/// Replicas by their directory, as a request has them.
+/// Groups replicas by directory and topic for a request.
 pub(super) fn grouped(replicas: impl Iterator<Item = (Replica, Uuid)>) -> Vec<DirectoryData> {
     let mut directories: BTreeMap<Uuid, BTreeMap<Uuid, Vec<i32>>> = BTreeMap::new();
     for ((topic, index), directory) in replicas {
@@ -128,7 +132,7 @@ fn partition(partition_index: i32) -> PartitionData {
     PartitionData { partition_index, ..PartitionData::default() }
 }
 
-/// The request that reports directories of replicas.
+/// Builds an AssignReplicasToDirs request.
 #[must_use]
 pub fn assignment_request(
     broker_id: i32,

@@ -1,4 +1,5 @@
-//! Handles a failed log directory: its partitions go offline, the others keep serving.
+//! Handles a failed log directory by taking its partitions offline. Other partitions remain
+//! available.
 
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
@@ -8,18 +9,18 @@ use crate::replica_manager::failed_logs::FailedLog;
 use crate::replica_manager::{ReplicaManager, ReplicaState, TopicReplicas};
 
 impl ReplicaManager {
-    /// The events of log directories, for the one thread that handles them; `None` once taken.
+    /// Takes the receiver for log directory events. Returns `None` if it has already been taken.
     pub fn directory_news(&self) -> Option<Receiver<DirectoryNews>> {
         self.states.take_news()
     }
 
-    /// Ends the events.
+    /// Tells the event thread to stop.
     pub fn stop_directory_news(&self) {
         self.states.notify(DirectoryNews::Stop);
     }
 
-    /// Takes every partition of a directory offline: requests for it get `KAFKA_STORAGE_ERROR` until
-    /// the node starts again. Returns how many there were.
+    /// Takes all partitions in a directory offline and returns their number. Their requests fail
+    /// with `KAFKA_STORAGE_ERROR` until the node restarts.
     pub fn take_offline(&self, directory: usize) -> usize {
         let _changing = self.changing.lock();
         let topics: Vec<Arc<TopicReplicas>> = self.topics.all();
@@ -27,7 +28,7 @@ impl ReplicaManager {
         let mut count = 0;
         for topic in topics {
             for partition in topic.online() {
-                // The files stay, and with them the copy for the next start.
+                // The future log's files remain for the next startup.
                 drop(partition.take_future(|future| future == directory));
                 if partition.directory() == directory {
                     // Unregister first, then take it offline, so that no new request finds it.

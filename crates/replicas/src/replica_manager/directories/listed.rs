@@ -1,5 +1,5 @@
-//! Paths, ids and states of the log directories, each by its index in `log.dirs` among those that were
-//! open at the start.
+//! Accessors for the paths, IDs and states of the log directories. A directory is identified by its
+//! index among the entries of `log.dirs` that were opened at startup.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -9,35 +9,35 @@ use ottla_wire::Uuid;
 use crate::replica_manager::ReplicaManager;
 
 impl ReplicaManager {
-    /// The ids of the log directories, in the order of `log.dirs`.
+    /// Returns the directory IDs in `log.dirs` order.
     #[cfg(test)]
     pub(crate) fn directory_ids(&self) -> Vec<Uuid> {
         self.directories.iter().map(|open| open.id).collect()
     }
 
-    /// The paths of the log directories, in the order of `log.dirs`.
+    /// Returns the directory paths in `log.dirs` order.
     pub fn directory_paths(&self) -> impl Iterator<Item = &Path> {
         self.directories.iter().map(|open| open.log_directory.path())
     }
 
-    /// Total and free bytes of the file system that holds a directory.
+    /// Returns the total and free bytes of a directory's file system.
     ///
     /// # Errors
-    /// The system does not say.
+    /// Fails if the operating system cannot report them.
     pub fn space(&self, directory: usize) -> io::Result<ottla_world::disk::Space> {
         self.environment.disk.space(self.path(directory))
     }
 
-    /// A log directory's path.
+    /// Returns a log directory's path.
     ///
     /// # Panics
-    /// There is no such directory: indexes come from partitions of this broker.
+    /// Panics if the index is out of range. Indexes from this broker's partitions are always valid.
     #[must_use]
     pub fn path(&self, directory: usize) -> &Path {
         self.directories[directory].log_directory.path()
     }
 
-    /// The ids of the log directories that work, in the order of `log.dirs`.
+    /// Returns the IDs of the online directories in `log.dirs` order.
     #[must_use]
     pub fn online_directory_ids(&self) -> Vec<Uuid> {
         let online = self.directories.iter().enumerate();
@@ -45,7 +45,7 @@ impl ReplicaManager {
         online.map(|(_, open)| open.id).collect()
     }
 
-    /// The ids of the log directories that have failed since the start.
+    /// Returns the IDs of the directories that have failed since startup.
     #[must_use]
     pub fn offline_directory_ids(&self) -> Vec<Uuid> {
         let all = self.directories.iter().enumerate();
@@ -53,8 +53,8 @@ impl ReplicaManager {
         offline.map(|(_, open)| open.id).collect()
     }
 
-    /// Epoch of the registration before the last shutdown, if every directory of `log.dirs` is there and was closed well
-    /// by it; else −1.
+    /// Returns the broker epoch at the last shutdown if every directory in `log.dirs` is online and
+    /// was closed cleanly in that epoch. Otherwise returns -1.
     #[must_use]
     pub fn clean_shutdown_epoch(&self) -> i64 {
         if self.offline_directory_count() > 0 {
@@ -68,31 +68,31 @@ impl ReplicaManager {
         if epochs.all(|epoch| epoch == first) { first } else { -1 }
     }
 
-    /// True when a directory has failed.
+    /// Returns true if a directory has failed.
     #[must_use]
     pub fn is_offline(&self, directory: usize) -> bool {
         self.states.is_offline(directory)
     }
 
-    /// True when a directory takes no new logs (KIP-1066).
+    /// Returns true if a directory accepts no new logs (KIP-1066).
     #[must_use]
     pub fn is_cordoned(&self, directory: usize) -> bool {
         self.states.is_cordoned(directory)
     }
 
-    /// The number of directories of `log.dirs` that can't be used.
+    /// Returns the number of unusable directories in `log.dirs`.
     #[must_use]
     pub fn offline_directory_count(&self) -> usize {
         self.absent.len() + self.states.offline_count()
     }
 
-    /// Directories of `log.dirs` that could not be opened at the start.
+    /// Returns the directories in `log.dirs` that could not be opened at startup.
     #[must_use]
     pub fn absent_directories(&self) -> &[PathBuf] {
         &self.absent
     }
 
-    /// Every directory of `log.dirs`, and true for those that can't be used.
+    /// Returns every directory in `log.dirs` and whether it is offline.
     pub fn directory_conditions(&self) -> impl Iterator<Item = (&Path, bool)> {
         let opened = self.directories.iter().enumerate();
         let opened = opened.map(|(directory, open)| {

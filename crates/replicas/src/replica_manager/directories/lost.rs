@@ -1,18 +1,23 @@
-//! Replicas whose log is gone: the disk was replaced or emptied while the broker was away.
+//! Handles replicas whose log was lost because the disk was replaced or wiped while the broker was
+//! down.
 //!
-//! The metadata may still count such a replica among those with every record. As the leader it would have the others drop
-//! theirs. So a broker that starts does not claim a clean shutdown, and tells the controller first that their directory is
-//! lost: then they can't be elected. The new directory is named once the partition has a leader.
+//! The metadata may still list such a replica as in sync or as an eligible leader replica (ELR). If
+//! it became the leader, the other replicas would truncate their logs to match its empty log. At
+//! startup, the broker therefore does not claim a clean shutdown, and first reports the replica's
+//! directory as lost, which prevents its election. It reports the new directory once the partition
+//! has a leader.
 //!
-//! A missing log is not always lost: the broker may have been down, or may have crashed, before it created the log. If the
-//! directories that could hold the log are intact and their inventories do not list it, the replica never had a record. It is
-//! then created like any new log and may be elected. A directory without an inventory proves nothing, whatever its id.
+//! A missing log is not necessarily lost: the broker may have been down, or may have crashed,
+//! before creating it. If the directories that could hold the log are intact and their inventories
+//! do not list it, the replica never had any records. Its log is then created normally, and it can
+//! be elected. A directory without an inventory proves nothing, even if its ID is unchanged.
 //!
-//! No records are written to a lost replica meanwhile. So a log that has records is the old one, whose disk is back, and its directory is
-//! named at once.
+//! No records are written to a replica while it is marked as lost. If its log does have records,
+//! the original disk must have returned, and its directory is reported immediately.
 //!
-//! If all replicas are lost there is nothing to keep. A controller of Ottla elects one of them. Apache Kafka's elects none
-//! without a directory, so the broker that is next in line names its own then.
+//! If all replicas are lost, there is no data to protect, and an Ottla controller elects one of
+//! them. Apache Kafka's controller never elects a replica without a directory, so in that case the
+//! broker that is next in line reports its directory.
 
 use ottla_log::TopicPartition;
 use ottla_metadata::{MetadataImage, PartitionImage, TopicImage, directory};
@@ -23,8 +28,8 @@ use super::assignments::{REPLICAS_PER_REQUEST_MAX, grouped};
 use crate::replica_manager::{OpenDirectory, ReplicaManager};
 
 impl ReplicaManager {
-    /// Replicas to report as lost, as many as fit a request. Call it after the logs on disk are known, and before
-    /// [`reconcile`](Self::reconcile) creates others.
+    /// Returns as many lost replicas as fit in one request. Call this after listing the logs on
+    /// disk and before [`reconcile`](Self::reconcile) creates new logs.
     #[must_use]
     pub fn lost_replicas(&self, image: &MetadataImage) -> Vec<DirectoryData> {
         let lost = image.topics.iter().flat_map(|topic| {
@@ -36,8 +41,9 @@ impl ReplicaManager {
         grouped(lost.take(REPLICAS_PER_REQUEST_MAX))
     }
 
-    /// Epoch of the registration before a clean shutdown; −1 after any other, and if the log of a replica is gone that the
-    /// metadata counts among those with every record. Call it when [`lost_replicas`](Self::lost_replicas) may be called.
+    /// Returns the broker epoch before a clean shutdown. Returns -1 after an unclean shutdown, or
+    /// if a replica that the metadata considers complete has lost its log. Call this at the same
+    /// stage as [`lost_replicas`](Self::lost_replicas).
     #[must_use]
     pub fn previous_epoch(&self, image: &MetadataImage) -> i64 {
         let has_lost = |topic: &TopicImage| {
@@ -51,7 +57,7 @@ impl ReplicaManager {
         self.clean_shutdown_epoch()
     }
 
-    /// True if the metadata takes this broker's replica for one that has, or may have, every record.
+    /// Returns true if this broker is in the ISR, the ELR or the last known ELR.
     fn counts(&self, partition: &PartitionImage) -> bool {
         let PartitionImage { isr, elr, last_known_elr, .. } = partition;
         [isr, elr, last_known_elr].iter().any(|ids| ids.contains(&self.settings.broker_id))
@@ -71,14 +77,17 @@ impl ReplicaManager {
         if self.has_log(&name, topic.id, known) || self.places(&name, known).is_empty() {
             return false;
         }
-        // Only an unclean election can choose a replica that does not count, and it should prefer any replica with a log.
+        // A replica outside those sets can win only an unclean election, which should prefer any
+        // replica that has a log.
         !counts || self.may_have_had_records(&name, topic.id, known)
     }
 
-    /// True if a log of this partition is on disk. The log of an earlier topic with the same name does not count.
+    /// Returns true if this partition has a log on disk, ignoring the log of an earlier topic with
+    /// the same name.
     fn has_log(&self, name: &TopicPartition, topic_id: Uuid, assigned: Option<Uuid>) -> bool {
         let is_own = |id: Option<Uuid>| id.is_none_or(|id| id == topic_id);
-        // In this order: a log that is opened meanwhile is found in the next place.
+        // Check in this order, so that a log that finishes opening concurrently is found by a later
+        // check.
         if let Some(directory) = self.loading.waiting_in(name) {
             let open = &self.directories[directory];
             // The assigned directory cannot have held the logs of two topics under one name, so its file need not be read.
@@ -91,7 +100,8 @@ impl ReplicaManager {
         failed.or_else(unclaimed).is_some_and(is_own)
     }
 
-    /// True unless the inventories prove that a replica without a log never had a record.
+    /// Returns true unless the inventories prove that a replica without a log never had any
+    /// records.
     fn may_have_had_records(
         &self,
         name: &TopicPartition,
@@ -112,7 +122,8 @@ impl ReplicaManager {
         let had_records = |open: &OpenDirectory| match open.log_directory.inventory().topic_id(name)
         {
             Some(listed) => listed == topic_id,
-            // Apache Kafka and earlier releases leave the inventory as it is, but they write checkpoints.
+            // Apache Kafka and earlier releases do not update the inventory, but they do write
+            // checkpoints.
             None => {
                 open.log_directory.high_watermarks().get(name).is_some_and(|offset| *offset > 0)
             }
@@ -121,18 +132,18 @@ impl ReplicaManager {
     }
 }
 
-/// The part that a broker's replica has in the election of a leader that a partition lacks.
+/// A replica's standing in the election for a leaderless partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Candidacy {
-    /// The controller elects it if it can lead.
+    /// The controller elects this replica as soon as it is able to lead.
     Next,
-    /// No next leader is known, so that an operator has to choose.
+    /// No replica is next in line, so an operator must choose.
     Open,
     /// Another replica is next, or the partition has a leader.
     None,
 }
 
-/// The part of a replica, by the sets that Apache Kafka elects from.
+/// Determines a replica's standing from the sets that Apache Kafka elects from.
 pub(super) fn candidacy(partition: &PartitionImage, broker: i32) -> Candidacy {
     let PartitionImage { isr, elr, last_known_elr, .. } = partition;
     let next = [isr, elr, last_known_elr].into_iter().find(|ids| ids.iter().any(|id| *id >= 0));
@@ -144,7 +155,8 @@ pub(super) fn candidacy(partition: &PartitionImage, broker: i32) -> Candidacy {
     }
 }
 
-/// True while a replica must stay lost: there is no leader, and another replica may have the records or is to lead first.
+/// Returns true if a replica must stay marked as lost because there is no leader and another
+/// replica may have the records or takes precedence.
 pub(super) fn stays_lost(partition: &PartitionImage, broker: i32, is_active: bool) -> bool {
     let are_all_lost = partition.directories.iter().all(|id| *id == directory::LOST);
     let may_lead = are_all_lost && is_active && candidacy(partition, broker) != Candidacy::None;

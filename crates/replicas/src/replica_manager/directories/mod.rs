@@ -1,11 +1,12 @@
-//! The log directories of a node.
+//! Manages a node's log directories.
 //!
 //! # Layout
-//! - [`states`]: online or offline, cordoned, number of logs
-//! - `listed`: paths, ids and states
-//! - `failure`: takes the partitions of a failed one offline
-//! - [`placement`]: chooses one for a new log
-//! - [`assignments`]: reports the directories of replicas to the controller; `lost`: those without a log
+//! - [`states`]: whether each directory is online or cordoned, and its number of logs
+//! - `listed`: accessors for paths, IDs and states
+//! - `failure`: takes a failed directory's partitions offline
+//! - [`placement`]: chooses the directory for a new log
+//! - [`assignments`]: reports replicas' directories to the controller
+//! - `lost`: replicas whose log has been lost
 mod assignments;
 mod failure;
 mod listed;

@@ -1,8 +1,9 @@
 //! Chooses the log directory for a new log.
 //!
-//! It is the one that was requested before the log was there (AlterReplicaLogDirs), else the one that the
-//! metadata names, else the one with the fewest logs, as in Kafka, or with the most free bytes. Failed
-//! and cordoned directories take none.
+//! A directory requested in advance through AlterReplicaLogDirs takes precedence, followed by the
+//! directory in the metadata. Otherwise, the log goes to the directory with the fewest logs, as in
+//! Kafka, or with the most free space. Failed directories are skipped, as are cordoned directories
+//! if there is an alternative.
 
 use std::collections::HashMap;
 
@@ -16,7 +17,7 @@ use parking_lot::Mutex;
 use super::DirectoryNews;
 use crate::replica_manager::ReplicaManager;
 
-/// Comparison of directories for a new log (`ottla.log.dir.placement`).
+/// The policy for placing new logs (`ottla.log.dir.placement`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Placement {
     /// Fewest logs first.
@@ -38,7 +39,7 @@ pub struct DirectorySettings {
 }
 
 impl DirectorySettings {
-    /// Reads the settings. Values that were set at run time take effect at the next start.
+    /// Reads the settings. Dynamic changes take effect at the next restart.
     #[must_use]
     pub fn of(values: &BrokerValues) -> Self {
         Self {
@@ -55,7 +56,8 @@ impl DirectorySettings {
     }
 }
 
-/// The most requested directories that are kept for logs that do not exist: a client can name any topic.
+/// Limit on remembered directory requests for logs that do not exist, since a client can name any
+/// topic.
 const REQUESTED_DIRECTORIES_MAX: usize = 100_000;
 
 /// Directories that were requested for logs that do not exist yet.
@@ -70,7 +72,8 @@ impl RequestedDirectories {
         {
             requested_directories.insert(name, directory);
         } else {
-            tracing::warn!(partition = %name, "requested log directory not remembered: too many are requested for partitions that do not exist");
+            tracing::warn!(partition = %name, "ignoring the requested log directory: too many requests are pending for \
+                 partitions that do not exist");
         }
     }
 
@@ -84,8 +87,9 @@ impl RequestedDirectories {
 }
 
 impl ReplicaManager {
-    /// Directories that may take the log of a partition that has none, best first. There is none when the
-    /// log may be in a directory that is offline: an empty one in another place would hide its records.
+    /// Returns the candidate directories for a new log, best first. The list is empty if the log
+    /// may already exist in an offline directory, because an empty log elsewhere would hide its
+    /// records.
     pub(in crate::replica_manager) fn places(
         &self,
         name: &TopicPartition,
@@ -114,8 +118,9 @@ impl ReplicaManager {
         places
     }
 
-    /// True when a log without a known directory may be in an offline one. A log that the broker has not
-    /// placed yet is not; but at the start it is not known whether it had been.
+    /// Returns true if a log without a known directory may be in an offline directory. That is
+    /// impossible for a log that has never been placed, but during startup the broker cannot tell
+    /// whether it was.
     fn may_lie_elsewhere(&self, assigned: Option<Uuid>) -> bool {
         assigned != Some(directory::UNASSIGNED) || !self.is_caught_up()
     }
@@ -138,7 +143,7 @@ impl ReplicaManager {
         self.cordon(&cordoned);
     }
 
-    /// Takes no new logs into these directories, and reports them to the controller.
+    /// Cordons the listed directories and reports the change to the controller.
     pub(crate) fn cordon(&self, cordoned: &[String]) {
         let is_meant = |directory: usize| cordons(cordoned, &self.directories[directory].name);
         if self.states.cordon(is_meant) {
@@ -146,7 +151,7 @@ impl ReplicaManager {
         }
     }
 
-    /// The ids of the directories that take no new logs.
+    /// Returns the IDs of the cordoned directories.
     #[must_use]
     pub fn cordoned_directory_ids(&self) -> Vec<Uuid> {
         let all = self.directories.iter().enumerate();

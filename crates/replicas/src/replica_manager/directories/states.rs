@@ -1,7 +1,7 @@
-//! The state of each log directory: online or offline, cordoned, number of logs.
+//! The state of each log directory: whether it is online or cordoned, and its number of logs.
 //!
-//! Faults of the disk are reported here; one thread of the node takes the partitions of a failed
-//! directory offline. It stays offline until the node starts again, as in Kafka.
+//! Storage errors are reported here, and a dedicated thread takes a failed directory's partitions
+//! offline. As in Kafka, the directory stays offline until the node restarts.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -12,16 +12,17 @@ use ottla_log::Error;
 use ottla_world::Disk;
 use parking_lot::Mutex;
 
-/// An event for the node's thread.
+/// An event for the node's log directory thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DirectoryNews {
-    /// This directory has failed. Sent once, so that there are at most as many as directories.
+    /// A directory has failed. Sent at most once per directory.
     Failed(usize),
-    /// The controller lacks directories of replicas. Sent once until it has accepted them.
+    /// There are assignments to report to the controller. Not sent again until it has accepted
+    /// them.
     Assignments,
     /// The set of cordoned directories has changed.
     Cordoned,
-    /// The node stops.
+    /// The node is shutting down.
     Stop,
 }
 
@@ -34,7 +35,7 @@ struct State {
     logs: AtomicUsize,
 }
 
-/// All log directories that were open at the start, in the order of `log.dirs`.
+/// All log directories that were opened at startup, in `log.dirs` order.
 #[derive(Debug)]
 pub(crate) struct DirectoryStates {
     disk: Arc<dyn Disk>,
@@ -43,7 +44,7 @@ pub(crate) struct DirectoryStates {
     waiting: Mutex<Option<Receiver<DirectoryNews>>>,
 }
 
-/// The place of a log in a directory, counted until it is given up.
+/// A guard that counts one log toward its directory's total until it is released.
 #[derive(Debug)]
 pub(crate) struct DirectorySlot {
     states: Arc<DirectoryStates>,
@@ -66,19 +67,19 @@ impl DirectoryStates {
         Self { disk, states: paths.map(state).collect(), news, waiting: Mutex::new(Some(waiting)) }
     }
 
-    /// The events, for the one thread that handles them; `None` once they were taken.
+    /// Takes the event receiver. Returns `None` if it has already been taken.
     pub(in crate::replica_manager) fn take_news(&self) -> Option<Receiver<DirectoryNews>> {
         self.waiting.lock().take()
     }
 
     pub(in crate::replica_manager) fn notify(&self, news: DirectoryNews) {
         if self.news.send(news).is_err() {
-            // The node is about to stop, and its thread has ended.
-            tracing::debug!(?news, "event of a log directory dropped: the node stops");
+            // The node is shutting down, and the event thread has exited.
+            tracing::debug!(?news, "log directory event dropped: the node is shutting down");
         }
     }
 
-    /// Reports a fault. The directory goes offline if its disk is the cause.
+    /// Reports a storage error. The directory goes offline if its disk is the cause.
     pub(crate) fn report(&self, directory: usize, error: &Error) {
         // A log that has moved may still fail on the disk that it came from.
         let directory = error.path().and_then(|path| self.holder(path)).unwrap_or(directory);
@@ -87,7 +88,7 @@ impl DirectoryStates {
         }
     }
 
-    /// The directory that holds a file.
+    /// Returns the log directory that contains `path`.
     fn holder(&self, path: &Path) -> Option<usize> {
         let holds = |directory: &usize| path.starts_with(&self.states[*directory].path);
         let depth = |directory: &usize| self.states[*directory].path.components().count();
@@ -105,25 +106,25 @@ impl DirectoryStates {
             let error = error as &dyn std::error::Error;
             tracing::error!(
                 directory = %state.path.display(), error,
-                "the log directory has failed: its partitions go offline; hint: look at the disk, then start \
-                 the node again"
+                "the log directory has failed: its partitions are going offline; hint: check \
+                 the disk, then restart the node"
             );
             self.notify(DirectoryNews::Failed(directory));
         }
     }
 
-    /// True when the directory has failed.
+    /// Returns true if the directory has failed.
     pub(crate) fn is_offline(&self, directory: usize) -> bool {
         self.states[directory].is_offline.load(Ordering::Acquire)
     }
 
-    /// True when the directory takes no new logs (KIP-1066).
+    /// Returns true if the directory accepts no new logs (KIP-1066).
     pub(crate) fn is_cordoned(&self, directory: usize) -> bool {
         self.states[directory].is_cordoned.load(Ordering::Acquire)
     }
 
-    /// Cordons the directories for which `is_meant` holds, and no others; returns true if that changes
-    /// any.
+    /// Cordons exactly the directories for which `is_meant` returns true. Returns true if anything
+    /// changed.
     pub(in crate::replica_manager) fn cordon(&self, is_meant: impl Fn(usize) -> bool) -> bool {
         let mut has_changed = false;
         for (directory, state) in self.states.iter().enumerate() {
@@ -133,17 +134,17 @@ impl DirectoryStates {
         has_changed
     }
 
-    /// The number of failed directories.
+    /// Returns the number of failed directories.
     pub(crate) fn offline_count(&self) -> usize {
         (0..self.states.len()).filter(|directory| self.is_offline(*directory)).count()
     }
 
-    /// The number of logs in a directory, with those that are still copied there.
+    /// Returns the number of logs in a directory, including future logs.
     pub(in crate::replica_manager) fn logs(&self, directory: usize) -> usize {
         self.states[directory].logs.load(Ordering::Relaxed)
     }
 
-    /// A slot for one more log.
+    /// Adds one log to a directory's count.
     pub(crate) fn slot(self: &Arc<Self>, directory: usize) -> DirectorySlot {
         self.states[directory].logs.fetch_add(1, Ordering::Relaxed);
         DirectorySlot { states: Arc::clone(self), directory, is_taken: AtomicBool::new(true) }
@@ -151,17 +152,17 @@ impl DirectoryStates {
 }
 
 impl DirectorySlot {
-    /// The directory's index.
+    /// Returns the directory's index.
     pub(crate) fn directory(&self) -> usize {
         self.directory
     }
 
-    /// Reports a fault of the log.
+    /// Reports a storage error from the log.
     pub(crate) fn report(&self, error: &Error) {
         self.states.report(self.directory, error);
     }
 
-    /// Gives the slot up, so that the directory counts one log less.
+    /// Releases the slot, decrementing the directory's log count.
     pub(crate) fn give_up(&self) {
         if self.is_taken.swap(false, Ordering::Relaxed) {
             self.states.states[self.directory].logs.fetch_sub(1, Ordering::Relaxed);

@@ -1,7 +1,7 @@
-//! Begins moves of logs to other directories (KIP-113, AlterReplicaLogDirs).
+//! Starts moves of logs between directories (KIP-113, AlterReplicaLogDirs).
 //!
-//! A move begins with an empty copy in the new directory; the copying threads fill it (`copier`). A copy
-//! that the last process left is filled further.
+//! A move begins with an empty future log in the destination directory, which the `copier` threads
+//! fill. A future log left by the previous process is resumed.
 
 use std::collections::{HashMap, VecDeque};
 use std::path::Path;
@@ -15,7 +15,7 @@ use parking_lot::{Condvar, Mutex};
 use crate::partition::Partition;
 use crate::replica_manager::{ReplicaManager, ReplicaState};
 
-/// Partitions whose copy no thread fills at the moment. Bounded by the number of partitions.
+/// The queue of moves waiting for a copier thread. Bounded by the number of partitions.
 #[derive(Debug, Default)]
 pub(in crate::replica_manager) struct Moves {
     state: Mutex<State>,
@@ -26,7 +26,7 @@ pub(in crate::replica_manager) struct Moves {
 struct State {
     waiting: VecDeque<Weak<Partition>>,
     is_stopped: bool,
-    /// Copies that the last process left, until their partitions are hosted.
+    /// Future logs left by the previous process, held until their partitions are hosted.
     found: HashMap<TopicPartition, (usize, FutureLog)>,
 }
 
@@ -36,7 +36,7 @@ impl Moves {
         self.changed.notify_one();
     }
 
-    /// The next partition with a copy to fill; waits for one. `None` once the threads are to end.
+    /// Waits for the next partition to move. Returns `None` once the threads should exit.
     pub(in crate::replica_manager) fn next(&self) -> Option<Arc<Partition>> {
         let mut state = self.state.lock();
         loop {
@@ -59,7 +59,7 @@ impl Moves {
         self.changed.notify_all();
     }
 
-    /// Waits for the end of the threads, for `most` at the longest; returns true once it has come.
+    /// Waits up to `most` for the stop signal, and returns true if it has been given.
     pub(in crate::replica_manager) fn is_stopped_within(&self, most: std::time::Duration) -> bool {
         let mut state = self.state.lock();
         if !state.is_stopped && !most.is_zero() {
@@ -74,7 +74,7 @@ impl Moves {
         state.found.extend(futures);
     }
 
-    /// True while a copy that the last process left in a directory is not open.
+    /// Returns true if a directory has an unopened future log from the previous process.
     pub(in crate::replica_manager) fn has_found_in(&self, directory: usize) -> bool {
         self.state.lock().found.values().any(|(found, _)| *found == directory)
     }
@@ -86,13 +86,16 @@ impl Moves {
 }
 
 impl ReplicaManager {
-    /// Moves a log to the directory of that path, or has it created there once the partition is hosted.
+    /// Moves a log to the directory at `path`, or arranges for it to be created there once the
+    /// partition is hosted.
     ///
     /// # Errors
-    /// Kafka's: `INVALID_TOPIC_EXCEPTION` for names too long for a copy, `LOG_DIR_NOT_FOUND`,
-    /// `INVALID_REPLICA_ASSIGNMENT` for a cordoned directory, `KAFKA_STORAGE_ERROR`,
-    /// `REPLICA_NOT_AVAILABLE` when the partition is not hosted here (but the directory is remembered),
-    /// `UNKNOWN_TOPIC_OR_PARTITION`.
+    /// Returns the same errors as Kafka:
+    /// - `INVALID_TOPIC_EXCEPTION` if the name is too long for a future log.
+    /// - `INVALID_REPLICA_ASSIGNMENT` if the directory is cordoned.
+    /// - `REPLICA_NOT_AVAILABLE` if the partition is not hosted here. The directory is still
+    ///   remembered.
+    /// - `LOG_DIR_NOT_FOUND`, `KAFKA_STORAGE_ERROR` or `UNKNOWN_TOPIC_OR_PARTITION`.
     pub fn move_to(
         &self,
         name: &TopicPartition,
@@ -122,7 +125,7 @@ impl ReplicaManager {
             }
             ReplicaState::Online(partition) => partition,
         };
-        // One request at a time: two must not begin two copies.
+        // Serialize requests so that they cannot create two future logs.
         let _changing = self.changing.lock();
         if let Some((copy, directory)) = partition.take_future(|known| known != destination) {
             self.jobs.moves.succeeded(name);
@@ -136,13 +139,14 @@ impl ReplicaManager {
             return Ok(());
         }
         if self.offline_directory_count() > 0 {
-            // The log in the offline directory may be back after a start, and would be a second one.
+            // A log in the offline directory could return after a restart and would then be a
+            // duplicate.
             return Err(ErrorCode::KafkaStorageError);
         }
         self.begin_move(&partition, name, destination, now_ms)
     }
 
-    /// The directory of a path, as `log.dirs` has it or in full.
+    /// Resolves a path to the index of a usable log directory.
     fn destination(&self, path: &Path) -> Result<usize, ErrorCode> {
         let open = |open: &crate::replica_manager::OpenDirectory| open.log_directory.path() == path;
         match self.directories.iter().position(open) {
@@ -184,7 +188,7 @@ impl ReplicaManager {
         Ok(())
     }
 
-    /// Continues a move that the last process began, if there is one.
+    /// Resumes a move that the previous process started, if any.
     pub(in crate::replica_manager) fn resume_move(&self, partition: &Arc<Partition>, now_ms: i64) {
         let name = partition.name();
         let Some((directory, future)) = self.moves.take_found(&name) else { return };
@@ -200,13 +204,14 @@ impl ReplicaManager {
                 self.moves.begin(partition);
             }
             Ok(None) => {}
-            // The log itself is here. A damaged copy would have every start recover the directory.
+            // The current log is intact, and a corrupt future log would force a recovery of its
+            // directory at every startup.
             Err(error @ Error::Corrupt { .. }) => {
                 tracing::warn!(partition = %name, %error, "the copy of a log that was being moved is damaged: copying it again");
                 if let Err(error) = log_directory.remove(&future.path) {
                     self.states.report(directory, &error);
                 } else if partition.directory() != directory {
-                    // A failure is in the log.
+                    // `begin_move` logs any failure.
                     let _ = self.begin_move(partition, &name, directory, now_ms);
                 }
             }
@@ -218,8 +223,9 @@ impl ReplicaManager {
         }
     }
 
-    /// Opens a log whose copy was complete when the process ended: the metadata names the copy's
-    /// directory then (Apache Kafka reports it to the controller before it renames).
+    /// Promotes a future log that had caught up when the previous process exited. In that case the
+    /// metadata already names its directory, because Apache Kafka reports the move to the
+    /// controller before renaming.
     pub(in crate::replica_manager) fn adopt_copy(
         &self,
         name: &TopicPartition,
@@ -243,16 +249,18 @@ impl ReplicaManager {
                 None
             },
             |log| {
-                tracing::warn!(partition = %name, "the log is gone and its moved copy replaces it");
+                tracing::warn!(partition = %name, "the log is missing: replacing it with the copy from an interrupted move");
                 Some(log)
             },
         )
     }
 
-    /// Opens a copy that the last process left. The copy of another topic is removed instead.
+    /// Opens a future log left by the previous process, or removes it if it belongs to another
+    /// topic.
     ///
     /// # Errors
-    /// [`Error::Corrupt`] also for a copy without a topic id, which may hold the records of any topic of its name.
+    /// Also returns [`Error::Corrupt`] if it has no topic ID, since it could belong to any topic
+    /// with that name.
     fn open_copy(
         &self,
         directory: usize,
@@ -277,7 +285,7 @@ impl ReplicaManager {
         }
     }
 
-    /// Removes the copy that the last process left for a replica, if there is one.
+    /// Removes a replica's future log left by the previous process, if any.
     pub(in crate::replica_manager) fn remove_found_copy(&self, name: &TopicPartition, now_ms: i64) {
         if let Some((directory, future)) = self.moves.take_found(name) {
             self.remove_copy(directory, &future, now_ms);
@@ -285,14 +293,14 @@ impl ReplicaManager {
     }
 
     fn remove_copy(&self, directory: usize, future: &FutureLog, now_ms: i64) {
-        tracing::warn!(path = %future.path.display(), "removed a moved copy whose log is gone");
+        tracing::warn!(path = %future.path.display(), "removing the copy from an interrupted move: its log no longer exists");
         self.remove_at(now_ms, directory, future.path.clone());
     }
 
-    /// Removes copies whose partition is not hosted.
+    /// Removes future logs whose partitions are not hosted here.
     pub(in crate::replica_manager) fn forget_copies(&self, now_ms: i64) {
-        // A partition whose log is not open yet continues to move; an offline one may need the copy when
-        // its disk is back.
+        // A partition that is still loading will resume its move, and an offline partition may need
+        // the future log when its disk returns.
         let mut state = self.moves.state.lock();
         let gone: Vec<_> = state.found.extract_if(|name, _| !self.hosts(name)).collect();
         drop(state);

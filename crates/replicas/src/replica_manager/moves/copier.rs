@@ -1,8 +1,9 @@
-//! The threads that copy logs to other directories (`num.replica.alter.log.dirs.threads`), throttled to
-//! `replica.alter.log.dirs.io.max.bytes.per.second`.
+//! The threads that copy logs between directories (`num.replica.alter.log.dirs.threads`), throttled
+//! to `replica.alter.log.dirs.io.max.bytes.per.second`.
 //!
-//! A log is not compacted while it moves. The copy replaces it under the log's lock, held for the last
-//! few records, and the controller gets the new directory at once.
+//! A log is not compacted during a move. The last few records are copied and the future log is
+//! promoted under the partition's lock. The new directory is then reported to the controller
+//! immediately.
 
 use std::io;
 use std::sync::Arc;
@@ -19,11 +20,11 @@ use crate::cleaner::Throttle;
 use crate::partition::{CleaningTurn, Copied, CopyFailure, Partition, Promoted};
 use crate::replica_manager::ReplicaManager;
 
-/// The bytes of one step of copying.
+/// Number of bytes copied per step.
 const STEP_BYTES: usize = 1 << 20;
-/// The most bytes that are copied while the log is locked.
+/// Maximum number of bytes copied while the partition is locked.
 const LAST_STEP_BYTES: usize = 256 << 10;
-/// The interval at which a thread checks that it should go on.
+/// How often a waiting thread checks whether it should stop.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// No rate is set.
 const NO_LIMIT: i64 = i64::MAX;
@@ -49,7 +50,7 @@ impl std::fmt::Debug for Shared {
 }
 
 impl Copiers {
-    /// Copiers whose threads have not started.
+    /// Creates the pool without starting any threads.
     #[must_use]
     pub fn new(partitions: Arc<ReplicaManager>, clock: Arc<dyn Clock>) -> Self {
         let throttle = Mutex::new(Throttle::new(clock.monotonic()));
@@ -58,10 +59,10 @@ impl Copiers {
         Self { shared: Arc::new(shared), threads: Mutex::default() }
     }
 
-    /// Starts so many threads; by default one for each log directory.
+    /// Starts `threads` threads, or one per log directory if `None`.
     ///
     /// # Errors
-    /// No thread can be started.
+    /// Fails if a thread cannot be spawned.
     pub fn start(&self, threads: Option<usize>) -> io::Result<()> {
         let wanted = threads.unwrap_or_else(|| self.shared.partitions.directories.len());
         for number in 0..wanted {
@@ -81,7 +82,7 @@ impl Copiers {
         self.shared.bytes_per_second_max.store(bytes_per_second_max, Ordering::Relaxed);
     }
 
-    /// Ends the threads. Copies stay, and are filled further after the next start.
+    /// Stops the threads. Unfinished moves resume after the next startup.
     pub fn stop(&self) {
         self.shared.partitions.moves.stop();
         for thread in std::mem::take(&mut *self.threads.lock()) {
@@ -107,7 +108,8 @@ impl Shared {
         }
     }
 
-    /// Waits until no compaction of the log runs; `None` when the log is gone or the threads end.
+    /// Waits for the compaction lock. Returns `None` if the log is gone or the threads are
+    /// stopping.
     fn begin<'a>(&self, partition: &'a Partition) -> Option<CleaningTurn<'a>> {
         loop {
             if let Some(turn) = partition.begin_cleaning() {
@@ -120,7 +122,7 @@ impl Shared {
         }
     }
 
-    /// Fills the copy and replaces the log with it.
+    /// Fills the future log and promotes it.
     fn fill(&self, partition: &Partition, turn: &CleaningTurn<'_>) -> Result<(), CopyFailure> {
         while !turn.is_over() && !self.partitions.moves.is_stopped_within(Duration::ZERO) {
             let now_ms = self.clock.now_ms();
@@ -138,7 +140,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Sleeps as long as the rate asks. The rate may change meanwhile.
+    /// Sleeps as long as the throttle requires, returning early if the rate changes.
     fn rest(&self, bytes: u64, turn: &CleaningTurn<'_>) {
         let mut left = bytes;
         loop {
@@ -169,7 +171,7 @@ impl Shared {
 }
 
 impl ReplicaManager {
-    /// Replaces the log with its copy once that has caught up; returns true when done.
+    /// Promotes the future log if it has caught up. Returns true if the move is over.
     fn finish_move(
         &self,
         partition: &Partition,
@@ -178,7 +180,7 @@ impl ReplicaManager {
     ) -> Result<bool, CopyFailure> {
         let Some(destination) = partition.future_directory() else { return Ok(true) };
         if partition.start_to_checkpoint().is_some() {
-            // Deleted records must not come back from the copy.
+            // Deleted records must not reappear from the future log.
             self.checkpoint_log_starts();
         }
         let open = &self.directories[destination];

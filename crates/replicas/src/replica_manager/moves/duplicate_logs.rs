@@ -1,7 +1,9 @@
-//! Resolves two logs of one partition, before any is opened.
+//! Resolves duplicate logs of a partition before any of them is opened.
 //!
-//! A crash between the last two renames of a move leaves them, and so does a directory that comes back after the node has run
-//! without it: an empty log was made in its place. A log with records stays; of several, the one that the metadata names.
+//! Duplicates result from a crash between the last two renames of a move, or from a directory that
+//! returns after the node ran without it and created an empty replacement log. The log that has
+//! records is kept. If several have records, the log in the directory named by the metadata is
+//! kept.
 
 use std::collections::BTreeMap;
 
@@ -11,10 +13,10 @@ use ottla_metadata::directory;
 use crate::partition::KnownReplica;
 use crate::replica_manager::{LoadError, OpenDirectory};
 
-/// A log of a partition that has several: the index of its directory, and its state.
+/// The directory index and contents of one duplicate log.
 type Found = (usize, LogContents);
 
-/// Leaves one log of each partition in the listings, which are in the order of the directories.
+/// Removes duplicates so that `listings`, which is indexed by directory, has one log per partition.
 pub(in crate::replica_manager) fn settle(
     directories: &[OpenDirectory],
     listings: &mut [Listing],
@@ -44,7 +46,7 @@ pub(in crate::replica_manager) fn settle(
                 let kept = directories[kept].log_directory.path().display();
                 tracing::warn!(
                     partition = %name, path = %path.display(), %kept,
-                    "log set aside, with its records: another directory has the one that counts"
+                    "log set aside, with its records: another directory has the current log"
                 );
             } else {
                 log_directory.remove(&path)?;
@@ -54,7 +56,8 @@ pub(in crate::replica_manager) fn settle(
     Ok(())
 }
 
-/// The directory whose log stays; `None` if several have records and nothing tells which of them count.
+/// Returns the directory whose log is kept, or `None` if several have records and none is known to
+/// be current.
 fn choose(
     directories: &[OpenDirectory],
     found: &[Found],
@@ -70,8 +73,8 @@ fn choose(
     match with_records[..] {
         [] => found.iter().map(|found| found.0).find(is_named).or(Some(found[0].0)),
         [only] => Some(only),
-        // What a lost replica has besides its old log is a copy that a leader will complete, and a partition that the metadata
-        // does not know needs none of them.
+        // Any choice is safe here: the leader will complete a lost replica's log, and a partition
+        // that is not in the metadata needs no log.
         [first, ..] if known.is_none_or(|known| known.directory == directory::LOST) => Some(first),
         _ => with_records.iter().copied().find(is_named),
     }

@@ -1,9 +1,9 @@
-//! Moves of logs to other log directories (KIP-113).
+//! Moves logs between log directories (KIP-113).
 //!
 //! # Layout
-//! - `begin`: requested and unfinished moves
-//! - [`copier`]: the threads that fill copies
-//! - `duplicate_logs`: two logs of one partition, as after a crash at the end of a move
+//! - `begin`: starts new moves and resumes unfinished moves
+//! - [`copier`]: the threads that fill future logs
+//! - `duplicate_logs`: resolves duplicates, such as those left by a crash at the end of a move
 mod begin;
 mod copier;
 mod duplicate_logs;

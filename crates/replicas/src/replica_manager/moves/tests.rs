@@ -1,4 +1,4 @@
-//! Moves of logs to another directory, on a disk in memory.
+//! Tests of moving logs between directories on an in-memory disk.
 
 use std::io::IoSlice;
 use std::path::{Path, PathBuf};
@@ -36,14 +36,14 @@ fn ask(fixture: &Fixture, path: &str) -> Result<(), ErrorCode> {
     fixture.partitions().move_to(&name(), path, &fixture.image, START_MS)
 }
 
-/// Another start on the same disk, with the log in this directory for the metadata.
+/// Restarts on the same disk, with metadata that assigns the log to directory `known`.
 fn restarted(before: Fixture, known: Uuid) -> Fixture {
     let Fixture { disk, clock, image, broker } = before;
     drop(broker);
     Fixture::on(disk, clock, &["/a", "/b"], in_directory(&image, known))
 }
 
-/// Metadata that has the log in this directory.
+/// Returns metadata that assigns the log to `directory`.
 fn in_directory(image: &MetadataImage, directory: Uuid) -> MetadataImage {
     let mut image = image.clone();
     let change = PartitionChangeRecord {
@@ -88,7 +88,7 @@ async fn moved_logs_keep_their_offsets_and_report_their_directory() {
     assert!(left.len() == 1 && left[0].ends_with("-delete"), "{left:?}");
     let assignments = fixture.partitions().next_assignments().expect("it lies elsewhere");
     assert_eq!(assignments[0].id, fixture.partitions().directory_ids()[1]);
-    // It goes on where it was.
+    // Appends continue at the same offset.
     let appended = partition.append(batch(&["more"]), append(1)).expect("appended");
     assert_eq!(appended.base_offset, 3);
     partition.flush(START_MS);
@@ -100,7 +100,7 @@ async fn records_that_waited_for_a_sync_are_committed_by_the_move() {
     let mut fixture = fixture();
     fixture.apply([config("t", "ottla.durability", Some("fsync"))]);
     let partition = fixture.partition("t", 0);
-    // Appended without the partition, which would request the sync.
+    // Append directly to the log, because the partition would request a sync.
     let partition_leader_epoch = partition.leader().1;
     let options =
         BatchOptions { base_offset: 3, partition_leader_epoch, ..BatchOptions::default() };
@@ -118,7 +118,7 @@ async fn copies_are_truncated_with_their_log() {
     let partition = fixture.partition("t", 0);
     assert_eq!(ask(&fixture, "/b"), Ok(()));
     partition.copy_some(1 << 20, START_MS).expect("copied");
-    // As a follower's log is truncated that has to agree with another leader.
+    // Truncate the log as a follower of a new leader would.
     partition.with_log(|log| log.truncate_to(1, START_MS)).expect("open").expect("cut");
     fixture.lead_elsewhere(partition.topic_id(), BROKER);
     for value in ["other", "records", "altogether"] {
@@ -132,7 +132,7 @@ async fn copies_are_truncated_with_their_log() {
     assert_eq!(partition.log_offsets().expect("online").log_end, 4);
 }
 
-/// The log may have removed segments meanwhile that its copy still has.
+/// The future log may still have segments that the current log has deleted.
 #[tokio::test]
 async fn deleted_records_do_not_come_back_from_a_copy_with_older_segments() {
     let fixture = fixture();
@@ -204,7 +204,7 @@ async fn duplicate_logs_are_resolved_by_the_metadata() {
     assert!(left.len() == 1 && left[0].ends_with("-stray"), "{left:?}");
 }
 
-/// The node has run without `/a`, and made an empty log in its place.
+/// The node ran without `/a` and created an empty replacement log.
 #[tokio::test]
 async fn log_with_records_replaces_an_empty_one() {
     for known in [1, 0] {
@@ -236,7 +236,7 @@ async fn room_for_records_counts_as_none() {
     assert_eq!(after.partition("t", 0).log_offsets().expect("online").log_end, 3);
 }
 
-/// Otherwise each start would recover the directory of the copy.
+/// Otherwise, every startup would recover the future log's directory.
 #[tokio::test]
 async fn damaged_copies_are_made_anew() {
     let before = fixture();
@@ -261,7 +261,7 @@ async fn damaged_copies_are_made_anew() {
     assert_eq!(last.partitions().clean_shutdown_epoch(), 7, "nothing is left to recover");
 }
 
-/// Copies the only segment of `t-0` into another folder.
+/// Copies the only segment of `t-0` into another directory.
 fn copy_to(fixture: &Fixture, folder: &str) {
     fixture.disk.create_dir_all(Path::new(folder)).expect("a free name");
     let segment = "00000000000000000000.log";

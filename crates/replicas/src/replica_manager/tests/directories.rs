@@ -1,4 +1,4 @@
-//! Several log directories: placement of new logs, reports to the controller, failures.
+//! Tests with several log directories: placement, reports to the controller, and failures.
 
 use std::io;
 use std::sync::Arc;
@@ -69,8 +69,8 @@ async fn placement_by_bytes_prefers_the_most_free_space() {
         Fixture::with_directories(disk.clone(), clock, places, MetadataImage::empty());
     fixture.create("t", 3, &[]);
     assert_eq!(directories(&fixture, "t", 3), [1, 1, 1]);
-    // Among directories with the same room the one with the fewest logs is chosen; a cordoned one takes
-    // none.
+    // With equal free space, the directory with the fewest logs is chosen. Cordoned directories are
+    // skipped.
     room("/c", much);
     fixture.create("u", 2, &[]);
     assert_eq!(directories(&fixture, "u", 2), [2, 2]);
@@ -129,7 +129,8 @@ async fn logs_that_may_be_in_an_offline_directory_are_not_recreated() {
     assert_eq!(partitions.offline_directory_count(), 1);
 }
 
-/// The epoch of the last registration stands for a clean shutdown, and so for every record.
+/// Sending the previous broker epoch claims a clean shutdown, which implies that no records were
+/// lost.
 #[tokio::test]
 async fn broker_without_a_directory_or_a_log_claims_no_clean_shutdown() {
     let mut before = fixture(&["/a", "/b"]);
@@ -153,7 +154,8 @@ async fn broker_without_a_directory_or_a_log_claims_no_clean_shutdown() {
     assert_eq!(epoch(&["/a"], &[]), -1, "a directory was removed from log.dirs");
 }
 
-/// The disk was away at one start, so the metadata calls its replica lost, and nobody leads.
+/// The disk was missing at one startup, so the metadata marks its replica as lost and the partition
+/// has no leader.
 #[tokio::test]
 async fn replica_whose_directory_comes_back_is_reported_with_it() {
     let mut before = fixture(&["/a", "/b"]);

@@ -1,4 +1,4 @@
-//! Failures of background work reach the job monitor, and leave it again.
+//! Tests that background failures are reported to the job monitor and cleared again.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use ottla_world::memory::Faults;
 
 use crate::fixture::{Fixture, START_MS, append, batch};
 
-/// The failing jobs after the grace period, each with its first subject.
+/// Returns the jobs that are failing after the grace period, each with its first subject.
 fn failing(fixture: &Fixture) -> Vec<String> {
     fixture.clock.advance(JobKind::GRACE);
     let jobs = fixture.partitions().jobs().failing().into_iter();

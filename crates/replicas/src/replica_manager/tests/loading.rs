@@ -1,4 +1,4 @@
-//! Partitions between the start and the moment at which their log is open.
+//! Tests of partitions whose logs are still loading.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -43,7 +43,8 @@ fn checkpoints(fixture: &Fixture) -> [String; 3] {
     .map(|name| fixture.text(&format!("/data/{name}")))
 }
 
-/// Has a log fail to open: records of a format from before 2017 are not cut off as a torn tail.
+/// Makes a log fail to open by writing records in a pre-2017 format, which recovery does not
+/// truncate.
 fn damage(disk: &MemoryDisk, log: &str) {
     let mut old = vec![0; 34];
     old[8..12].copy_from_slice(&22i32.to_be_bytes());
@@ -73,7 +74,7 @@ async fn partitions_have_no_leader_until_their_log_is_open() {
         fixture.partitions().loading_progress().map(|each| each.remaining_logs).collect::<Vec<_>>()
     };
     assert_eq!(remaining(&fixture), [2]);
-    // The partition of the open log is served meanwhile.
+    // A partition whose log is open is available in the meantime.
     fixture.create("c", 1, &[]);
     fixture.partition("c", 0).append(batch(&["z"]), append(1)).expect("appended");
     fixture.load();
@@ -100,7 +101,7 @@ async fn unopened_logs_keep_checkpoints_and_block_the_clean_shutdown_marker() {
     assert!(!is_marked_clean(&fixture), "no log was opened");
 }
 
-/// A start may end before the metadata has claimed the logs.
+/// The broker may shut down before its logs have been matched to the metadata.
 #[tokio::test]
 async fn unclaimed_logs_keep_their_checkpoints() {
     let (disk, clock, image, _) = left_behind();
@@ -132,7 +133,7 @@ async fn logs_of_topics_deleted_while_loading_are_removed_once_open() {
     let mut fixture = Fixture::loading_on(disk, clock, image);
     fixture.apply([removed(id)]);
     assert_eq!(refusal(&fixture, "a"), Some(ErrorCode::UnknownTopicOrPartition));
-    // Its name is taken again at once: the new topic has none of the old records.
+    // The name is reused immediately, and the new topic has none of the old records.
     fixture.create("a", 1, &[]);
     fixture.load();
     assert_eq!(fixture.partition("a", 0).log_offsets().expect("online").log_end, 0);
@@ -166,7 +167,7 @@ async fn partitions_of_damaged_logs_are_offline() {
     assert_eq!(refusal(&fixture, "b"), None);
     assert_eq!(fixture.partitions().offline_count(), 1);
 
-    // Nothing of it counts as closed in order, and its records that were deleted stay deleted.
+    // The log is not considered cleanly closed, and its deleted records stay deleted.
     let before = checkpoints(&fixture);
     fixture.partitions().checkpoint_recovery_points();
     fixture.partitions().checkpoint_high_watermarks();
@@ -177,7 +178,7 @@ async fn partitions_of_damaged_logs_are_offline() {
     assert!(!is_marked_clean(&fixture));
 }
 
-/// Its files may stay damaged for good.
+/// The log's files may be permanently corrupt.
 #[tokio::test]
 async fn damaged_logs_of_deleted_topics_hinder_no_clean_shutdown() {
     let (disk, clock, image, [id, _]) = left_behind();

@@ -1,4 +1,4 @@
-//! Replicas without a log at the start: lost, or never written.
+//! Tests that distinguish lost logs from logs that were never written.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -23,7 +23,8 @@ fn running() -> (Fixture, Uuid) {
     (fixture, id)
 }
 
-/// Kills the broker, removes these directories, and returns the partitions that the next start reports as lost.
+/// Kills the broker, deletes the `removed` directories, and returns the partitions reported as lost
+/// after a restart.
 fn lost_without(fixture: Fixture, removed: &[&str]) -> Vec<i32> {
     let Fixture { disk, clock, image, broker } = fixture;
     drop(broker);
@@ -52,7 +53,7 @@ async fn log_that_another_release_has_written_is_lost_although_the_inventory_lac
     assert_eq!(lost_without(fixture, &["/a/t-0", "/b/t-1"]), [1]);
 }
 
-/// The fixture gives the emptied directory its old id, as an operator does who restores a voter.
+/// The fixture gives the emptied directory its old ID, as an operator does when restoring a voter.
 #[tokio::test]
 async fn emptied_directory_may_have_held_any_unassigned_replica() {
     let (fixture, _) = running();

@@ -1,8 +1,12 @@
-//! The replica manager on a disk in memory.
+//! Tests of the replica manager on an in-memory disk.
 //!
 //! # Layout
-//! - `reconcile`: partitions follow the metadata; `loading`: logs at the start; `directories`: several of
-//!   them
+//! - `reconcile`: applying metadata updates
+//! - `loading`: opening logs at startup
+//! - `directories`: multiple log directories
+//! - `jobs`: the job monitor
+//! - `lost`: lost replicas
+//! - `reused_names`: new logs with the name of an earlier log
 mod directories;
 mod jobs;
 mod loading;

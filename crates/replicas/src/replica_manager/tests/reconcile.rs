@@ -1,4 +1,5 @@
-//! The hosted partitions follow the metadata, survive restarts, and leave nothing behind.
+//! Tests that hosted partitions follow the metadata, survive restarts, and are fully removed on
+//! deletion.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -42,7 +43,7 @@ async fn topics_are_created_grown_and_deleted() {
     );
     let left = fixture.folders("/data");
     assert!(left.len() == 3 && left.iter().all(|name| name.ends_with("-delete")), "{left:?}");
-    // The name is free at once; the files go a minute later.
+    // The name can be reused immediately, and the files are removed a minute later.
     fixture.create("a", 1, &[]);
     fixture.clock.advance(Duration::from_secs(61));
     fixture.partitions().remove_deleted(fixture.clock.now_ms());
@@ -137,7 +138,7 @@ async fn records_and_offsets_survive_a_clean_restart() {
     let left = fixture.folders("/data");
     assert!(left.iter().any(|name| name == "a-0"), "{left:?}");
     assert!(!left.iter().any(|name| name == "gone-0"), "{left:?}");
-    // Its topic was not deleted by any record: the log is kept aside.
+    // No metadata record deleted the topic, so the log is set aside.
     let Fixture { disk, clock, image, broker } = fixture;
     broker.partitions.shutdown(5, START_MS);
     drop(broker);
@@ -199,7 +200,7 @@ async fn full_disks_stop_appends_until_there_is_room() {
     fixture.partitions().resume_full_logs(START_MS);
     partition.append(batch(&["w"]), append(1)).expect_err("nothing was deleted");
 
-    // The last segment stays: a full disk may refuse the file of a new one.
+    // Keep the last segment, because a full disk may have no space to create a new one.
     let deletion = partition.delete_records(2).expect("it needs no room");
     assert_eq!(deletion.low_watermark, 2);
     fixture.disk.set_faults(Faults::default());
@@ -209,7 +210,7 @@ async fn full_disks_stop_appends_until_there_is_room() {
     assert_eq!(appended.base_offset, 3);
 }
 
-/// Leaves no free byte on the fixture's disk.
+/// Fills the fixture's disk completely.
 fn fill(fixture: &Fixture) {
     let space = fixture.disk.space(Path::new("/data")).expect("a disk");
     let capacity_bytes = space.total_bytes - space.free_bytes;
@@ -336,7 +337,7 @@ async fn preallocated_space_is_trimmed_once_a_log_is_quiet() {
     let path = Path::new("/data/a-0/00000000000000000000.log");
     let file_bytes = || fixture.disk.metadata(path).expect("a file").len;
     assert!(file_bytes() > bytes);
-    // The flushing thread checks at intervals; by the fixture's clock the log is quiet from here.
+    // The flush thread checks periodically. Advancing the clock makes the log idle.
     fixture.clock.advance(Duration::from_millis(250));
     let deadline = Instant::now() + Duration::from_secs(30);
     while file_bytes() > bytes && Instant::now() < deadline {

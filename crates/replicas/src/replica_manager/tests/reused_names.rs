@@ -1,4 +1,5 @@
-//! New logs under the name of an earlier log: recreated topics, and replicas that are reassigned away and back.
+//! Tests of logs that reuse a name, either because a topic was recreated or because a replica was
+//! reassigned away and back.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -44,7 +45,7 @@ fn stale_checkpoints(fixture: &Fixture) -> Vec<&'static str> {
     CHECKPOINTS.into_iter().filter(is_stale).collect()
 }
 
-/// Metadata in which `t` has another id.
+/// Returns metadata in which `t` has a different topic ID.
 fn recreated_image() -> MetadataImage {
     let mut others = Fixture::new();
     let first = others.create("t", 1, &[]);
@@ -205,7 +206,8 @@ async fn request_with_the_metadata_of_a_deleted_topic_does_not_reach_its_success
     assert_eq!(found.err(), Some(ErrorCode::NotLeaderOrFollower));
 }
 
-/// Releases without an inventory could leave the offsets of a deleted topic beside the log of its successor.
+/// Releases without an inventory could leave a deleted topic's checkpoint entries in place for a
+/// recreated topic.
 #[tokio::test]
 async fn checkpoint_that_is_older_than_the_log_is_ignored_after_an_upgrade() {
     for (is_upgrade, checkpoint_ms, expected) in
