@@ -1,12 +1,13 @@
-//! Names the build for the startup message, and has the linker pack the program's relocations if the C library of this
-//! machine supports that. Unpacked, they are nearly 4 MB that each start reads and that stay resident.
+//! Describes the build profile for the startup message, and enables packed relocations if this
+//! machine's C library supports them. Unpacked relocations take nearly 4 MB, which is read at every
+//! startup and stays resident.
 
 use std::env;
 use std::process::Command;
 
-/// Set by `cargo xtask package`: the program has to start on machines with an older C library.
+/// Set by `cargo xtask package`, whose binary must run on machines with an older C library.
 const PORTABLE: &str = "OTTLA_PORTABLE";
-/// First version of glibc that reads packed relocations.
+/// The first glibc version that supports packed relocations.
 const GLIBC_MIN: (u32, u32) = (2, 36);
 
 fn main() {
@@ -20,7 +21,8 @@ fn main() {
     }
 }
 
-/// Describes the profile. Cargo does not pass on its name, but each one optimizes this crate at a different level.
+/// Describes the build profile. Cargo does not expose its name, but each profile uses a different
+/// optimization level for this crate.
 fn build_description() -> &'static str {
     match env::var("OPT_LEVEL").as_deref() {
         Ok("0") => "development; `cargo run --release` builds an optimized node",
@@ -29,7 +31,7 @@ fn build_description() -> &'static str {
     }
 }
 
-/// Version of this machine's glibc, from `glibc 2.36`.
+/// Returns this machine's glibc version, parsed from output such as `glibc 2.36`.
 fn glibc() -> Option<(u32, u32)> {
     let output = Command::new("getconf").arg("GNU_LIBC_VERSION").output().ok()?;
     let text = String::from_utf8(output.stdout).ok()?;

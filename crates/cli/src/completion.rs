@@ -1,5 +1,6 @@
-//! `ottla completion SHELL` prints a script that has the shell ask `ottla __complete WORD...` for the names that may
-//! follow these words. `__cursor`, the word being typed and those behind it may come after them.
+//! Shell completion. `ottla completion SHELL` prints a script that calls `ottla __complete WORD...`
+//! to list the candidates that may follow those words. The words may be followed by `__cursor`, the
+//! word being typed, and the rest of the line.
 
 mod names;
 
@@ -11,10 +12,10 @@ use ottla_command_line::options::{Stop, end};
 
 use crate::{platform, verbs};
 
-/// First argument of the shells' queries.
+/// The first argument of a completion query from the shell.
 pub(crate) const QUERY: &str = "__complete";
 
-/// Argument before the word that is being typed.
+/// The marker that precedes the word being typed.
 const CURSOR: &str = "__cursor";
 
 const SCRIPTS: [(&str, &str); 3] = [
@@ -23,8 +24,7 @@ const SCRIPTS: [(&str, &str); 3] = [
     ("fish", include_str!("completion/ottla.fish")),
 ];
 
-const USAGE: &str = "\
-Prints a script for completion of verbs, options, and names of topics and groups.
+const USAGE: &str = "Prints a shell completion script for subcommands, options, and topic and group names.
 
 Usage: ottla completion bash|zsh|fish
 
@@ -32,20 +32,20 @@ Usage: ottla completion bash|zsh|fish
   zsh    source <(ottla completion zsh)              in ~/.zshrc, after compinit
   fish   ottla completion fish | source              in ~/.config/fish/config.fish";
 
-/// Tools that do not use the parsers of the tools, with their options.
+/// The options of subcommands that do not use the shared parsers.
 const OPTIONS: [(&str, &[&str]); 3] = [
     ("sql", &ottla_sql_prompt::OPTIONS),
     ("completion", &["bash", "zsh", "fish"]),
     ("run-class", &["--help"]),
 ];
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
     let shell = arguments.first().map(String::as_str);
     end(Err(match SCRIPTS.iter().find(|(name, _)| shell == Some(name)) {
         Some((_, script)) => Stop::printed(*script),
         None if matches!(shell, Some("-h" | "--help")) => Stop::printed(format!("{USAGE}\n")),
-        None => Stop::with_usage(USAGE, "name a shell: bash, zsh or fish"),
+        None => Stop::with_usage(USAGE, "specify a shell: bash, zsh or fish"),
     }))
 }
 
@@ -55,7 +55,7 @@ pub(crate) fn print_candidates(words: &[String]) -> ExitCode {
     let cursor = words.iter().position(|word| word == CURSOR).unwrap_or(words.len());
     let (before, word) = (&words[..cursor], words.get(cursor + 1));
     let line = [before, words.get(cursor + 2..).unwrap_or_default()].concat();
-    // A verb alone, without a cursor, asks for its options.
+    // A query with only a subcommand and no cursor lists that subcommand's options.
     if (word.is_some() || before.len() > 1)
         && let Some(names) = names::candidates(before, word.map_or("", String::as_str), &line)
     {
@@ -68,7 +68,7 @@ fn lines(names: &[impl Display]) -> String {
     names.iter().map(|name| format!("{name}\n")).collect()
 }
 
-/// Prints the verbs, or the subcommands and options that may follow these words.
+/// Prints the subcommands and options that may follow these words.
 fn print_options(words: &[String]) -> ExitCode {
     let Some((name, rest)) = words.split_first() else {
         let names: Vec<&str> = verbs::names().chain(["help", "--help", "--version"]).collect();
@@ -82,7 +82,8 @@ fn print_options(words: &[String]) -> ExitCode {
         return end(Err(Stop::printed(lines(names))));
     }
     match verbs::find(name) {
-        // In this mode the parsers print names for any command line, and for `--help` alone those with subcommands.
+        // In completion mode, the option parser prints its names for any command line, but parsers
+        // with subcommands do so only for `--help`.
         Some(verb) => (verb.run)(&[rest, &["--help".to_owned()]].concat()),
         None => ExitCode::SUCCESS,
     }

@@ -1,4 +1,4 @@
-//! Configuration of a node from a file and overrides, for `start`, `stop` and `storage`.
+//! Loads a node's configuration from a file and overrides, for `start`, `stop` and `storage`.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
@@ -17,7 +17,7 @@ pub(crate) enum ConfigurationError {
     Invalid(Vec<String>),
 }
 
-/// Reads and checks a configuration. Overrides replace values of the file.
+/// Reads and validates a configuration. Overrides take precedence over the file.
 pub(crate) fn read(
     file: Option<&Path>,
     overrides: &[(String, String)],
@@ -31,7 +31,7 @@ pub(crate) fn read(
         key: key.clone(),
         value: value.clone(),
     }));
-    // The last value of a key counts.
+    // The last value of a setting wins.
     let mut values = properties.into_iter().map(|one| (one.key, one.value)).collect();
     ottla_config_providers::look_up(&mut values)
         .map_err(|error| ConfigurationError::Invalid(vec![error]))?;
@@ -43,14 +43,14 @@ pub(crate) fn read(
     Ok((config, notices))
 }
 
-/// A warning if every user of this machine can read a file with secrets.
+/// Returns a warning if the file contains secrets and is world-readable.
 fn readable_secrets(file: &Path, properties: &[Property]) -> Option<String> {
     const READABLE_BY_ALL: u32 = 0o004;
     let is_secret = |key: &str| {
         listener::key_of(key).is_some_and(|key| key.key.is_secret())
             || (listener::is_of_mechanism(key) && key.ends_with(".jaas.config"))
     };
-    // A login module without options has none.
+    // A login module without options contains no secrets.
     let is_bare = |one: &Property| one.key.ends_with(".jaas.config") && !one.value.contains('=');
     let is_here = |one: &&Property| {
         !one.value.trim().is_empty() && !one.value.contains("${") && !is_bare(one)
@@ -66,10 +66,11 @@ fn readable_secrets(file: &Path, properties: &[Property]) -> Option<String> {
     })
 }
 
-/// Replaces log directories that Kafka has created under another name, and returns a warning for each.
+/// Switches to log directories that Kafka created under a misdecoded name, and returns a warning
+/// for each.
 ///
-/// Kafka reads the file as Latin-1, so that `größe` in UTF-8 becomes `grÃ¶Ã\u{9f}e`. A node that is started on
-/// Kafka's file must find Kafka's logs.
+/// Kafka reads the file as Latin-1, so `café` in UTF-8 becomes `cafÃ©`. A node that is started with
+/// Kafka's configuration file must find Kafka's logs.
 fn use_directories_of_kafka(properties: &mut [Property]) -> Vec<String> {
     let mut warnings = Vec::new();
     let named = properties.iter_mut().filter(|one| DIRECTORY_KEYS.contains(&one.key.as_str()));
@@ -81,7 +82,8 @@ fn use_directories_of_kafka(properties: &mut [Property]) -> Vec<String> {
                 return given.to_owned();
             }
             warnings.push(format!(
-                "{key}: {given} does not exist; using {latin1:?}, as Kafka reads the name in this file"
+                "{key}: {given} does not exist; using {latin1:?}, which is how Kafka reads the \
+                 name in this file"
             ));
             latin1
         });

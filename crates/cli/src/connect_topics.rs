@@ -1,4 +1,5 @@
-//! `ottla connect-internal-topics`: the topics in which workers of Kafka Connect keep their state.
+//! `ottla connect-internal-topics`: creates the topics in which Kafka Connect workers store their
+//! state.
 
 use std::process::ExitCode;
 
@@ -7,14 +8,13 @@ use ottla_command_line::options::{Stop, end};
 
 use crate::connect_worker::read_properties;
 
-const USAGE: &str = "\
-Manage internal topics required by Kafka Connect clusters (config, status, and offset topics).
+const USAGE: &str = "Manage internal topics required by Kafka Connect clusters (config, status, and offset topics).
 
 Usage: ottla connect-internal-topics create --worker-config WORKER.properties
 
-  create                Create the topics that the properties of a distributed worker name.";
+  create                Create the topics named in a distributed worker's configuration.";
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let refused = |mistake: &str| Stop::with_usage(USAGE, mistake);

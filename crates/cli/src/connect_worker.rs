@@ -1,4 +1,4 @@
-//! `ottla connect-standalone` and `ottla connect-distributed`: workers of Kafka Connect.
+//! `ottla connect-standalone` and `ottla connect-distributed`: run a Kafka Connect worker.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -21,26 +21,24 @@ use crate::start::log_levels::{self, Levels};
 use crate::start::output::Output;
 use crate::start::signals::Signals;
 
-const STANDALONE_USAGE: &str = "\
-Runs Kafka Connect in this process alone.
+const STANDALONE_USAGE: &str = "Runs Kafka Connect in a single process.
 
 Usage: ottla connect-standalone WORKER.properties [CONNECTOR.properties | CONNECTOR.json]...
 
-  WORKER.properties     Settings of the worker, as Apache Kafka's connect-standalone.sh takes them.
+  WORKER.properties     The worker configuration, as for Apache Kafka's connect-standalone.sh.
   CONNECTOR             A connector to start: properties, or JSON as in POST /connectors.
 
-Without `listeners`, its REST interface is on http://127.0.0.1:8083.";
+Unless `listeners` is set, the REST API is at http://127.0.0.1:8083.";
 
-const DISTRIBUTED_USAGE: &str = "\
-Runs a worker of Kafka Connect that shares connectors with the other workers of its group.
+const DISTRIBUTED_USAGE: &str = "Runs a Kafka Connect worker that shares connectors with the other workers in its group.
 
 Usage: ottla connect-distributed WORKER.properties
 
-  WORKER.properties     Settings of the worker, as Apache Kafka's connect-distributed.sh takes them.
+  WORKER.properties     The worker configuration, as for Apache Kafka's connect-distributed.sh.
 
-Connectors are created over REST: on http://127.0.0.1:8083 without `listeners`.";
+Create connectors through the REST API, at http://127.0.0.1:8083 unless `listeners` is set.";
 
-/// Exit code of a worker whose connector was refused, as Apache's.
+/// The exit code when a connector is rejected, as in Apache Kafka.
 const CONNECTOR_REFUSED: u8 = 3;
 
 /// Runs a distributed worker until it is stopped.
@@ -49,7 +47,7 @@ pub(crate) fn run_distributed(arguments: &[String]) -> ExitCode {
         return end(Err(stop));
     }
     let [worker] = arguments else {
-        let mistake = "one WORKER.properties is needed, and nothing else";
+        let mistake = "expected exactly one argument, WORKER.properties";
         return end(Err(Stop::with_usage(DISTRIBUTED_USAGE, mistake)));
     };
     serve(|levels| run_worker(Mode::Distributed, worker, &[], levels))
@@ -61,12 +59,13 @@ pub(crate) fn run_standalone(arguments: &[String]) -> ExitCode {
         return end(Err(stop));
     }
     let Some((worker, connectors)) = arguments.split_first() else {
-        return end(Err(Stop::with_usage(STANDALONE_USAGE, "no WORKER.properties")));
+        return end(Err(Stop::with_usage(STANDALONE_USAGE, "no WORKER.properties given")));
     };
     serve(|levels| run_worker(Mode::Standalone, worker, connectors, levels))
 }
 
-/// The help if it is asked for, or the refusal of an option that is none of these. Apache's tools take that for a file.
+/// Returns the help if it was requested, or an error for an option that is not in `options`. The
+/// Apache tools treat an unknown option as a file name.
 pub(crate) fn early_end(arguments: &[String], usage: &str, options: &[&str]) -> Option<Stop> {
     if arguments.iter().any(|word| matches!(word.as_str(), "-h" | "--help")) {
         return Some(Stop::printed(format!("{usage}\n")));
@@ -77,7 +76,7 @@ pub(crate) fn early_end(arguments: &[String], usage: &str, options: &[&str]) -> 
     is_refused.then(|| Stop::misused(format_args!("unknown option {unknown}")))
 }
 
-/// Levels of this process, for the worker's REST interface.
+/// Exposes the process's log levels to the worker's REST API.
 pub(crate) struct WorkerLevels(Levels);
 
 impl LogLevels for WorkerLevels {
@@ -94,7 +93,7 @@ impl LogLevels for WorkerLevels {
     }
 }
 
-/// Runs a worker with log lines on standard error.
+/// Runs a worker, logging to standard error.
 pub(crate) fn serve<F: Future<Output = Result<u8>>>(
     work: impl FnOnce(WorkerLevels) -> F,
 ) -> ExitCode {
@@ -126,7 +125,7 @@ fn read(path: &str) -> Result<String> {
     }
 }
 
-/// Reads a file of settings.
+/// Reads a properties file.
 pub(crate) fn read_properties(file: &str) -> Result<Properties> {
     let text = read(file)?;
     let entries = ottla_text_files::properties::parse(&text);
@@ -134,9 +133,10 @@ pub(crate) fn read_properties(file: &str) -> Result<Properties> {
     Ok(entries.into_iter().map(|entry| (entry.key, entry.value)).collect())
 }
 
-/// All connectors in the box.
+/// Returns all built-in plugins.
 pub(crate) fn plugins() -> Plugins {
-    // Newer connectors go here: they take no name from those below, nor from a program in `plugin.path`.
+    // Add new connectors here. Fallbacks never shadow the name of a connector below or of a program
+    // in `plugin.path`.
     let fallbacks = Plugins::default()
         .with_sink(ottla_connectors::RedisSink)
         .with_sink(ottla_connectors::S3Sink::new(Environment::new(std::env::vars_os())))
@@ -192,7 +192,7 @@ async fn run_worker(
             Err(error) => Err(error),
         };
         if let Err(error) = created {
-            tracing::error!("connector of {path} refused: {error:#}");
+            tracing::error!("the connector in {path} was rejected: {error:#}");
             worker.stop().await;
             return Ok(CONNECTOR_REFUSED);
         }

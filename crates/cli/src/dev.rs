@@ -1,7 +1,8 @@
-//! `ottla dev [--nodes 3]`: a cluster on this machine, to try things out.
+//! `ottla dev [--nodes 3]`: runs a local cluster for experiments.
 //!
-//! Chooses ports, directories and racks, and keeps them in a folder, so that the next start finds the same cluster.
-//! Each node is a process of its own, which can be killed and looked at like any other.
+//! The command chooses ports, data directories and racks, and stores them in a directory so that
+//! the next run restarts the same cluster. Each node is a separate process that can be killed and
+//! inspected like any other.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
@@ -20,49 +21,51 @@ use crate::start::signals::Signals;
 use crate::start::{console, registry, sql};
 use crate::storage::random_id;
 
-/// The first node's port for clients, unless it is taken.
+/// The first node's client port, if it is free.
 const FIRST_PORT: u16 = 9092;
 
-/// Ports between one cluster and the next.
+/// The distance between the port ranges of successive clusters.
 const PORTS_PER_CLUSTER: u16 = 100;
 
-/// Servers beside the first node, with their usual ports. Another node that names none runs none.
+/// The services embedded in the first node, with their default ports. The other nodes leave these
+/// settings empty and run no services.
 const SERVICES: [(&str, u16); 3] =
     [(registry::LISTENER, 8081), (sql::LISTENER, 8088), (console::LISTENER, 9021)];
 
 const NODES_MAX: u16 = 15;
 
-/// Time for the nodes to form a cluster, and to stop.
+/// The timeout for the nodes to form a cluster, and to shut down.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Interval between looks at the processes.
+/// How often the processes are checked.
 const LOOK: Duration = Duration::from_millis(50);
 
-/// File that is there while a cluster is created, with the ids of the nodes that begin with it. They have never run.
+/// A marker file that exists while a cluster is being created. It lists the IDs of the new nodes,
+/// which have never run.
 const UNFINISHED: &str = "unfinished";
 
 fn command() -> Command {
     Command::new("ottla dev")
         .description("Runs a cluster on this machine, until Ctrl-C.")
         .argument(
-            Argument::new(&["--nodes"], "Number of nodes of a new cluster. The default is 3.")
+            Argument::new(&["--nodes"], "Number of nodes in a new cluster. The default is 3.")
                 .placeholder("COUNT")
                 .number::<u16>("Integer"),
         )
         .argument(
             Argument::new(
                 &["--directory"],
-                "Folder of the cluster, which begins with the first start. The default is ottla-dev.",
+                "Directory of the cluster, created on the first run. The default is ottla-dev.",
             )
             .placeholder("DIRECTORY"),
         )
         .argument(
-            Argument::new(&["--host"], "Name that the nodes of a new cluster have. The default is localhost.")
+            Argument::new(&["--host"], "Host name for the nodes of a new cluster. The default is localhost.")
                 .placeholder("HOST"),
         )
 }
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
     end(execute(arguments))
 }
@@ -79,7 +82,8 @@ fn execute(arguments: &[String]) -> Result<(), Stop> {
     let failed = |error: io::Error| {
         let directory = directory.display();
         Stop::refused(format!(
-            "error: cannot use {directory}\n  {error}\n  hint: --directory names another folder"
+            "error: cannot use {directory}\n  {error}\n  hint: choose another directory with \
+             --directory"
         ))
     };
     clear_unfinished(&directory).map_err(failed)?;
@@ -90,7 +94,8 @@ fn execute(arguments: &[String]) -> Result<(), Stop> {
         nodes = create(&directory, host, count)?;
     } else if parsed.has("nodes") && nodes.len() != usize::from(count) {
         return Err(Stop::refused(format!(
-            "error: the cluster in {} has {} nodes\n  hint: --directory begins another one",
+            "error: the cluster in {} has {} nodes\n  hint: use --directory to create another \
+             cluster",
             directory.display(),
             nodes.len()
         )));
@@ -99,7 +104,7 @@ fn execute(arguments: &[String]) -> Result<(), Stop> {
     runtime.map_err(failed)?.block_on(serve(nodes))
 }
 
-/// Refuses a cluster of which a node runs.
+/// Fails if any node of the cluster is already running.
 fn refuse_running(directory: &Path, nodes: &[Node]) -> Result<(), Stop> {
     let mut processes = Vec::new();
     for node in nodes {
@@ -110,8 +115,8 @@ fn refuse_running(directory: &Path, nodes: &[Node]) -> Result<(), Stop> {
         return Ok(());
     }
     Err(Stop::refused(format!(
-        "error: the cluster in {} runs already\n  hint: Ctrl-C in its terminal or `kill {}` stops it; --directory begins \
-         another one",
+        "error: the cluster in {} is already running\n  hint: Ctrl-C in its terminal or `kill \
+         {}` stops it; use --directory to create another cluster",
         directory.display(),
         processes.join(" ")
     )))
@@ -120,12 +125,12 @@ fn refuse_running(directory: &Path, nodes: &[Node]) -> Result<(), Stop> {
 /// A node of the cluster.
 struct Node {
     id: u16,
-    /// Its configuration, data and output.
+    /// The directory with the node's configuration, data and log output.
     folder: PathBuf,
 }
 
 impl Node {
-    /// The nodes of a folder, by their ids.
+    /// Returns the existing nodes in `directory`, sorted by ID.
     fn found(directory: &Path) -> io::Result<Vec<Self>> {
         let nodes = (1..=NODES_MAX).map(|id| Self::new(directory, id));
         let is_there = |node: &Self| node.configuration().exists();
@@ -144,21 +149,22 @@ impl Node {
         self.folder.join("server.log")
     }
 
-    /// A value of its configuration.
+    /// Reads a setting from the node's configuration.
     fn setting(&self, key: &str) -> String {
         let text = fs::read_to_string(self.configuration()).unwrap_or_default();
         let value = text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('='));
         value.unwrap_or_default().to_owned()
     }
 
-    /// Address for clients.
+    /// Returns the address of the node's client listener.
     fn address(&self) -> String {
         let listeners = self.setting("listeners");
         let first = listeners.split(',').next().unwrap_or_default();
         first.split_once("://").map_or("", |(_, address)| address).to_owned()
     }
 
-    /// Runs this program in a process group of its own: Ctrl-C is for the whole cluster.
+    /// Builds a command that runs this binary in a separate process group, so that Ctrl-C reaches
+    /// only `ottla dev`, which stops the whole cluster.
     fn process(&self, arguments: &[&str]) -> io::Result<Process> {
         let output = File::options().create(true).append(true).open(self.output())?;
         let mut process = Process::new(std::env::current_exe()?);
@@ -168,7 +174,7 @@ impl Node {
     }
 }
 
-/// Removes the nodes of a cluster whose creation has failed or was killed.
+/// Removes the nodes of a cluster whose creation failed or was killed.
 fn clear_unfinished(directory: &Path) -> io::Result<()> {
     let path = directory.join(UNFINISHED);
     let mut marker = match File::open(&path) {
@@ -189,7 +195,7 @@ fn clear_unfinished(directory: &Path) -> io::Result<()> {
     fs::remove_file(path)
 }
 
-/// Creates a cluster, whole or not at all.
+/// Creates a cluster, and rolls back if that fails.
 fn create(directory: &Path, host: &str, count: u16) -> Result<Vec<Node>, Stop> {
     let failed = |error: io::Error| {
         Stop::refused(format!("error: cannot create {}\n  {error}", directory.display()))
@@ -222,7 +228,7 @@ fn form(directory: &Path, host: &str, count: u16) -> Result<Vec<Node>, Stop> {
     };
     let port = first_free_port(host, FIRST_PORT, 2 * count).ok_or_else(|| {
         Stop::refused(format!(
-            "error: {host} has no free ports\n  hint: stop other servers of this machine"
+            "error: {host} has no free ports\n  hint: stop other servers on this machine"
         ))
     })?;
     let controller = |id: u16| format!("{host}:{}", port + 2 * id - 1);
@@ -251,7 +257,7 @@ fn form(directory: &Path, host: &str, count: u16) -> Result<Vec<Node>, Stop> {
         );
         let part = node.folder.join("server.properties.part");
         fs::write(&part, text).map_err(failed)?;
-        // The file appears last: without it the node does not count.
+        // Rename the file into place last, because its presence marks the node as existing.
         fs::rename(&part, node.configuration()).map_err(failed)?;
         let arguments = [
             "storage",
@@ -275,7 +281,7 @@ fn form(directory: &Path, host: &str, count: u16) -> Result<Vec<Node>, Stop> {
     Ok(nodes)
 }
 
-/// Settings for the servers beside a node.
+/// Returns the listener settings for a node's embedded services.
 fn services(host: &str, node: u16) -> String {
     let setting = |(key, first): (&str, u16)| {
         let port = if node == 1 { first_free_port(host, first, 1) } else { None };
@@ -285,14 +291,14 @@ fn services(host: &str, node: u16) -> String {
     SERVICES.map(setting).concat()
 }
 
-/// The first port of a range in which nobody listens: `first`, or one that lies some hundreds behind it.
+/// Returns the start of a range of `count` free ports, searching upward from `first` in steps of 100.
 fn first_free_port(host: &str, first: u16, count: u16) -> Option<u16> {
     let bases = (first..20_000).step_by(usize::from(PORTS_PER_CLUSTER));
     let is_free = |port: u16| TcpListener::bind((host, port)).is_ok();
     bases.into_iter().find(|base| (*base..base + count).all(is_free))
 }
 
-/// Runs the nodes until a signal comes.
+/// Runs the nodes until a shutdown signal arrives.
 async fn serve(nodes: Vec<Node>) -> Result<(), Stop> {
     let failed = |error: io::Error| Stop::refused(format!("error: cannot start\n  {error}"));
     let mut signals = Signals::listen().map_err(failed)?;
@@ -324,12 +330,12 @@ async fn serve(nodes: Vec<Node>) -> Result<(), Stop> {
 struct Running {
     node: Node,
     process: Child,
-    /// Size of its output before this start.
+    /// The size of the node's log file before this run.
     known: u64,
 }
 
 impl Running {
-    /// Output since this start.
+    /// Returns the node's output from this run.
     fn said(&self) -> String {
         said_since(&self.node.output(), self.known)
     }
@@ -338,7 +344,7 @@ impl Running {
         self.said().contains(SERVES)
     }
 
-    /// Servers beside the node with their addresses, as its greeting has them.
+    /// Extracts the embedded services and their addresses from the startup message.
     fn services(&self) -> Option<String> {
         let said = self.said();
         let listening = said.lines().find_map(|line| line.trim().strip_prefix("listening on "))?;
@@ -352,7 +358,7 @@ impl Running {
     }
 }
 
-/// Waits until every node serves.
+/// Waits until every node is ready.
 async fn started(running: &mut [Running]) -> Result<(), Stop> {
     let begun = Instant::now();
     while !running.iter().all(Running::serves) {
@@ -360,7 +366,7 @@ async fn started(running: &mut [Running]) -> Result<(), Stop> {
         {
             let (id, output) = (ended.id, ended.output());
             return Err(Stop::refused(format!(
-                "error: node {id} ended\n  {}\n  hint: {} has all that it said",
+                "error: node {id} exited\n  {}\n  hint: see {} for its full output",
                 last_line(&output),
                 output.display()
             )));
@@ -375,7 +381,7 @@ async fn started(running: &mut [Running]) -> Result<(), Stop> {
     Ok(())
 }
 
-/// A line for each node, and a first command to try.
+/// Prints a line for each node, and a first command to try.
 fn greet(running: &[Running]) -> Result<(), Stop> {
     for Running { node, process, .. } in running {
         output::line(format_args!(
@@ -397,7 +403,7 @@ fn greet(running: &[Running]) -> Result<(), Stop> {
     ))
 }
 
-/// Says which nodes end while the others go on.
+/// Reports nodes that exit while the others keep running.
 async fn watch(running: &mut [Running]) -> Result<(), Stop> {
     let mut has_ended = vec![false; running.len()];
     loop {
@@ -415,12 +421,12 @@ async fn watch(running: &mut [Running]) -> Result<(), Stop> {
     }
 }
 
-/// Stops all nodes at once, in order each.
+/// Shuts all nodes down cleanly in parallel, and kills them after a timeout.
 async fn stop(running: &mut [Running]) {
     let signal_all = |running: &mut [Running], signal: Signal| {
         for one in running.iter_mut().filter_map(|one| (!one.has_ended()).then_some(&one.process)) {
             if let Some(process) = i32::try_from(one.id()).ok().and_then(Pid::from_raw) {
-                // It may have ended just now.
+                // The process may have just exited.
                 let _ = kill_process(process, signal);
             }
         }
@@ -435,7 +441,7 @@ async fn stop(running: &mut [Running]) {
     }
 }
 
-/// The last line of a file, which says why a process ended.
+/// Returns the last non-empty line of a log file, which explains why a process exited.
 fn last_line(path: &Path) -> String {
     let text = fs::read_to_string(path).unwrap_or_default();
     text.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or_default().trim().to_owned()

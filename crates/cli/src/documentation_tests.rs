@@ -1,5 +1,5 @@
-//! The pages of keys of Kafka Connect, the schema registry and SQL are what their tables say. `cargo xtask docs` writes them
-//! anew.
+//! Checks that the configuration reference pages for Kafka Connect, the schema registry and SQL
+//! match their settings tables. `cargo xtask docs` regenerates the pages.
 
 use std::borrow::Cow;
 
@@ -16,41 +16,38 @@ use crate::connect_worker::plugins;
 #[path = "../../settings/tests/page/mod.rs"]
 mod page;
 
-const CONNECT: &str = "\
-# Configuration of Kafka Connect
+const CONNECT: &str = "# Kafka Connect configuration
 
-Written by `cargo xtask docs` from `crates/connect/src/worker_keys.rs` and the definitions of the connectors; changes
-belong there. The keys have the names of Kafka and of the connectors that these stand for. [connect.md](connect.md) shows
-the few that most files need.
+Written by `cargo xtask docs` from `crates/connect/src/worker_keys.rs` and the connector definitions; make changes
+there. The settings have the same names as in Kafka and in the connectors that they replace. [connect.md](connect.md) covers
+the most common settings.
 
-A worker takes the settings of [Kafka's clients](configuration-clients.md), alone or behind `producer.`, `consumer.` and
-`admin.`; the topics of a group take theirs behind `config.storage.`, `offset.storage.` and `status.storage.`. Converters have settings behind
-`key.converter.`, `value.converter.` and `header.converter.`, the REST interface has its certificates behind
+A worker also accepts [Kafka client settings](configuration-clients.md), either unprefixed or prefixed with `producer.`, `consumer.` or
+`admin.`. Settings for the internal topics use the prefixes `config.storage.`, `offset.storage.` and `status.storage.`. Converter settings use
+`key.converter.`, `value.converter.` and `header.converter.`. TLS settings for the REST API use
 `listeners.https.` and `admin.listeners.https.`.
 ";
 
-const REGISTRY: &str = "\
-# Configuration of the schema registry
+const REGISTRY: &str = "# Schema registry configuration
 
-Written by `cargo xtask docs` from `crates/registry-server/src/keys.rs`; changes belong there. The keys have Confluent's
-names. [registry.md](registry.md) shows the few that most files need.
+Written by `cargo xtask docs` from `crates/registry-server/src/keys.rs`; make changes there. The settings have the same names
+as Confluent's. [registry.md](registry.md) covers the most common settings.
 
-Behind `kafkastore.` the registry takes the settings of [Kafka's clients](configuration-clients.md), such as
-`kafkastore.bootstrap.servers` and `kafkastore.security.protocol`. The certificates of its listeners are `ssl.*`, as for [those of a node](security.md).
+The registry also accepts [Kafka client settings](configuration-clients.md) prefixed with `kafkastore.`, such as
+`kafkastore.bootstrap.servers` and `kafkastore.security.protocol`. Configure TLS for its listeners with `ssl.*`, [as for a node](security.md).
 ";
 
-const SQL: &str = "\
-# Configuration of SQL
+const SQL: &str = "# SQL configuration
 
-Written by `cargo xtask docs` from `crates/sql-server/src/keys.rs`; changes belong there. The keys have ksqlDB's names.
-[sql.md](sql.md) shows the few that most files need.
+Written by `cargo xtask docs` from `crates/sql-server/src/keys.rs`; make changes there. The settings have the same names as ksqlDB's.
+[sql.md](sql.md) covers the most common settings.
 
-The server takes the settings of [Kafka's clients](configuration-clients.md), too, and behind `ksql.streams.` those of
-[Kafka Streams](configuration-streams.md) for its queries.
-The certificates of its listeners are `ssl.*`, as for [those of a node](security.md).
+The server also accepts [Kafka client settings](configuration-clients.md) and, for its queries,
+[Kafka Streams settings](configuration-streams.md) prefixed with `ksql.streams.`.
+Configure TLS for its listeners with `ssl.*`, [as for a node](security.md).
 ";
 
-/// A connector's key as one of a table.
+/// Converts a connector setting to an entry of a settings table.
 fn key(key: ConfigKey) -> Key {
     let text = |text: Cow<'static, str>| -> &'static str { text.into_owned().leak() };
     let kind = if key.is_secret() { Kind::Password } else { key.kind.into() };
@@ -71,21 +68,21 @@ fn section<'k>(title: &str, keys: impl IntoIterator<Item = &'k Key>) -> String {
 
 #[test]
 fn the_pages_of_service_keys_are_current() {
-    let http = || section("HTTP and logins", ottla_http_server::KEYS.iter().chain(confluent::KEYS));
+    let http = || section("HTTP and authentication", ottla_http_server::KEYS.iter().chain(confluent::KEYS));
     page::check(
         "configuration-registry.md",
         &(REGISTRY.to_owned() + &section("Registry", registry::KEYS) + &http()),
     );
     let sql = [
-        section("In the server's file alone", sql::SERVER_KEYS),
-        section("In the file, by SET and by ALTER SYSTEM", sql::QUERY_KEYS),
+        section("Configuration file only", sql::SERVER_KEYS),
+        section("Configuration file, SET or ALTER SYSTEM", sql::QUERY_KEYS),
     ];
     page::check("configuration-sql.md", &(SQL.to_owned() + &sql.concat() + &http()));
     let worker = [
         section("Workers", COMMON_KEYS),
         section("REST", REST_KEYS.iter().chain(ottla_http_server::KEYS)),
-        section("One worker by itself", STANDALONE_KEYS),
-        section("Workers in a group", DISTRIBUTED_KEYS),
+        section("Standalone mode", STANDALONE_KEYS),
+        section("Distributed mode", DISTRIBUTED_KEYS),
     ];
     let connectors = plugins().documented_keys().into_iter();
     let connectors = connectors

@@ -1,4 +1,4 @@
-//! Tests of the binary that `bin/ottla-run` chooses.
+//! Tests which binary `bin/ottla-run` selects.
 
 use std::fs;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::process::{Command, Output};
 
 use tempfile::TempDir;
 
-/// A directory with the launcher and no binary.
+/// Creates a directory with the launcher but no binary.
 fn checkout() -> TempDir {
     let root = tempfile::tempdir().unwrap();
     fs::create_dir(root.path().join("bin")).unwrap();

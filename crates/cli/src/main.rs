@@ -1,21 +1,23 @@
-//! The `ottla` binary: one file or folder a verb.
+//! The `ottla` binary, with one file or directory per subcommand.
 //!
-//! Without a verb it starts a broker with embedded defaults. The launchers in `bin/` name a verb and
-//! pass everything else on. A link with the name of a launcher, such as `kafka-topics`, does the same.
-//! A verb is a `run` that takes its arguments and a row in `verbs.rs`.
+//! Without a subcommand, it starts a broker with built-in defaults. The launchers in `bin/` select
+//! a subcommand and pass on all other arguments. A link named after a launcher, such as
+//! `kafka-topics`, does the same. A subcommand consists of a `run` function that takes its
+//! arguments, and a row in `verbs.rs`.
 //!
 //! # Layout
-//! - `verbs`: the table, `ottla --help`
-//! - `start`, `stop`, `storage`: a node of this machine; `dev`: a cluster on it
-//! - `configuration`: its settings
-//! - `completion`: options and verbs for the shell
-//! - `connect_worker`: a worker of Kafka Connect, `connect_topics`: the topics of its group
-//! - `run_class`: tools by the names of their Java classes
-//! - `zookeeper`: commands that scripts for older Kafkas still call
+//! - `verbs`: the subcommand table and `ottla --help`
+//! - `start`, `stop`, `storage`: managing a local node
+//! - `dev`: a local cluster
+//! - `configuration`: loading a node's settings
+//! - `completion`: shell completion
+//! - `connect_worker`, `connect_topics`: a Kafka Connect worker and its internal topics
+//! - `run_class`: running tools by their Java class names
+//! - `zookeeper`: commands that scripts for older Kafka versions still call
 //! - `platform`: the server commands on Unix, and their replacement on Windows
 //! - `wsl`: how to run the server commands on Windows
 //!
-//! All other verbs are those of `ottla-tools` and `ottla-console-tools`.
+//! All other subcommands come from `ottla-tools` and `ottla-console-tools`.
 
 use std::process::ExitCode;
 

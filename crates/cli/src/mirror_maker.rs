@@ -1,7 +1,7 @@
 //! `ottla connect-mirror-maker`: replicates topics and groups between clusters.
 //!
-//! Each direction has a worker of Kafka Connect on its target cluster, with the connectors of MirrorMaker 2. Several
-//! processes with the same file share the work.
+//! Each replication flow runs the MirrorMaker 2 connectors in a Kafka Connect worker attached to
+//! its target cluster. Processes that use the same configuration file share the work.
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -18,14 +18,13 @@ use tokio::sync::watch;
 use crate::connect_worker::{WorkerLevels, early_end, plugins, read_properties, serve};
 use crate::start::signals::Signals;
 
-const USAGE: &str = "\
-Replicates topics, their configurations and the offsets of groups between clusters.
+const USAGE: &str = "Replicates topics, their configurations and consumer group offsets between clusters.
 
 Usage: ottla connect-mirror-maker MM2.properties [--clusters CLUSTER...]
 
-  MM2.properties        Clusters and what is replicated between them, as Apache Kafka's connect-mirror-maker.sh takes
-                        them; config/connect-mirror-maker.properties is an example.
-  --clusters CLUSTER... Replicate to these clusters only. Give those that are near.";
+  MM2.properties        The clusters and replication flows, as for Apache Kafka's connect-mirror-maker.sh.
+                        See config/connect-mirror-maker.properties for an example.
+  --clusters CLUSTER... Replicate only to these clusters. List the clusters that are close to this process.";
 
 /// Exit codes of Apache's MirrorMaker.
 const INVALID: u8 = 2;
@@ -33,7 +32,7 @@ const NOT_STARTED: u8 = 3;
 
 const CLUSTERS: &str = "--clusters";
 
-/// Runs until it is stopped.
+/// Runs MirrorMaker until it is stopped.
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
     if let Some(stop) = early_end(arguments, USAGE, &[CLUSTERS]) {
         return end(Err(stop));
@@ -44,16 +43,16 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
     }
 }
 
-/// The file, and the target clusters.
+/// Returns the configuration file and the target clusters.
 fn read_arguments(arguments: &[String]) -> Result<(&str, &[String]), String> {
     let (file, clusters) = match arguments {
         [file] if file != CLUSTERS => (file, &[][..]),
         [file, option, clusters @ ..] if option == CLUSTERS => (file, clusters),
-        // In front, the last word is the file.
+        // If `--clusters` comes first, the last argument is the file.
         [option, clusters @ .., file] if option == CLUSTERS => (file, clusters),
-        [] => return Err("no MM2.properties".to_owned()),
+        [] => return Err("no MM2.properties given".to_owned()),
         [_, unknown, ..] => return Err(format!("unrecognized arguments: {unknown}")),
-        [_] => return Err("no MM2.properties".to_owned()),
+        [_] => return Err("no MM2.properties given".to_owned()),
     };
     if arguments.len() > 1 && clusters.is_empty() {
         return Err(format!("{CLUSTERS} needs the alias of a cluster"));
@@ -94,7 +93,7 @@ async fn replicate(file: &str, targets: &[String], levels: WorkerLevels) -> Resu
     let server = match InternalServer::start(&plan.server).await {
         Ok(server) => server,
         Err(error) => {
-            tracing::error!("the internal REST server does not start: {error}");
+            tracing::error!("the internal REST server failed to start: {error}");
             return Ok(NOT_STARTED);
         }
     };
@@ -120,7 +119,7 @@ async fn replicate(file: &str, targets: &[String], levels: WorkerLevels) -> Resu
         match started.map_err(anyhow::Error::from).flatten() {
             Ok(worker) => workers.extend(worker),
             Err(error) => {
-                tracing::error!("{name} does not start: {error:#}");
+                tracing::error!("{name} failed to start: {error:#}");
                 is_started = false;
             }
         }
@@ -137,25 +136,25 @@ async fn replicate(file: &str, targets: &[String], levels: WorkerLevels) -> Resu
     Ok(if is_started { 0 } else { NOT_STARTED })
 }
 
-/// Starts the worker of one direction, and gives it its connectors. It returns early when all of them are `stopping`,
-/// with the worker if that has started.
+/// Starts the worker for one flow and creates its connectors. Returns early once `stopping` is set,
+/// with the worker if it has already started.
 async fn start(
     flow: Flow,
     namespace: Namespace,
     levels: SharedLevels,
     mut stopping: watch::Receiver<bool>,
 ) -> Result<Option<Worker>> {
-    // Who gives the file of the flows has the files of logins, too.
+    // Anyone who supplies the MirrorMaker configuration also has access to the credential files.
     let plugins = plugins().with_trusted_logins();
     let starting = Worker::start_in(namespace, &flow.worker, plugins, Box::new(levels));
     let Some(worker) = unless(&mut stopping, starting).await.transpose()? else { return Ok(None) };
     for connector in flow.connectors {
         let name = connector.get("name").cloned().unwrap_or_default();
-        // As in Kafka, the others go on.
+        // As in Kafka, a rejected connector does not stop the others.
         match unless(&mut stopping, worker.create(connector_file(connector)?)).await {
             Some(Ok(())) => {}
             Some(Err(error)) => {
-                tracing::error!("{name} of {}->{} refused: {error}", flow.source, flow.target);
+                tracing::error!("{name} of {}->{} was rejected: {error}", flow.source, flow.target);
             }
             None => break,
         }
@@ -163,7 +162,7 @@ async fn start(
     Ok(Some(worker))
 }
 
-/// The outcome of a part of a start; `None` if all are stopping first.
+/// Runs a startup step, or returns `None` if shutdown begins first.
 async fn unless<T>(
     stopping: &mut watch::Receiver<bool>,
     part: impl Future<Output = T>,

@@ -1,5 +1,5 @@
-//! `ottla run-class CLASS [OPTION]...`, the counterpart of `kafka-run-class.sh`. Old instructions run tools by the
-//! names of their Java classes, such as `kafka.tools.GetOffsetShell`.
+//! `ottla run-class CLASS [OPTION]...`, the equivalent of `kafka-run-class.sh`. Older guides run
+//! tools by their Java class names, such as `kafka.tools.GetOffsetShell`.
 
 use std::process::ExitCode;
 
@@ -7,7 +7,8 @@ use ottla_command_line::options::{Stop, end};
 
 use crate::verbs;
 
-/// Classes, without the packages that they have moved between, and their verbs.
+/// Class names and their subcommands. Packages are omitted, because the classes have moved between
+/// them.
 const CLASSES: [(&str, &str); 34] = [
     ("AclCommand", "acls"),
     ("BrokerApiVersionsCommand", "broker-api-versions"),
@@ -45,7 +46,7 @@ const CLASSES: [(&str, &str); 34] = [
     ("PreferredReplicaLeaderElectionCommand", "leader-election"),
 ];
 
-/// Runs the verb of a class.
+/// Runs the subcommand that corresponds to a class.
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
     let Some((class, rest)) = arguments.split_first() else {
         return end(Err(Stop::refused("usage: ottla run-class CLASS [OPTION]...")));
@@ -53,13 +54,14 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
     if matches!(class.as_str(), "-h" | "--help") {
         let classes: String =
             CLASSES.iter().map(|(class, verb)| format!("  {class:<39}{verb}\n")).collect();
-        let usage = "usage: ottla run-class CLASS [OPTION]...\n\nClasses, with or without their package, and verbs:\n";
+        let usage = "usage: ottla run-class CLASS [OPTION]...\n\n\
+             Classes (the package is optional) and their subcommands:\n";
         return end(Err(Stop::printed(format!("{usage}{classes}"))));
     }
     match verb(class).and_then(verbs::find) {
         Some(verb) => (verb.run)(rest),
         None => end(Err(Stop::refused(format_args!(
-            "error: no tool for the class {class}\n  hint: `ottla --help` lists the verbs"
+            "error: no tool for the class {class}\n  hint: `ottla --help` lists the subcommands"
         )))),
     }
 }

@@ -1,7 +1,7 @@
 //! `ottla start [server.properties] [--override key=value]... [-daemon]`: runs a node.
 //!
-//! Takes what `kafka-server-start.sh` takes. Without a file the embedded defaults hold: one broker
-//! on localhost:9092 with its data under `./ottla-data`.
+//! Accepts the same arguments as `kafka-server-start.sh`. Without a file, the built-in defaults
+//! apply: a single broker on localhost:9092 with its data under `./ottla-data`.
 
 mod beside;
 pub(crate) mod console;
@@ -34,19 +34,18 @@ use self::parts::{Parts, PartsRuntime};
 use self::signals::{BACKGROUND, Signals};
 use crate::configuration::{self, ConfigurationError};
 
-const USAGE: &str = "\
-Starts an Ottla node.
+const USAGE: &str = "Starts an Ottla node.
 
 Usage: ottla start [server.properties] [--override KEY=VALUE]... [-daemon]
 
-  server.properties     A Kafka server configuration, of ZooKeeper or KRaft days.
-                        Without one: a broker on localhost:9092, data under ./ottla-data.
-  --override KEY=VALUE  Sets a key, whatever the file says. May be repeated.
+  server.properties     A Kafka server configuration, written for ZooKeeper or KRaft.
+                        Default: a broker on localhost:9092, data under ./ottla-data.
+  --override KEY=VALUE  Overrides a setting in the file. May be repeated.
   -daemon               Runs in the background; the log goes to logs/server.log.
 
 Example: ottla start --override listeners=PLAINTEXT://localhost:19092 --override log.dirs=/tmp/other";
 
-/// Options of the command line, for suggestions and completion.
+/// The command-line options, for suggestions and completion.
 pub(crate) const OPTIONS: [&str; 3] = ["--override", "-daemon", "--help"];
 
 /// Defaults of a node that is started without a file.
@@ -56,15 +55,16 @@ const EMBEDDED: [(&str, &str); 3] = [
     ("group.initial.rebalance.delay.ms", "0"),
 ];
 
-/// Addresses at which such a node serves schemas, SQL and the console. A node with other listeners is not the only one, so
-/// it serves none of them unless it is configured.
+/// The schema registry, SQL and console addresses of a node that is started without a file. A node
+/// with custom listeners is probably not the only one on the machine, so it runs these services
+/// only if they are configured.
 const EMBEDDED_PARTS: [(&str, &str); 3] = [
     (registry::LISTENER, "localhost:8081"),
     (sql::LISTENER, "localhost:8088"),
     (console::LISTENER, console::USUAL_ADDRESS),
 ];
 
-/// Time for the last tasks of a runtime after the node has stopped.
+/// How long a runtime's remaining tasks may take after the node has stopped.
 const TASKS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Parsed command line of `ottla start`.
@@ -76,7 +76,7 @@ pub(crate) struct Options {
     help: bool,
 }
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
     let options = match options(arguments) {
         Ok(options) => options,
@@ -127,7 +127,7 @@ pub(crate) fn options(arguments: &[String]) -> Result<Options> {
                     bail!("unknown option {other}{}", meant.unwrap_or_default())
                 }
                 None if options.file.is_some() => {
-                    bail!("one configuration file is enough: {other}")
+                    bail!("only one configuration file is allowed: {other}")
                 }
                 None => {
                     options.file = Some(other.to_owned());
@@ -149,7 +149,8 @@ pub(crate) fn configuration(options: &Options) -> Result<(ServerConfig, Vec<Noti
     let (mut config, notices) =
         configuration::read(file, &options.overrides).map_err(|error| match error {
             ConfigurationError::File(error) => anyhow::anyhow!(
-                "{error}\n  hint: name a readable file, or none for a broker with defaults on localhost:9092"
+                "{error}\n  hint: specify a readable file, or omit it to start a broker with \
+                 defaults on localhost:9092"
             ),
             ConfigurationError::Invalid(mistakes) => anyhow::anyhow!(
                 "invalid configuration\n  {}\n  hint: correct these values in the file or after \
@@ -223,7 +224,8 @@ fn serve(options: &Options, environment: Environment, output: &Output) -> Result
     outcome
 }
 
-/// The startup message: addresses, data directories, the kind of build and a first command to try.
+/// Returns the startup message: addresses, data directories, the build profile and a first command
+/// to try.
 fn greeting(node: &Node, parts: &Parts, took: Duration) -> String {
     let directories: Vec<String> =
         node.directories.iter().map(|path| path.display().to_string()).collect();
@@ -259,7 +261,8 @@ fn greeting(node: &Node, parts: &Parts, took: Duration) -> String {
     )
 }
 
-/// This program as a person types it here: `ottla` if the shell finds it by that name, else its path.
+/// Returns the command that runs this binary: `ottla` if `PATH` resolves to it, and its path
+/// otherwise.
 pub(crate) fn program() -> String {
     let Ok(own) = std::env::current_exe().and_then(|path| path.canonicalize()) else {
         return "ottla".to_owned();

@@ -1,9 +1,11 @@
-//! `ottla stop [--process-role=ROLE | --node-id=ID]`, the counterpart of `kafka-server-stop.sh`.
+//! `ottla stop [--process-role=ROLE | --node-id=ID]`, the equivalent of `kafka-server-stop.sh`.
 //!
-//! Finds the running nodes of this user and sends each SIGTERM, or the signal in `SIGNAL`. A node is
-//! recognized by its command line; role and id come from the configuration that it names.
+//! Finds the current user's running nodes and sends each SIGTERM, or the signal in `SIGNAL`. A node
+//! is recognized by its command line, and its role and ID are read from the configuration file
+//! given there.
 //!
-//! `ottla stop` waits until the nodes have exited. `kafka-server-stop.sh` returns at once, as Apache's script does.
+//! `ottla stop` waits until the nodes have exited. `kafka-server-stop.sh` returns immediately, like
+//! the Apache script.
 
 mod processes;
 
@@ -20,12 +22,13 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::{configuration, start, verbs};
 
-/// Longest wait for the nodes. A controlled shutdown gives up after five minutes, and then the logs are flushed.
+/// How long to wait for the nodes to exit. A controlled shutdown gives up after five minutes, and
+/// then the logs are flushed.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
     end(execute(arguments))
 }
@@ -34,11 +37,11 @@ fn command() -> Command {
     Command::new("kafka-server-stop")
         .description("Stops the nodes that run on this machine.")
         .argument(
-            Argument::new(&["--process-role"], "Only nodes of this role: broker or controller.")
+            Argument::new(&["--process-role"], "Stop only nodes with this role: broker or controller.")
                 .placeholder("ROLE"),
         )
         .argument(
-            Argument::new(&["--node-id"], "Only the node of this id.")
+            Argument::new(&["--node-id"], "Stop only the node with this ID.")
                 .placeholder("ID")
                 .number::<i32>("Integer"),
         )
@@ -62,7 +65,7 @@ fn execute(arguments: &[String]) -> Result<(), Stop> {
     let is_apache = Mode::current() == Mode::Apache;
     if wanted.is_empty() && !is_apache {
         let such = if nodes.is_empty() { "" } else { "such " };
-        return Err(Stop::refused(format!("error: no {such}node of this user runs here")));
+        return Err(Stop::refused(format!("error: no {such}node is running on this machine for the current user")));
     }
     if wanted.is_empty() {
         output::line("No kafka server to stop")?;
@@ -88,8 +91,8 @@ fn wait_for_exit(nodes: &[&RunningNode]) -> Result<(), Stop> {
         while !processes::has_exited(node.process)? {
             if Instant::now() >= deadline {
                 return Err(Stop::refused(format!(
-                    "error: process {} is still running after {} minutes\n  \
-                     hint: its log says what it waits for; SIGNAL=KILL ottla stop ends it at once",
+                    "error: process {} is still running after {} minutes\n  hint: its log \
+                     shows what it is waiting for; SIGNAL=KILL ottla stop kills it immediately",
                     node.process.as_raw_nonzero(),
                     EXIT_TIMEOUT.as_secs() / 60
                 )));
@@ -100,7 +103,7 @@ fn wait_for_exit(nodes: &[&RunningNode]) -> Result<(), Stop> {
     Ok(())
 }
 
-/// Ids of the processes of this user that run a node with this configuration file.
+/// Returns the IDs of the current user's processes that run a node with this configuration file.
 pub(crate) fn processes_of(file: &Path) -> Result<Vec<i32>, Stop> {
     let Ok(file) = file.canonicalize() else { return Ok(Vec::new()) };
     let has_file = |node: &RunningNode| {
@@ -111,7 +114,7 @@ pub(crate) fn processes_of(file: &Path) -> Result<Vec<i32>, Stop> {
     Ok(nodes.map(|node| node.process.as_raw_nonzero().get()).collect())
 }
 
-/// The signal in the variable `SIGNAL`, which Kafka's script reads too.
+/// Returns the signal in the `SIGNAL` environment variable, which Kafka's script also reads.
 fn signal() -> Result<Signal, Stop> {
     match std::env::var("SIGNAL").as_deref() {
         Err(_) | Ok("" | "TERM" | "SIGTERM") => Ok(Signal::TERM),
@@ -130,12 +133,12 @@ struct RunningNode {
 }
 
 impl RunningNode {
-    /// Applies a condition to its configuration.
+    /// Returns true if the node's configuration satisfies `condition`.
     fn matches(&self, condition: impl Fn(&ServerConfig) -> bool) -> bool {
         self.configuration().is_some_and(|config| condition(&config))
     }
 
-    /// Its id, process and folder, for a person.
+    /// Describes the node by its ID, process ID and working directory.
     fn description(&self) -> String {
         let id = self.configuration().and_then(|config| node_id(&config).ok());
         let node = id.map_or_else(|| "a node".to_owned(), |id| format!("node {id}"));
@@ -146,7 +149,7 @@ impl RunningNode {
         )
     }
 
-    /// The configuration that its command line names.
+    /// Loads the configuration given on the node's command line.
     fn configuration(&self) -> Option<ServerConfig> {
         let options = start::options(&self.arguments).ok()?;
         let file = options.file.map(|file| self.folder.join(file));
@@ -154,7 +157,7 @@ impl RunningNode {
     }
 }
 
-/// Nodes of this user.
+/// Returns the current user's running nodes.
 fn running() -> Result<Vec<RunningNode>, Stop> {
     let nodes = processes::list()?.into_iter().filter_map(|process| {
         let arguments = node_arguments(&mut process.command_line.into_iter())?;
@@ -163,7 +166,7 @@ fn running() -> Result<Vec<RunningNode>, Stop> {
     Ok(nodes.collect())
 }
 
-/// The arguments of `start`, if this is the command line of a node.
+/// Returns the arguments of `start`, if this is the command line of a node.
 fn node_arguments(words: &mut impl Iterator<Item = String>) -> Option<Vec<String>> {
     let program = words.next()?;
     let program = Path::new(&program).file_name()?.to_str()?;

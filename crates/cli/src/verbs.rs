@@ -1,4 +1,4 @@
-//! The table of verbs, and `ottla --help`.
+//! The table of subcommands, and `ottla --help`.
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -18,10 +18,11 @@ use ottla_tools::{
 
 use crate::{completion, platform, run_class};
 
-/// `apache` has all tools behave as Apache's do; the launchers in `bin` set it. `ottla` is the opposite.
+/// The environment variable that selects the mode. `apache`, which the launchers in `bin` set,
+/// makes all tools behave like the Apache tools; `ottla` selects Ottla's behavior.
 const MODE: &str = "OTTLA_TOOLS";
 
-/// A subcommand of `ottla`. The help shows `about` behind its name.
+/// A subcommand of `ottla`. The help shows `about` next to its name.
 pub(crate) struct Verb {
     pub(crate) name: &'static str,
     about: &'static str,
@@ -34,7 +35,7 @@ const fn verb(name: &'static str, about: &'static str, run: fn(&[String]) -> Exi
 
 /// The parts of `ottla --help` that depend on the operating system.
 pub(crate) struct PlatformHelp {
-    /// The description of `ottla` without a verb.
+    /// The description of `ottla` without a subcommand.
     pub(crate) without_verb: &'static str,
     /// Text that follows the heading of the server commands.
     pub(crate) servers_note: &'static str,
@@ -45,7 +46,7 @@ pub(crate) struct PlatformHelp {
 /// Heading of the commands that run or manage a server on this machine.
 const SERVERS: &str = "Run a node";
 
-/// All verbs, in the groups that the help shows.
+/// All subcommands, grouped as in the help.
 const GROUPS: &[(&str, &[Verb])] = &[
     (
         SERVERS,
@@ -56,10 +57,10 @@ const GROUPS: &[(&str, &[Verb])] = &[
             verb("storage", "format, inspect and restore log directories", platform::storage),
             verb("console", "serve the web console for any Kafka cluster", platform::console),
             verb("registry", "run a schema registry for a cluster", platform::registry),
-            verb("sql-server", "run streams and tables in SQL for a cluster", platform::sql_server),
+            verb("sql-server", "run a SQL server for streams and tables", platform::sql_server),
             verb(
                 "connect-standalone",
-                "run connectors of Kafka Connect in one process",
+                "run Kafka Connect connectors in one process",
                 platform::connect_standalone,
             ),
             verb(
@@ -69,7 +70,7 @@ const GROUPS: &[(&str, &[Verb])] = &[
             ),
             verb(
                 "connect-internal-topics",
-                "create the topics of such a group",
+                "create Kafka Connect's internal topics",
                 platform::connect_internal_topics,
             ),
             verb(
@@ -88,7 +89,7 @@ const GROUPS: &[(&str, &[Verb])] = &[
     (
         "Write and read records",
         &[
-            verb("tail", "print a topic's records as they come, decoded and filtered", tail::run),
+            verb("tail", "print a topic's records as they arrive, decoded and filtered", tail::run),
             verb(
                 "console-producer",
                 "send each line of standard input to a topic",
@@ -138,28 +139,28 @@ const GROUPS: &[(&str, &[Verb])] = &[
     ),
     (
         "Query streams and tables",
-        &[verb("sql", "open a prompt for SQL, or run statements", ottla_sql_prompt::run)],
+        &[verb("sql", "open a SQL prompt, or run statements", ottla_sql_prompt::run)],
     ),
     (
         "Manage a cluster",
         &[
-            verb("status", "tell what needs a person, on one screen", ottla_tools::status::run),
+            verb("status", "show what needs attention, on one screen", ottla_tools::status::run),
             verb("topics", "create, list, describe, alter and delete topics", topics::run),
             verb("configs", "show and change configuration while a cluster runs", configs::run),
-            verb("acls", "allow and deny what users do, list who may do what", acls::run),
+            verb("acls", "add, remove and list ACLs", acls::run),
             verb(
                 "delegation-tokens",
-                "create, renew and expire credentials for a while",
+                "create, renew and expire short-lived credentials",
                 delegation_tokens::run,
             ),
             verb("get-offsets", "print offsets of partitions", get_offsets::run),
             verb("delete-records", "delete records before an offset", delete_records::run),
             verb(
                 "cluster",
-                "print the cluster's id and brokers, drain or forget one",
+                "print the cluster ID and brokers, drain or unregister a broker",
                 cluster::run,
             ),
-            verb("features", "show and move the feature levels of a cluster", features::run),
+            verb("features", "show and change the feature levels of a cluster", features::run),
             verb("log-dirs", "print the sizes of replicas by log directory", log_dirs::run),
             verb(
                 "reassign-partitions",
@@ -171,11 +172,11 @@ const GROUPS: &[(&str, &[Verb])] = &[
                 "check that replicas hold the same records",
                 replica_verification::run,
             ),
-            verb("leader-election", "elect preferred or out-of-sync leaders", leader_election::run),
+            verb("leader-election", "trigger preferred or unclean leader elections", leader_election::run),
             verb("metadata-quorum", "show the controllers and their lag", metadata_quorum::run),
             verb(
                 "broker-api-versions",
-                "print the request versions of each broker",
+                "print the API versions of each broker",
                 broker_api_versions::run,
             ),
         ],
@@ -190,7 +191,7 @@ const GROUPS: &[(&str, &[Verb])] = &[
             ),
             verb(
                 "streams-groups",
-                "list and describe groups of Kafka Streams, reset and delete offsets",
+                "list and describe streams groups, reset and delete offsets",
                 streams_groups::run,
             ),
             verb("client-metrics", "choose the metrics that clients push", client_metrics::run),
@@ -207,7 +208,7 @@ const GROUPS: &[(&str, &[Verb])] = &[
             ),
             verb(
                 "streams-application-reset",
-                "have an application of Kafka Streams begin anew",
+                "reset a Kafka Streams application to reprocess its input",
                 streams_application_reset::run,
             ),
         ],
@@ -221,7 +222,7 @@ const GROUPS: &[(&str, &[Verb])] = &[
         &[
             verb(
                 "completion",
-                "print a script for completion in bash, zsh or fish",
+                "print a completion script for bash, zsh or fish",
                 completion::run,
             ),
             verb("run-class", "run a tool by the name of its Java class", run_class::run),
@@ -229,7 +230,7 @@ const GROUPS: &[(&str, &[Verb])] = &[
     ),
 ];
 
-/// The console's tools for records with schemas, which the help names in one line.
+/// The console tools for records with schemas, which the help summarizes in one line.
 const SCHEMA_TOOLS: [Verb; 6] = [
     verb("avro-console-producer", "", schema_formats::avro_producer),
     verb("avro-console-consumer", "", schema_formats::avro_consumer),
@@ -239,7 +240,7 @@ const SCHEMA_TOOLS: [Verb; 6] = [
     verb("protobuf-console-consumer", "", schema_formats::protobuf_consumer),
 ];
 
-/// Runs the verb that the program's name or the first argument names.
+/// Runs the subcommand selected by the program name or the first argument.
 pub(crate) fn run(program: &str, arguments: &[String]) -> ExitCode {
     if let Some((completion::QUERY, words)) =
         arguments.split_first().map(|(name, words)| (name.as_str(), words))
@@ -282,32 +283,34 @@ fn run_verb(name: &str, arguments: &[String]) -> ExitCode {
     }
     if name.starts_with('-') {
         let err = format!(
-            "error: {name} needs a verb before it\n  hint: `ottla --help` lists the verbs\n"
+            "error: {name} needs a subcommand before it\n  hint: `ottla --help` lists the \
+             subcommands\n"
         );
         return end(Err(Stop { out: String::new(), err, code: 2 }));
     }
     let suggestion = nearest(name).map(|verb| format!(", did you mean {verb}?"));
     let err = format!(
-        "error: unknown verb {name}{}\n  hint: `ottla --help` lists the verbs\n",
+        "error: unknown subcommand {name}{}\n  hint: `ottla --help` lists the subcommands\n",
         suggestion.unwrap_or_default()
     );
     end(Err(Stop { out: String::new(), err, code: 2 }))
 }
 
-/// Names of all verbs, in the order of the help.
+/// Returns the names of all subcommands, in the order of the help.
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {
     GROUPS.iter().flat_map(|(_, verbs)| verbs.iter()).map(|verb| verb.name)
 }
 
-/// The verb of this name.
+/// Looks up a subcommand by name.
 pub(crate) fn find(name: &str) -> Option<&'static Verb> {
     let listed = GROUPS.iter().flat_map(|(_, verbs)| verbs.iter());
     listed.chain(&SCHEMA_TOOLS).find(|verb| verb.name == name)
 }
 
-/// The verb that one of Apache's scripts runs, such as `kafka-topics.sh`. Packages leave out the ending.
+/// Returns the subcommand for an Apache script name such as `kafka-topics.sh`. Packaged
+/// distributions omit the extension.
 pub(crate) fn of_script(name: &str) -> Option<&'static Verb> {
-    // Windows passes the name of a program as it was typed, in any case.
+    // Windows passes the program name as it was typed, in uppercase or lowercase.
     let name = name.to_ascii_lowercase();
     let name = name.trim_end_matches(".sh").trim_end_matches(".bat").trim_end_matches(".exe");
     match name {
@@ -326,8 +329,8 @@ pub(crate) fn of_script(name: &str) -> Option<&'static Verb> {
     }
 }
 
-/// The verb meant by the name of a script, the beginning of a verb or a misspelt one. Never `stop` on a guess: it ends
-/// every node of the user.
+/// Suggests a subcommand for a script name, a prefix or a misspelling. `stop` is never guessed,
+/// because it stops all of the user's nodes.
 fn nearest(name: &str) -> Option<&'static str> {
     let of_console = format!("console-{name}");
     let of_console = names().find(|verb| name.len() > 3 && verb.starts_with(&of_console));
@@ -339,9 +342,8 @@ fn help(platform: &PlatformHelp) -> String {
     let PlatformHelp { without_verb, servers_note, start_example } = platform;
     let mut text = format!(
         "Ottla is Kafka in one binary: broker, controller and the classic tools.\n\n\
-         Usage: ottla                      {without_verb}\n       \
-         ottla VERB [OPTION]...     run one of the commands below\n       \
-         ottla VERB --help          show its options\n",
+         Usage: ottla                      {without_verb}\n       ottla COMMAND [OPTION]...  \
+         run one of the commands below\n       ottla COMMAND --help       show its options\n",
     );
     for (group, verbs) in GROUPS {
         let note = if *group == SERVERS { servers_note } else { "" };
@@ -351,13 +353,14 @@ fn help(platform: &PlatformHelp) -> String {
         }
     }
     text.push_str(&format!(
-        "\nTools take the options of Apache Kafka's scripts: bin/kafka-topics.sh is `ottla topics`.\n\
-         Without --bootstrap-server they ask the broker at localhost:9092.\n\
-         Records with schemas: avro-console-producer and -consumer, and the same with json-schema- and protobuf-.\n\
-         \nTry\n  \
-         {start_example}\n  \
-         ottla topics --create --topic first\n  \
-         ottla topics --describe --topic first\n",
+        "\n\
+         Tools take the options of Apache Kafka's scripts: bin/kafka-topics.sh is `ottla \
+         topics`.\n\
+         Without --bootstrap-server they connect to localhost:9092.\n\
+         Records with schemas: avro-console-producer and -consumer, and the same with \
+         json-schema- and protobuf-.\n\n\
+         Try\n  {start_example}\n  ottla topics --create --topic first\n  ottla topics \
+         --describe --topic first\n",
     ));
     text
 }

@@ -1,5 +1,6 @@
-//! Explains the server commands on Windows. A node renames directories whose files are open, which Windows refuses, so
-//! the servers run in the Windows Subsystem for Linux (WSL 2).
+//! Explains how to run the server commands on Windows. A node renames directories that contain open
+//! files, which Windows does not allow, so the servers run in the Windows Subsystem for Linux (WSL
+//! 2).
 
 use std::process::ExitCode;
 

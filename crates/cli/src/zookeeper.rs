@@ -1,7 +1,9 @@
-//! `ottla zookeeper-start` and `ottla zookeeper-stop`: for tutorials and scripts of older Kafkas.
+//! `ottla zookeeper-start` and `ottla zookeeper-stop`: stand-ins for tutorials and scripts written
+//! for older Kafka versions.
 //!
-//! There is no ZooKeeper: the node keeps the cluster's metadata itself. The first stays in the
-//! foreground like a server, so that a script that starts, waits for and stops it goes on working.
+//! There is no ZooKeeper, because the node stores the cluster metadata itself. `zookeeper-start`
+//! stays in the foreground like a server, so that scripts that start it, wait for it and stop it
+//! keep working.
 
 use std::process::ExitCode;
 
@@ -10,12 +12,12 @@ use ottla_command_line::options::{Stop, end};
 use ottla_command_line::output;
 use tokio::signal::unix::{SignalKind, signal};
 
-const EXPLANATION: &str = "\
-ZooKeeper is not needed: a node keeps the cluster's metadata in its own quorum (KRaft).
+const EXPLANATION: &str = "ZooKeeper is not needed: a node keeps the cluster's metadata in its own quorum (KRaft).
   start a node   ottla start [server.properties]
-  old options    --zookeeper host:2181 asks the broker at host:9092";
+  old options    --zookeeper host:2181 connects to the broker at host:9092";
 
-/// Runs `zookeeper-start`: explains, and waits for a signal unless `-daemon` or `--help` is given.
+/// Runs `zookeeper-start`: prints an explanation, and waits for a signal unless `-daemon` or
+/// `--help` is given.
 pub(crate) fn start(arguments: &[String]) -> ExitCode {
     end(explain_and_wait(arguments))
 }

@@ -1,4 +1,5 @@
-//! Clients for `--bootstrap-server` and `--command-config`, and their errors as Apache's tools print them.
+//! Creates clients from `--bootstrap-server` and `--command-config`, and formats their errors as
+//! the Apache tools do.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -21,19 +22,19 @@ const CONTROLLERS: &str = "bootstrap.controllers";
 /// Client properties by name.
 pub type Properties = BTreeMap<String, String>;
 
-/// Client settings of the file that `--command-config` names, if it is given.
+/// Reads the client settings from the `--command-config` file, if there is one.
 pub fn command_config(path: Option<&str>) -> Result<Properties, Stop> {
     path.map_or_else(|| Ok(Properties::new()), properties_file)
 }
 
 /// Reads a `.properties` file of client settings.
 pub fn properties_file(path: &str) -> Result<Properties, Stop> {
-    // The message of Java's exception is the path alone.
+    // The message of the Java exception is just the path.
     let entries = files::properties(path).map_err(|error| Stop::refused(error.message(path)))?;
     Ok(entries.into_iter().map(|entry| (entry.key, entry.value)).collect())
 }
 
-/// Has a client begin with these brokers, or with controllers, whatever `properties` say.
+/// Sets the bootstrap brokers or controllers, overriding any that are in `properties`.
 pub fn name_servers(properties: &mut Properties, brokers: Option<&str>, controllers: Option<&str>) {
     let (own, other, servers) = match controllers {
         Some(controllers) => (CONTROLLERS, BROKERS, Some(controllers)),
@@ -45,15 +46,15 @@ pub fn name_servers(properties: &mut Properties, brokers: Option<&str>, controll
     }
 }
 
-/// An admin client for `bootstrap_servers`, with the settings of `properties`. Unknown settings
-/// are named on standard error. Must be called inside [`block_on`].
+/// Creates an admin client for `bootstrap_servers` with the settings in `properties`. Warns about
+/// unknown settings on standard error. Must be called inside [`block_on`].
 pub fn admin(bootstrap_servers: Option<&str>, properties: Properties) -> Result<Admin, Stop> {
     let cluster = cluster(bootstrap_servers, properties)?;
     local_broker::wait_until_it_listens(cluster.config().bootstrap())?;
     Ok(Admin::new(cluster))
 }
 
-/// As [`admin`], for a tool that tells by itself when no broker listens.
+/// Connects like [`admin`], for tools that report an unreachable broker themselves.
 pub fn cluster(
     bootstrap_servers: Option<&str>,
     mut properties: Properties,
@@ -71,8 +72,8 @@ pub fn cluster(
     })
 }
 
-/// The refusal of settings. Java's client checks single values first; what they name comes out as the cause of a failure
-/// to make the client.
+/// Reports an invalid client configuration. The Java client validates individual values first; any
+/// later error appears as the cause of a failure to create the client.
 fn unusable(error: ConfigError) -> Stop {
     match error {
         ConfigError::Conflict { detail }
@@ -91,15 +92,16 @@ pub fn block_on<T>(work: impl Future<Output = Result<T, Stop>>) -> Result<T, Sto
         .build()
         .map_err(|error| Stop::refused(format!("cannot start: {error}")))?;
     output::log_to_stderr();
-    // Without its type, so that the runtime's code is compiled once for each result and not for each tool.
+    // Erase the future's type, so that the runtime code is compiled once per result type rather
+    // than once per tool.
     let work: Pin<&mut dyn Future<Output = Result<T, Stop>>> = pin!(work);
     let outcome = runtime.block_on(work);
-    // Does not wait for a name that is being resolved.
+    // Do not wait for pending DNS lookups.
     runtime.shutdown_background();
     outcome
 }
 
-/// The error's message, as Java's `getMessage()` returns it.
+/// Returns the error message as Java's `getMessage()` would.
 pub fn message(error: &Error) -> String {
     match error {
         Error::Timeout { operation, last: Some(last), .. }
@@ -112,8 +114,8 @@ pub fn message(error: &Error) -> String {
     }
 }
 
-/// Class and message, as Java's `toString()` returns them. The cause of a failed handshake follows in a line of its own,
-/// as in Java's stack traces.
+/// Returns the exception class and message as Java's `toString()` would. The cause of a failed
+/// handshake follows on a separate line, as in a Java stack trace.
 pub fn exception(error: &Error) -> String {
     if let Error::Tls { detail, .. } = error
         && Mode::current() == Mode::Apache

@@ -1,11 +1,11 @@
-//! Failure of a tool's work, in the two forms that Apache's tools print: message, and exception.
+//! Runtime errors of a tool, in the two forms that the Apache tools print: message and exception.
 
 use ottla_client::{ApiError, Error};
 
 use crate::options::Stop;
 use crate::{connect, output};
 
-/// A failure of work that had begun.
+/// An error that occurred after the tool started its work.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
     /// Java's `getMessage()`.
@@ -15,7 +15,7 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// A failure that Apache's tool throws an exception of this class for.
+    /// Creates a failure for which the Apache tool throws an exception of type `class`.
     pub fn new(class: &str, message: impl Into<String>) -> Self {
         let message = message.into();
         Self { exception: format!("{class}: {message}"), message }
@@ -26,7 +26,8 @@ impl Failure {
         Self::new("java.lang.IllegalArgumentException", message)
     }
 
-    /// Ends a tool that says `Error while executing NAME command` and logs the exception as this class.
+    /// Prints `Error while executing NAME command`, logs the exception under the logger `class`,
+    /// and returns exit code 1.
     pub fn end_command(self, name: &str, class: &str) -> Result<(), Stop> {
         let Self { message, exception } = self;
         output::announce_error(format_args!("Error while executing {name} command : {message}"))?;
@@ -48,7 +49,7 @@ impl From<ApiError> for Failure {
 }
 
 impl From<Stop> for Failure {
-    /// A value of the command line that is checked only when it is used.
+    /// Converts the error for an option value that is validated only when it is used.
     fn from(stop: Stop) -> Self {
         let message = stop.err.trim_end();
         let class = if message.starts_with("Cannot parse argument") {

@@ -1,4 +1,4 @@
-//! Reading of files that people write: settings, and the JSON of tools.
+//! Reads user-written files: properties files and the tools' JSON input.
 
 use std::fmt;
 use std::io::{self, Read as _};
@@ -31,7 +31,8 @@ impl fmt::Display for FileError {
 impl std::error::Error for FileError {}
 
 impl FileError {
-    /// Message of a tool. For an unreadable file, Apache's tools say `apache`.
+    /// Returns the message that a tool prints. `apache` is the Apache tool's message for an
+    /// unreadable file.
     #[must_use]
     pub fn message(&self, apache: &str) -> String {
         match self {
@@ -41,7 +42,7 @@ impl FileError {
     }
 }
 
-/// Reads a text file in any encoding of [`decode`], with `\n` line ends.
+/// Reads a text file in any encoding that [`decode`] supports, and normalizes line endings to `\n`.
 pub fn text(path: impl AsRef<Path>) -> Result<String, FileError> {
     read(path.as_ref(), Ok)
 }
@@ -56,9 +57,10 @@ pub fn properties(path: impl AsRef<Path>) -> Result<Vec<Property>, FileError> {
     read(path.as_ref(), |text| properties::parse(&text))
 }
 
-/// Reads the text of a JSON file that has the shape of `T`. A mistake names line, column and key.
+/// Reads a JSON file as text and checks that it has the shape of `T`. Errors include the line,
+/// column and key.
 ///
-/// Apache's tools describe mistakes in words of their own, so in their mode any text is returned.
+/// The Apache tools have their own error messages, so the check is skipped in Apache mode.
 pub fn json<T: DeserializeOwned>(path: impl AsRef<Path>) -> Result<String, FileError> {
     read(path.as_ref(), |text| match Mode::current() {
         Mode::Apache => Ok(text),
@@ -104,7 +106,7 @@ fn check_json<T: DeserializeOwned>(text: &str) -> Result<(), Mistake> {
     };
     let message = error.to_string();
     let message = message.split(" at line ").next().unwrap_or_default();
-    // A dot is the whole document, and a question mark an unknown key.
+    // In the error path, a dot means the whole document and a question mark means an unknown key.
     let cause = match key.trim_end_matches(['.', '?']) {
         "" => message.to_owned(),
         key => format!("{key}: {message}"),
@@ -112,7 +114,7 @@ fn check_json<T: DeserializeOwned>(text: &str) -> Result<(), Mistake> {
     Err(Mistake { line: error.line().max(1), column: column(text, &error), cause })
 }
 
-/// Column in characters. The library counts bytes.
+/// Returns the column of the error in characters; `serde_json` counts bytes.
 fn column(text: &str, error: &serde_json::Error) -> usize {
     let line = text.split('\n').nth(error.line().saturating_sub(1)).unwrap_or_default();
     let before = line.as_bytes().get(..error.column()).unwrap_or(line.as_bytes());

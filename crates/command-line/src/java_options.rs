@@ -1,20 +1,20 @@
-//! System properties that people give Java's programs by variables such as `KAFKA_OPTS`.
+//! Java system properties passed in environment variables such as `KAFKA_OPTS`.
 
 use std::collections::BTreeMap;
 
-/// The property with the path of a JAAS file.
+/// The system property that holds the path of the JAAS file.
 pub const LOGIN_FILE: &str = "java.security.auth.login.config";
 
-/// The property with the URLs that clients may ask for tokens.
+/// The system property that lists the URLs from which clients may request tokens.
 const TOKEN_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
 
-/// Value of `-DNAME=VALUE` in the first of the variables that has it.
+/// Returns the value of `-DNAME=VALUE` from the first environment variable that sets it.
 #[must_use]
 pub fn system_property(name: &str, variables: &[&str]) -> Option<String> {
     variables.iter().find_map(|variable| find(name, &std::env::var(variable).ok()?))
 }
 
-/// Adds the JAAS file of the variables to the settings of a server that name none.
+/// Adds the JAAS file from the environment variables to `settings`, unless one is already set.
 pub fn add_login_file(settings: &mut BTreeMap<String, String>, variables: &[&str]) {
     if !settings.contains_key(LOGIN_FILE)
         && let Some(path) = system_property(LOGIN_FILE, variables)
@@ -23,7 +23,7 @@ pub fn add_login_file(settings: &mut BTreeMap<String, String>, variables: &[&str
     }
 }
 
-/// Adds what clients look for in `KAFKA_OPTS`: the JAAS file, and the URLs that they may ask for tokens.
+/// Adds the client properties from `KAFKA_OPTS`: the JAAS file and the allowed token URLs.
 pub fn add_to_client(settings: &mut BTreeMap<String, String>) {
     const VARIABLES: [&str; 1] = ["KAFKA_OPTS"];
     add_login_file(settings, &VARIABLES);
@@ -32,13 +32,14 @@ pub fn add_to_client(settings: &mut BTreeMap<String, String>) {
     }
 }
 
-/// The path in a value of [`LOGIN_FILE`], which may be a URL. A second `=` says that no other file counts.
+/// Extracts the path from a [`LOGIN_FILE`] value, which may be a URL. In Java, a second `=` means
+/// that all other JAAS files are ignored.
 fn path_of(value: &str) -> &str {
     let value = value.strip_prefix('=').unwrap_or(value).trim_matches(['"', '\'']);
     ottla_java::file_url::path_of(value).unwrap_or(value)
 }
 
-/// Java's last option of a name counts.
+/// Finds a system property. As in Java, the last occurrence wins.
 fn find(name: &str, options: &str) -> Option<String> {
     split_options(options).iter().rev().find_map(|option| {
         option.strip_prefix("-D")?.strip_prefix(name)?.strip_prefix('=').map(str::to_owned)

@@ -1,17 +1,18 @@
-//! Command lines, help, connections, messages and exit codes of Kafka's tools.
+//! Argument parsing, help, connections, messages and exit codes shared by the Kafka tools.
 //!
 //! # Layout
-//! - [`options`]: command lines and help
-//! - [`old_options`]: options that scripts for older Kafkas use
-//! - [`mode`]: where `ottla VERB` differs from Apache's tools
-//! - [`files`]: files that people write
-//! - [`connect`]: from the command line to a client
-//! - [`local_broker`]: quick answers when no node runs on this machine
-//! - [`output`], [`failure`]: printing, log lines and errors; `reason`: errors without Java's words
+//! - [`options`]: argument parsing and help
+//! - [`old_options`]: options used by scripts written for older Kafka versions
+//! - [`mode`]: how `ottla` subcommands differ from the Apache tools
+//! - [`files`]: user-written files
+//! - [`connect`]: creating a client from the command line
+//! - [`local_broker`]: failing fast when no node is running on this machine
+//! - [`output`], [`failure`]: printing, logging and errors
+//! - `reason`: error messages without Java's boilerplate
 //! - [`binary_output`]: printing bytes that may not be text
 //! - [`log_targets`]: former names of log targets
-//! - [`java_options`]: `KAFKA_OPTS` and the like
-//! - [`message_json`]: Jackson's JSON of Kafka's messages
+//! - [`java_options`]: `KAFKA_OPTS` and similar variables
+//! - [`message_json`]: Kafka messages as JSON, in Jackson's format
 pub mod binary_output;
 pub mod connect;
 pub mod failure;

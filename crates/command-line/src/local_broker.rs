@@ -1,6 +1,8 @@
-//! Quick answers about a broker on this machine. Clients retry a refused connection for a minute, because brokers
-//! elsewhere come back; on a loopback address it nearly always means that no node runs. A name without an address is
-//! nearly always misspelt.
+//! Fails fast when the bootstrap servers are clearly unreachable.
+//!
+//! Clients retry a refused connection for a minute, because a remote broker may come back. On a
+//! loopback address, however, a refused connection almost always means that no node is running.
+//! Likewise, a host name that does not resolve is almost always misspelled.
 
 use std::io::{self, ErrorKind, IsTerminal as _};
 use std::net::{IpAddr, TcpStream, ToSocketAddrs};
@@ -11,7 +13,7 @@ use crate::mode::Mode;
 use crate::options::Stop;
 use crate::output;
 
-/// Time for a node that was started a moment ago.
+/// How long to wait for a node that may have just been started.
 const START_WAIT: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// Windows retries a refused connection for about two seconds before it reports the refusal. A loopback port with a
@@ -20,16 +22,16 @@ const TIMEOUT_IS_REFUSAL: bool = cfg!(windows);
 const CONNECT_TIMEOUT: Duration =
     Duration::from_millis(if TIMEOUT_IS_REFUSAL { 250 } else { 1000 });
 
-/// Waits a few seconds while all of these servers are on this machine and refuse connections, or none has an address.
-/// Apache's tools do not.
+/// Waits up to a few seconds while all servers are local and refuse connections, or while none of
+/// their names resolves. Does nothing in Apache mode.
 ///
 /// # Errors
-/// If it is still so after that.
+/// Fails if the servers are still unreachable after the wait.
 pub fn wait_until_it_listens(servers: &[String]) -> Result<(), Stop> {
     if Mode::current() != Mode::Ottla {
         return Ok(());
     }
-    // A person wants to know the reason of the pause; a script gets the error alone.
+    // Explain the delay to interactive users; scripts get only the error.
     if io::stderr().is_terminal() {
         warn_if_refused(servers);
     }
@@ -43,19 +45,19 @@ pub fn wait_until_it_listens(servers: &[String]) -> Result<(), Stop> {
     Ok(())
 }
 
-/// The error, if it is certain that none of these servers can be reached now.
+/// Returns an error message if it is certain that none of the servers is reachable right now.
 fn absence(servers: &[String]) -> Option<String> {
     let (reason, hint) = if is_refused(servers) {
-        ("no broker listens on", "`ottla start` runs one; --bootstrap-server names another")
+        ("no broker listens on", "run `ottla start` to start one, or specify another with --bootstrap-server")
     } else if !servers.is_empty() && servers.iter().all(|server| is_unknown(server)) {
-        ("no address is known for", "check the host name in --bootstrap-server")
+        ("cannot resolve", "check the host name in --bootstrap-server")
     } else {
         return None;
     };
     Some(format!("error: {reason} {}\n  hint: {hint}", servers.join(",")))
 }
 
-/// True for `HOST:PORT` whose host has no address. Other forms are left to the client.
+/// Returns true for a `HOST:PORT` whose host does not resolve. Other forms are left to the client.
 fn is_unknown(server: &str) -> bool {
     !server.contains('/')
         && server.to_socket_addrs().is_err_and(|error| error.kind() != ErrorKind::InvalidInput)
@@ -73,7 +75,8 @@ pub fn warn_if_refused(servers: &[String]) -> bool {
     is_refused
 }
 
-/// A hint for the first server without a port; empty if there is none, and in the mode of Apache's tools.
+/// Returns a hint for the first server that has no port. The hint is empty if all servers have a
+/// port, and in Apache mode.
 pub(crate) fn missing_port_hint(servers: &[String]) -> String {
     let has_port = |server: &&String| {
         server.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok())
@@ -90,7 +93,8 @@ fn is_refused(servers: &[String]) -> bool {
     !servers.is_empty() && servers.iter().all(|server| refuses_locally(server))
 }
 
-/// True if the server is on a loopback address, and a connection is refused and none accepted.
+/// Returns true if the server is local, at least one of its addresses refuses the connection, and
+/// none accepts it.
 fn refuses_locally(server: &str) -> bool {
     let host = server.rsplit_once(':').map_or(server, |(host, _)| host);
     let host = host.trim_matches(['[', ']']);
@@ -98,7 +102,7 @@ fn refuses_locally(server: &str) -> bool {
     let Some(addresses) = is_local.then(|| server.to_socket_addrs().ok()).flatten() else {
         return false;
     };
-    // A name stands for IPv4 and IPv6, of which a node may have one.
+    // The name may resolve to both IPv4 and IPv6, while the node listens on only one of them.
     let mut is_refused = false;
     for address in addresses {
         match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {

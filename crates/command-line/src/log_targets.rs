@@ -2,7 +2,8 @@
 
 use std::borrow::Cow;
 
-/// Former names and their present ones, the longer first where one begins with another.
+/// Pairs of former and current names. If one name is a prefix of another, the longer name comes
+/// first.
 pub const FORMER: [(&str, &str); 27] = [
     ("ottla_broker::security", "ottla_broker::authorization"),
     ("ottla_cluster::connection", "ottla_connection"),
@@ -33,7 +34,7 @@ pub const FORMER: [(&str, &str); 27] = [
     ("ottla_traffic", "ottla_console_tools"),
 ];
 
-/// The present name of a target that may be given by its former one.
+/// Returns the current name of a log target that may have been renamed.
 #[must_use]
 pub fn present(target: &str) -> Cow<'_, str> {
     let renamed = FORMER.iter().find_map(|(former, present)| {
@@ -44,7 +45,8 @@ pub fn present(target: &str) -> Cow<'_, str> {
     renamed.map_or(Cow::Borrowed(target), Cow::Owned)
 }
 
-/// `OTTLA_LOG` with present names: `target=level` items, separated by commas.
+/// Replaces former target names in an `OTTLA_LOG` filter, a comma-separated list of `target=level`
+/// items.
 #[must_use]
 pub fn present_filter(filter: &str) -> String {
     filter.split(',').map(|item| present(item.trim())).collect::<Vec<_>>().join(",")

@@ -1,19 +1,19 @@
-//! Kafka's messages as JSON text, character for character as its tools print them.
+//! Formats Kafka messages as JSON, exactly as the Apache tools print them.
 //!
-//! The format is Jackson's: no spaces, control characters as `\u001F`, byte fields in base64, characters beyond
-//! ASCII unescaped.
+//! The format is Jackson's: no spaces, control characters escaped as `\u001F`, byte fields in
+//! base64, and non-ASCII characters unescaped.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ottla_java::json::Json;
 use ottla_wire::codec::Tree;
 
-/// The JSON text of `tree`.
+/// Formats `tree` as JSON.
 pub fn json(tree: &Tree) -> String {
     format!("{:#}", json_of(tree))
 }
 
-/// `text` as a JSON string, quotes included.
+/// Formats `text` as a JSON string, including the quotes.
 pub fn json_string(text: &str) -> String {
     format!("{:#}", Json::from(text))
 }
@@ -35,7 +35,7 @@ fn json_of(tree: &Tree) -> Json {
     }
 }
 
-/// States of transactions by their number in `__transaction_state`.
+/// Transaction state names, indexed by their ID in `__transaction_state`.
 const TRANSACTION_STATES: [&str; 8] = [
     "Empty",
     "Ongoing",
@@ -47,7 +47,7 @@ const TRANSACTION_STATES: [&str; 8] = [
     "PrepareEpochFence",
 ];
 
-/// Replaces the number of a transaction's state by its name, as Kafka's tools show it.
+/// Replaces the numeric transaction state with its name, as the Apache tools do.
 #[must_use]
 pub fn with_state_name(mut record: Tree) -> Tree {
     if let Tree::Struct(fields) = &mut record

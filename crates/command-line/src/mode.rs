@@ -1,42 +1,44 @@
-//! Behaviour of the tools where Apache's is awkward for people but scripts depend on it.
+//! Selects between Ottla's own behavior and that of the Apache tools, which is awkward in
+//! interactive use but which scripts depend on.
 
 use std::sync::OnceLock;
 
-/// Chosen once by the process. Tests choose by [`Parser`](crate::options::Parser) instead.
+/// Set once per process. Tests set the mode on the [`Parser`](crate::options::Parser) instead.
 static MODE: OnceLock<Mode> = OnceLock::new();
 
-/// The verb that this process runs.
+/// The subcommand that this process is running.
 static VERB: OnceLock<&'static str> = OnceLock::new();
 
-/// Names the verb that this process runs, for help and hints. Only the first call counts.
+/// Records the running subcommand for use in help and hints. Only the first call has an effect.
 pub fn name_verb(verb: &'static str) {
     VERB.get_or_init(|| verb);
 }
 
-/// The command as a person types it, such as `ottla topics`.
+/// Returns the command as the user types it, such as `ottla topics`.
 pub(crate) fn command() -> String {
     format!("ottla {}", VERB.get().unwrap_or(&"VERB"))
 }
 
-/// Behaviour in which Apache's tools and `ottla VERB` differ.
+/// Whether a tool behaves like the Apache tool or like an `ottla` subcommand.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Mode {
-    /// Output and exit codes equal those of Apache's tools, as the scripts in `bin` need it.
+    /// Output and exit codes match the Apache tools, as the scripts in `bin` require.
     #[default]
     Apache,
-    /// The broker is localhost:9092 by default, help is no failure, and an error is one line and a hint.
+    /// The broker defaults to localhost:9092, `--help` succeeds, and an error is one line plus a
+    /// hint.
     Ottla,
     /// Prints the names of options and subcommands instead of running, for shell completion.
     Complete,
 }
 
 impl Mode {
-    /// Chooses the mode of this process. Only the first call counts.
+    /// Sets the mode of this process. Only the first call has an effect.
     pub fn choose(self) {
         MODE.get_or_init(|| self);
     }
 
-    /// Mode of this process: that of Apache's tools unless another was chosen.
+    /// Returns the mode of this process, which defaults to Apache mode.
     #[must_use]
     pub fn current() -> Self {
         MODE.get().copied().unwrap_or_default()

@@ -1,15 +1,15 @@
-//! Options of older Kafkas that scripts still use. Each works, with a warning that names its successor. The help
-//! leaves them out.
+//! Options from older Kafka versions that scripts still use. They are accepted with a warning that
+//! names the replacement, and are omitted from the help.
 
 use crate::output;
 
-/// Port of the brokers when only the address of a ZooKeeper is known.
+/// The broker port to assume when only a ZooKeeper address is given.
 const BROKER_PORT: u16 = 9092;
 
-/// The options that named ZooKeeper: the second one is that of `kafka-acls.sh`.
+/// The options that specified ZooKeeper. The second belongs to `kafka-acls.sh`.
 const ZOOKEEPER: [&str; 2] = ["--zookeeper", "--authorizer-properties"];
 
-/// Puts `--bootstrap-server` in the place of `--zookeeper` and `--broker-list`.
+/// Replaces `--zookeeper` and `--broker-list` with `--bootstrap-server`.
 pub fn translate(arguments: &[String]) -> Vec<String> {
     let (translated, warnings) = translated(arguments);
     warnings.iter().for_each(output::warn);
@@ -58,7 +58,7 @@ fn translated(arguments: &[String]) -> (Vec<String>, Vec<String>) {
     (kept, warnings)
 }
 
-/// The hosts of a ZooKeeper connection string, with the port of brokers.
+/// Returns the hosts of a ZooKeeper connection string, each with the default broker port.
 fn brokers(zookeeper: &str) -> String {
     let hosts = zookeeper.split('/').next().unwrap_or_default().split(',');
     let brokers: Vec<String> = hosts

@@ -1,4 +1,5 @@
-//! Standard output that may be closed early, and log lines as Kafka's tools write them.
+//! Printing to a standard output that may be closed early, and logging in the format of the Apache
+//! tools.
 
 use std::fmt::{self, Display};
 use std::io::{self, Write as _};
@@ -15,15 +16,15 @@ use crate::mode::Mode;
 use crate::options::Stop;
 use crate::reason;
 
-/// The error that `ottla VERB` has printed last; empty while there was none.
+/// The last error printed in Ottla mode, or empty if there has been none.
 static LAST_ERROR: Mutex<String> = Mutex::new(String::new());
 
-/// Prints a line. When the reader has closed the pipe, the tool ends without an error message.
+/// Prints a line. If the reader has closed the pipe, the tool exits without an error message.
 pub fn line(text: impl Display) -> Result<(), Stop> {
     Ok(writeln!(io::stdout().lock(), "{text}")?)
 }
 
-/// Prints a text without ending its line.
+/// Prints text without a trailing newline.
 pub fn text(text: impl Display) -> Result<(), Stop> {
     let mut out = io::stdout().lock();
     write!(out, "{text}")?;
@@ -37,7 +38,8 @@ pub fn warn(text: impl Display) {
     }
 }
 
-/// Prints that an option is deprecated: on standard error, but where Apache's tools do on standard output.
+/// Prints a deprecation warning: to standard output in Apache mode, and to standard error
+/// otherwise.
 pub fn deprecation(text: impl Display) -> Result<(), Stop> {
     match Mode::current() {
         Mode::Apache => line(text),
@@ -54,8 +56,8 @@ pub fn plain_error(text: impl Display) {
     let _ = writeln!(io::stderr().lock(), "{text}");
 }
 
-/// Prints an error that is worded as in Apache's tools on standard error. `ottla VERB` prints its reason and a hint,
-/// not twice in a row, and will end with exit code 1.
+/// Prints an error, worded as in the Apache tools, to standard error. Ottla mode prints only the
+/// reason and a hint, suppresses consecutive duplicates, and later exits with code 1.
 pub fn error(text: impl Display) {
     if Mode::current() == Mode::Apache {
         return plain_error(text);
@@ -67,7 +69,7 @@ pub fn error(text: impl Display) {
     }
 }
 
-/// [`error`] for one that Apache's tools print on standard output.
+/// Like [`error`], for an error that the Apache tools print to standard output.
 pub fn error_line(text: impl Display) -> Result<(), Stop> {
     if Mode::current() == Mode::Apache {
         return line(text);
@@ -76,7 +78,7 @@ pub fn error_line(text: impl Display) -> Result<(), Stop> {
     Ok(())
 }
 
-/// [`error_line`] for one that is no failure of the tool: a warning of `ottla VERB`.
+/// Like [`error_line`], for an error that does not fail the tool. Ottla mode prints a warning.
 pub fn tolerated_error_line(text: impl Display) -> Result<(), Stop> {
     if Mode::current() == Mode::Apache {
         return line(text);
@@ -85,7 +87,7 @@ pub fn tolerated_error_line(text: impl Display) -> Result<(), Stop> {
     Ok(())
 }
 
-/// [`error`] for one that is no failure of the tool: a warning of `ottla VERB`.
+/// Like [`error`], for an error that does not fail the tool. Ottla mode prints a warning.
 pub fn tolerated_error(text: impl Display) {
     match Mode::current() {
         Mode::Apache => plain_error(text),
@@ -93,17 +95,17 @@ pub fn tolerated_error(text: impl Display) {
     }
 }
 
-/// An exception as a cell of a table: for `ottla VERB` its reason alone.
+/// Formats an exception for a table cell. Ottla mode shows only the reason.
 pub fn error_cell(exception: &str) -> String {
     if Mode::current() == Mode::Apache { exception.to_owned() } else { reason::reason(exception) }
 }
 
-/// Prints a line that announces an error on standard output, as Apache's tools do. `ottla VERB` leaves it out.
+/// Prints the line that introduces an error to standard output. Only Apache mode prints it.
 pub fn announce_error(text: impl Display) -> Result<(), Stop> {
     if Mode::current() == Mode::Apache { line(text) } else { Ok(()) }
 }
 
-/// True if `ottla VERB` has printed an error.
+/// Returns true if an error has been printed in Ottla mode.
 pub(crate) fn has_failed() -> bool {
     !last_error().is_empty()
 }
@@ -112,15 +114,15 @@ fn last_error() -> MutexGuard<'static, String> {
     LAST_ERROR.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A log line with which Kafka's tools announce or repeat an error: `[2026-01-31 12:00:00,000] ERROR text (class)`.
-/// `ottla VERB` leaves it out.
+/// Prints a log line that introduces or repeats an error:
+/// `[2026-01-31 12:00:00,000] ERROR text (class)`. Only Apache mode prints it.
 pub fn log_error(text: impl Display, class: &str) {
     if Mode::current() == Mode::Apache {
         plain_error(format_args!("[{}] ERROR {text} ({class})", now()));
     }
 }
 
-/// [`error`] for one that Kafka's tools print only as a log line.
+/// Like [`error`], for an error that the Apache tools print only as a log line.
 pub fn logged_error(text: impl Display, class: &str) {
     match Mode::current() {
         Mode::Apache => log_error(text, class),
@@ -128,7 +130,7 @@ pub fn logged_error(text: impl Display, class: &str) {
     }
 }
 
-/// A warning, as a log line in the mode of Apache's tools.
+/// Prints a warning, formatted as a log line in Apache mode.
 pub fn log_warn(text: impl Display, class: &str) {
     match Mode::current() {
         Mode::Apache => plain_error(format_args!("[{}] WARN {text} ({class})", now())),
@@ -136,7 +138,7 @@ pub fn log_warn(text: impl Display, class: &str) {
     }
 }
 
-/// Starts logging to standard error: warnings, or the levels of `OTTLA_LOG`.
+/// Starts logging to standard error at the levels in `OTTLA_LOG`, or at WARN by default.
 pub fn log_to_stderr() {
     if Mode::current() == Mode::Complete {
         return;
@@ -145,7 +147,7 @@ pub fn log_to_stderr() {
         .ok()
         .and_then(|filter| EnvFilter::try_new(present_filter(&filter)).ok())
         .unwrap_or_else(|| EnvFilter::new("warn"));
-    // Fails when an earlier tool of this process, as in tests, has set it up.
+    // This fails if an earlier tool in this process already set up logging, as happens in tests.
     let _ = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(io::stderr)
@@ -162,7 +164,7 @@ impl FormatTime for Clock {
     }
 }
 
-/// The time in UTC, to the millisecond.
+/// Returns the current time in UTC, with milliseconds.
 fn now() -> String {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let ms = i64::try_from(since.as_millis()).unwrap_or(i64::MAX);

@@ -1,11 +1,13 @@
-//! Errors of `ottla VERB`: one line with the reason, and a hint where there is a next step.
+//! Formats errors for `ottla` subcommands: one line with the reason, plus a hint if there is a next
+//! step.
 //!
-//! Pure. The tools word their errors as Apache's do, because scripts depend on that. Here Java's part is taken out of
-//! those words, so that each error is written once for both modes.
+//! The tools word their errors as the Apache tools do, because scripts depend on the wording. This
+//! module strips the Java-specific parts, so that each error is written only once for both modes.
+//! It performs no I/O.
 
 use std::fmt::Write as _;
 
-/// Beginnings that only say that something failed.
+/// Prefixes that say only that something failed.
 const PREAMBLES: [&str; 12] = [
     "error:",
     "ERROR:",
@@ -21,10 +23,10 @@ const PREAMBLES: [&str; 12] = [
     "* ",
 ];
 
-/// The beginning of a line that only repeats the command line.
+/// The prefix of a line that only repeats the command line.
 const REPEATED_COMMAND: &str = "Error while executing config command";
 
-/// Phrases of Java and of Apache's tools, and their replacements.
+/// Phrases used by Java and the Apache tools, with their replacements.
 const PHRASES: [(&str, &str); 10] = [
     ("\terror: ", ": "),
     ("java.lang.ClassNotFoundException: ", "unknown class "),
@@ -38,23 +40,24 @@ const PHRASES: [(&str, &str); 10] = [
     ("`kafka-cluster.sh ", "`ottla cluster "),
 ];
 
-/// Packages of the exceptions that Apache's tools name.
+/// Packages of the exception classes that the Apache tools print.
 const PACKAGES: [&str; 5] = ["java.", "javax.", "joptsimple.", "org.apache.", "com.fasterxml."];
 
-/// Words that a reason has, in lower case, and the next step. The first row that fits counts.
+/// Lowercase phrases that a reason must contain, and the hint to show. The first matching row wins.
 const HINTS: [(&[&str], &str); 9] = [
-    (&["could not connect"], "check that a broker runs there; --bootstrap-server names another"),
-    (&["ssl handshake"], "check security.protocol and ssl.truststore.location of --command-config"),
-    (&["authentication failed"], "check sasl.mechanism and sasl.jaas.config of --command-config"),
+    (&["could not connect"], "check that a broker is running there, or specify another with --bootstrap-server"),
+    (&["ssl handshake"], "check security.protocol and ssl.truststore.location in the --command-config file"),
+    (&["authentication failed"], "check sasl.mechanism and sasl.jaas.config in the --command-config file"),
     (&["authorization failed"], "`ottla acls --list` shows the permissions"),
     (&["not authorized"], "`ottla acls --list` shows the permissions"),
-    (&["connection to", "was closed"], "a listener with TLS or logins needs --command-config FILE"),
+    (&["connection to", "was closed"], "a listener with TLS or SASL needs --command-config FILE"),
     (&["group", "not found"], "`ottla groups --list` lists the groups"),
     (&["topic", "does not exist"], "`ottla topics --list` lists the topics"),
     (&["group", "does not exist"], "`ottla groups --list` lists the groups"),
 ];
 
-/// `error: REASON` and perhaps `hint: …` below it, with line ends. A text that has this form already is kept.
+/// Returns an `error: REASON` line and an optional `hint: …` line, each ending in a newline. Text
+/// that already has this form is left unchanged.
 pub(crate) fn error(text: &str) -> String {
     if text.starts_with("error: ") {
         return format!("{}\n", text.trim_end());
@@ -68,7 +71,7 @@ pub(crate) fn error(text: &str) -> String {
     error
 }
 
-/// The reason in one line, without classes, preambles and causes that repeat it.
+/// Returns the reason as one line, without class names, preambles or repeated causes.
 pub(crate) fn reason(text: &str) -> String {
     let mut reason = String::new();
     let is_reason = |line: &&str| own_hint(line).is_none() && !line.starts_with(REPEATED_COMMAND);
@@ -82,7 +85,7 @@ pub(crate) fn reason(text: &str) -> String {
         reason.push_str(&line);
     }
     if reason.is_empty() {
-        // The name of an exception without a message is all that is known.
+        // The exception has no message, so fall back to its class name.
         reason.push_str(text.trim().rsplit('.').next().unwrap_or_default());
     }
     reason

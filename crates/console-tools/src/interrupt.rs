@@ -1,5 +1,6 @@
-//! Requests to stop. The first Ctrl-C or SIGTERM shuts a tool down cleanly, and a second one ends it at once. On Windows,
-//! Ctrl-Break and closing the console count as SIGTERM.
+//! Shutdown signals. The first Ctrl-C or SIGTERM shuts a tool down cleanly, and a second one
+//! terminates it immediately. On Windows, Ctrl-Break and closing the console are treated as
+//! SIGTERM.
 
 use std::io;
 
@@ -9,12 +10,12 @@ use ottla_command_line::options::Stop;
 #[cfg_attr(windows, path = "interrupt/windows.rs")]
 mod signals;
 
-/// Exit code of a program that Ctrl-C ended.
+/// The exit code after Ctrl-C.
 const INTERRUPTED: u8 = 130;
-/// Exit code of a program that SIGTERM ended.
+/// The exit code after SIGTERM.
 const TERMINATED: u8 = 143;
 
-/// Hears of the wish to stop. From its making on the process no longer dies of it.
+/// Listens for shutdown signals. Once this is created, the signals no longer kill the process.
 pub(crate) struct Interrupt {
     signals: signals::Signals,
 }
@@ -25,12 +26,12 @@ impl Interrupt {
         Ok(Self { signals: signals::Signals::new()? })
     }
 
-    /// Waits for it; gives the exit code.
+    /// Waits for a signal and returns the corresponding exit code.
     pub(crate) async fn heard(&mut self) -> u8 {
         self.signals.recv().await
     }
 
-    /// Runs `farewell` to its end, unless the user does not want to wait for it.
+    /// Runs `farewell` to completion, or returns `None` if another signal arrives first.
     pub(crate) async fn or_at_once<T>(&mut self, farewell: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             done = farewell => Some(done),
@@ -39,7 +40,7 @@ impl Interrupt {
     }
 }
 
-/// Ends a tool with this exit code, and no further word.
+/// Exits with this code without printing anything.
 pub(crate) fn exit_with(code: u8) -> Result<(), Stop> {
     match code {
         0 => Ok(()),

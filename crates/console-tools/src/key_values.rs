@@ -1,23 +1,26 @@
-//! Properties on the command line: `--command-property acks=1`, and the files beside them.
+//! Properties given on the command line, such as `--command-property acks=1`, or in properties
+//! files.
 
 use ottla_client::config::{ConfigError, Configured};
 use ottla_command_line::connect::{self, Properties};
 use ottla_command_line::options::{Options, Stop};
 use ottla_command_line::output;
 
-/// Properties of the file that option `file` names, with those of the options `single` over them.
+/// Reads the properties file given by the option `file`, and overrides it with the values of the
+/// option `single`.
 pub(crate) fn collect(options: &Options<'_>, file: &str, single: &str) -> Result<Properties, Stop> {
     let mut properties = in_file(options, file)?;
     properties.extend(given(options.texts(single)));
     Ok(properties)
 }
 
-/// Properties of the file that option `file` names; none without the option.
+/// Reads the properties file given by the option `file`. The result is empty if the option is
+/// absent.
 pub(crate) fn in_file(options: &Options<'_>, file: &str) -> Result<Properties, Stop> {
     options.text(file)?.map_or_else(|| Ok(Properties::new()), connect::properties_file)
 }
 
-/// `key=value` entries; one without `=` has an empty value, as in Kafka's tools.
+/// Parses `key=value` entries. As in the Apache tools, an entry without `=` has an empty value.
 pub(crate) fn given(entries: &[String]) -> impl Iterator<Item = (String, String)> {
     let entries = entries.iter().filter(|entry| !entry.is_empty());
     entries.map(|entry| {
@@ -26,7 +29,8 @@ pub(crate) fn given(entries: &[String]) -> impl Iterator<Item = (String, String)
     })
 }
 
-/// An option whose value, given or by default, goes into `properties` unless they have the key already.
+/// Copies an option into `properties`. An explicit value always wins; the option's default applies
+/// only if the property is not set.
 pub(crate) fn merge(
     properties: &mut Properties,
     key: &str,
@@ -42,7 +46,8 @@ pub(crate) fn merge(
     Ok(())
 }
 
-/// The configuration of a client, whose warnings are printed; or Java's exception for its refusal.
+/// Returns a client configuration after printing its warnings, or the Java exception text if it is
+/// invalid.
 pub(crate) fn configured<T>(read: Result<Configured<T>, ConfigError>) -> Result<T, String> {
     let Configured { config, warnings } =
         read.map_err(|error| format!("org.apache.kafka.common.config.ConfigException: {error}"))?;

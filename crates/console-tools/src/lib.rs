@@ -1,17 +1,18 @@
-//! Tools that write and read records: the console's, those that measure, and those that other programs verify.
+//! Tools that produce and consume records: the console tools, the performance tests and the
+//! verifiable clients.
 //!
-//! One folder a verb; each has a `run` that takes its arguments. The verbs for share groups are `share` in the folders of
-//! the three consumers.
+//! Each subcommand has its own directory, with a `run` function that takes the arguments. The share
+//! group variants are the `share` modules of the three consumers.
 //!
 //! # Layout
-//! - [`console_producer`], [`console_consumer`]: lines into topics, records onto the terminal
-//! - [`tail`]: records as the web console shows them
-//! - [`producer_perf_test`], [`consumer_perf_test`]: how fast it goes
-//! - [`verifiable_producer`], [`verifiable_consumer`]: every event printed as JSON (`verifiable_events`,
-//!   `verifiable_options`)
-//! - [`schema_formats`]: the console's tools for records whose schemas are in a registry
+//! - [`console_producer`], [`console_consumer`]: producing from and consuming to a terminal
+//! - [`tail`]: printing records as the web console shows them
+//! - [`producer_perf_test`], [`consumer_perf_test`]: performance tests
+//! - [`verifiable_producer`], [`verifiable_consumer`]: clients that print every event as JSON
+//!   (`verifiable_events`, `verifiable_options`)
+//! - [`schema_formats`]: console tools that use a schema registry
 //! - `key_values`: properties on the command line
-//! - `interrupt`: Ctrl-C ends a tool in good order
+//! - `interrupt`: clean shutdown on Ctrl-C
 pub mod console_consumer;
 pub mod console_producer;
 pub mod consumer_perf_test;

@@ -1,5 +1,5 @@
-//! `kafka-avro-console-producer`, `kafka-json-schema-console-consumer` and the like: the console tools for records whose
-//! schemas are in a registry.
+//! Console tools that use a schema registry, such as `kafka-avro-console-producer` and
+//! `kafka-json-schema-console-consumer`.
 
 use std::process::ExitCode;
 
@@ -9,10 +9,10 @@ use ottla_serializers::{ConfigError, RegistryClient, RegistryClientConfig, Schem
 use crate::{console_consumer, console_producer};
 
 const URL: &str = "schema.registry.url";
-/// Registry of a tool that is not given one, as in Confluent's scripts.
+/// The default registry URL, as in Confluent's scripts.
 const DEFAULT_URL: &str = "http://localhost:8081";
 
-/// Confluent's classes for lines and for records, by format.
+/// Confluent's reader and formatter classes for each format.
 const CLASSES: [(SchemaType, &str, &str); 3] = [
     (
         SchemaType::Avro,
@@ -31,17 +31,18 @@ const CLASSES: [(SchemaType, &str, &str); 3] = [
     ),
 ];
 
-/// Format of a class that reads lines.
+/// Returns the format of a message reader class.
 pub(crate) fn of_reader(class: &str) -> Option<SchemaType> {
     CLASSES.iter().find(|(_, reader, _)| *reader == class).map(|(format, _, _)| *format)
 }
 
-/// Returns true for a class that writes records of one of the formats. The schema of each record says which it is.
+/// Returns true for any of the formatter classes. The actual format comes from each record's
+/// schema.
 pub(crate) fn is_formatter(class: &str) -> bool {
     CLASSES.iter().any(|(_, _, formatter)| *formatter == class)
 }
 
-/// Client for the registry that the properties name.
+/// Creates a client for the registry configured in `properties`.
 pub(crate) fn registry(properties: &Properties) -> Result<RegistryClient, ConfigError> {
     let mut properties = properties.clone();
     properties.entry(URL.to_owned()).or_insert_with(|| DEFAULT_URL.to_owned());
@@ -88,7 +89,7 @@ fn consume(format: SchemaType, arguments: &[String]) -> ExitCode {
     console_consumer::run(&with("--formatter", class, arguments))
 }
 
-/// The arguments behind an option, which they can replace.
+/// Prepends an option to the arguments, unless they already contain it.
 fn with(option: &str, value: &str, arguments: &[String]) -> Vec<String> {
     let is_given = |word: &String| word == option || word.starts_with(&format!("{option}="));
     let own = match arguments.iter().any(is_given) {

@@ -1,4 +1,5 @@
-//! `ottla tail`: a topic's records as they come, decoded and filtered as in the web console. It joins no group.
+//! `ottla tail`: prints a topic's records as they arrive, decoded and filtered as in the web
+//! console. It does not join a consumer group.
 //!
 //! # Layout
 //! - `declared`: the options
@@ -21,12 +22,13 @@ use ottla_command_line::{connect, output};
 
 use self::declared::Declared;
 
-/// Longest wait for records, after which warnings are due.
+/// The poll timeout, after which pending warnings are printed.
 const POLL: Duration = Duration::from_secs(1);
-/// Records after which a field that none of them had is worth a warning, if they keep coming.
+/// On a busy topic, the number of records to read before warning about a filter field that none of
+/// them has.
 const DOUBT_AFTER: u64 = 1000;
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     end(Declared::read(arguments).and_then(|declared| connect::block_on(tail(declared))))
 }
@@ -82,7 +84,7 @@ async fn source(admin: Admin, declared: &Declared) -> Result<Source, Stop> {
     let of_key = declared.key.as_ref().map(|key| partition_for_key(key.as_bytes(), count));
     match declared.partition.or(of_key) {
         Some(partition) if !(0..count).contains(&partition) => Err(Stop::refused(format!(
-            "{name} has no partition {partition}\n  hint: its last is {}",
+            "{name} has no partition {partition}\n  hint: its last partition is {}",
             count - 1
         ))),
         partition => Ok(Source { admin, topic, partition, isolation: declared.isolation }),
@@ -93,17 +95,18 @@ fn failed(error: Error) -> Stop {
     Stop::refused(visible(&connect::message(&error)))
 }
 
-/// Prints the records that pass, and each warning once.
+/// Prints the records that match the filter, and each warning only once.
 struct Printer {
     declared: Declared,
     selector: Selector,
-    /// Number of doubts that were told.
+    /// The number of filter warnings already printed.
     doubts: usize,
     gaps: Vec<String>,
 }
 
 impl Printer {
-    /// Ends the tool quietly after the last record that was asked for, and when the reader of a pipe has gone.
+    /// Prints a matching record. Exits quietly after the requested number of records, or when the
+    /// pipe is closed.
     async fn print(&mut self, consumed: &ConsumerRecord) -> Result<(), Stop> {
         if self
             .declared
@@ -127,7 +130,8 @@ impl Printer {
         }
     }
 
-    /// Tells why records may be missing. Doubts wait until all that is there was read, or much.
+    /// Warns about reasons that records may be missing. Filter warnings are delayed until the end
+    /// of the topic is reached or many records have been read.
     fn warn(&mut self, gaps: Vec<String>, is_at_end: bool) {
         let mut told: Vec<_> =
             gaps.iter().filter(|gap| !self.gaps.contains(gap)).cloned().collect();
@@ -141,7 +145,7 @@ impl Printer {
     }
 }
 
-/// Time in UTC, partition, offset, key and value.
+/// Formats the UTC time, partition, offset, key and value of a record.
 fn line(record: &Record) -> String {
     let time = moment(record.timestamp_ms).unwrap_or_else(|| record.timestamp_ms.to_string());
     let [key, value] = [&record.key, &record.value].map(|part| match part.content {

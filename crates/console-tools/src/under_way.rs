@@ -1,4 +1,4 @@
-//! Records that were sent and have no result yet: a task waits for each batch, not for each record.
+//! Tracks in-flight records, using one task per batch rather than one per record.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -8,10 +8,10 @@ use ottla_client::producer::{Delivery, RecordMetadata};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
-/// Records of a batch behind its first one; `None` once the batch has a result.
+/// The records of a batch after the first, or `None` once the batch has completed.
 type Followers<T> = Arc<Mutex<Option<Vec<(T, Delivery)>>>>;
 
-/// Records under way, with what a tool has to know of each when its result comes.
+/// In-flight records, each with the context `T` that the tool needs to report its result.
 pub(crate) struct UnderWay<T, R> {
     report: Arc<R>,
     batches: HashMap<usize, Followers<T>>,
@@ -23,12 +23,12 @@ where
     T: Send + 'static,
     R: Fn(T, Result<RecordMetadata, Error>) + Send + Sync + 'static,
 {
-    /// `report` is called for each record, as soon as its batch has a result.
+    /// Creates a tracker that calls `report` for each record as soon as its batch completes.
     pub(crate) fn new(report: R) -> Self {
         Self { report: Arc::new(report), batches: HashMap::new(), waiting: JoinSet::new() }
     }
 
-    /// Takes in a record that the producer has accepted, or refused at once.
+    /// Adds a record that the producer has either accepted or rejected immediately.
     pub(crate) fn add(&mut self, record: T, sent: Result<Delivery, Error>) {
         let delivery = match sent {
             Ok(delivery) => delivery,

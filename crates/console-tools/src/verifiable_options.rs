@@ -4,12 +4,12 @@ use ottla_command_line::connect::{self, Properties};
 use ottla_command_line::options::{Argument, Arguments, Command, Stop};
 use ottla_command_line::output;
 
-/// `--bootstrap-server`, and what Apache's tool says of it.
+/// Declares `--bootstrap-server` with the Apache tool's help text.
 pub(crate) fn bootstrap_server(about: &'static str) -> Argument {
     Argument::new(&["--bootstrap-server"], about).placeholder("HOST1:PORT1[,HOST2:PORT2[...]]")
 }
 
-/// Adds what reaches the brokers.
+/// Declares the connection options.
 pub(crate) fn connecting(command: Command, server: Argument) -> Command {
     let config = "Config properties file (config options shared with command line parameters will be \
                   overridden).";
@@ -18,8 +18,8 @@ pub(crate) fn connecting(command: Command, server: Argument) -> Command {
         .section("Connection Group", "Group of arguments for connection to brokers", [server])
 }
 
-/// Reads the command line and the file of properties that it names, under either name; nothing at all
-/// asks for help, and is no mistake.
+/// Parses the command line and reads the properties file given with `--command-config` or its
+/// deprecated name `old`. An empty command line prints the help and is not an error.
 pub(crate) fn read(
     command: &Command,
     arguments: &[String],

@@ -1,5 +1,5 @@
-//! `ottla client-metrics`: the metrics that clients push to brokers, as `kafka-client-metrics.sh` chooses them
-//! (KIP-714).
+//! `ottla client-metrics`: configures which metrics clients push to brokers (KIP-714), like
+//! `kafka-client-metrics.sh`.
 
 use std::process::ExitCode;
 
@@ -16,7 +16,7 @@ use ottla_wire::Uuid;
 
 const ABOUT: &str = "This tool helps to manipulate and describe client metrics configurations.";
 const ACTIONS: [&str; 4] = ["alter", "delete", "describe", "list"];
-/// Keys that `--match` takes.
+/// The selectors that `--match` accepts.
 const SELECTORS: [&str; 6] = [
     "client_id",
     "client_instance_id",
@@ -26,7 +26,7 @@ const SELECTORS: [&str; 6] = [
     "client_source_port",
 ];
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     end(client_metrics(arguments))
 }
@@ -87,7 +87,7 @@ fn parser() -> Parser {
     parser
 }
 
-/// The one action that is asked for, with all that it needs and nothing that it does not take.
+/// Returns the requested action, after checking its required and forbidden options.
 fn action(options: &Options<'_>) -> Result<&'static str, Stop> {
     options.help_or_version(ABOUT)?;
     let asked: Vec<&'static str> =
@@ -196,7 +196,7 @@ async fn names(admin: &Admin) -> Result<Vec<String>, Failure> {
     Ok(resources.into_iter().map(|resource| resource.name).collect())
 }
 
-/// The settings of a resource, in the order of Java's clients.
+/// Returns the settings of a resource in the same order as the Java client.
 async fn entries(admin: &Admin, name: &str) -> Result<Vec<ConfigEntry>, Failure> {
     let options = DescribeConfigsOptions::default();
     let mut entries = Vec::new();

@@ -1,4 +1,5 @@
-//! `ottla delete-records`: deletes what lies before given offsets, as `kafka-delete-records.sh` does.
+//! `ottla delete-records`: deletes the records before given offsets, like
+//! `kafka-delete-records.sh`.
 
 use std::process::ExitCode;
 
@@ -14,7 +15,7 @@ use serde_json::Value;
 
 use crate::json::{OffsetsFile, expected, integer, object};
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     end(delete_records(arguments))
 }
@@ -79,10 +80,10 @@ async fn execute(admin: &Admin, offsets: &[(TopicPartition, i64)]) -> Result<(),
     Ok(())
 }
 
-/// Partitions and offsets of the file, in the order in which Kafka's tool takes them.
+/// Parses the file's partitions and offsets, in the order in which the Apache tool processes them.
 ///
 /// # Errors
-/// Failure in the words of Kafka's tool.
+/// Returns the Apache tool's error message.
 fn offsets(text: &str) -> Result<Vec<(TopicPartition, i64)>, String> {
     let file: Value =
         serde_json::from_str(text).map_err(|_| "The input string is not a valid JSON")?;
@@ -135,7 +136,7 @@ mod tests {
         let expected =
             [(TopicPartition::new("codecs", 0), 3), (TopicPartition::new("indexed", 0), -1)];
         assert_eq!(offsets(text).as_deref(), Ok(&expected[..]));
-        // As Apache Kafka 4.3.1 said it.
+        // The expected messages come from Apache Kafka 4.3.1.
         for (text, wrong) in [
             ("garbage", "The input string is not a valid JSON"),
             (r#"{"version":2}"#, "Not supported version field value 2"),

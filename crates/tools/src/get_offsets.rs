@@ -1,4 +1,4 @@
-//! `ottla get-offsets`: offsets of partitions, as `kafka-get-offsets.sh` prints them.
+//! `ottla get-offsets`: prints partition offsets, like `kafka-get-offsets.sh`.
 
 use std::process::ExitCode;
 
@@ -12,10 +12,10 @@ use ottla_command_line::{old_options, output};
 use crate::topic_filter::TopicFilter;
 
 const ABOUT: &str = "An interactive shell for getting topic-partition offsets.";
-/// Partitions that a broker may describe at once.
+/// The maximum number of partitions per describe response.
 const PAGE: i32 = 2_000;
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     end(get_offsets(&old_options::translate(arguments)))
 }
@@ -95,13 +95,13 @@ fn has_port(address: &str) -> bool {
     !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// Partitions that are asked for, and the kind of offset.
+/// The requested partitions and the kind of offset to look up.
 struct Wanted {
     rules: Vec<Rule>,
     spec: OffsetSpec,
 }
 
-/// Topics by name, and partitions of them.
+/// A topic filter and the partitions to select from matching topics.
 struct Rule {
     topics: TopicFilter,
     partitions: Partitions,
@@ -109,9 +109,9 @@ struct Rule {
 
 #[derive(Debug, PartialEq, Eq)]
 enum Partitions {
-    /// These; all of them where none is named.
+    /// The listed partitions, or all partitions if the list is empty.
     Listed(Vec<i32>),
-    /// From the first on, up to but without the second.
+    /// A range with an inclusive start and an exclusive end.
     Range(i32, i32),
 }
 
@@ -165,7 +165,7 @@ fn listed(text: &str) -> Result<Vec<i32>, Failure> {
     })
 }
 
-/// Reads `topic`, `topic:1`, `topic:1-3`, `topic:1-`, `topic:-3`; the topic may be left out.
+/// Parses `topic`, `topic:1`, `topic:1-3`, `topic:1-` or `topic:-3`. The topic is optional.
 fn rule(pattern: &str) -> Result<Rule, Failure> {
     let invalid = || {
         Failure::new(
@@ -209,7 +209,7 @@ fn spec(time: &str) -> Result<OffsetSpec, Failure> {
     })
 }
 
-/// Offsets of all partitions that are wanted, in the order of their names.
+/// Returns the offsets of the selected partitions, sorted by partition name.
 async fn fetch(
     admin: &Admin,
     wanted: &Wanted,

@@ -1,4 +1,4 @@
-//! `ottla groups`: groups of all types, as `kafka-groups.sh` lists them.
+//! `ottla groups`: lists groups of all types, like `kafka-groups.sh`.
 
 use std::process::ExitCode;
 
@@ -15,7 +15,7 @@ const TYPES: [&str; 4] = ["Classic", "Consumer", "Share", "Streams"];
 /// Columns are at least this wide.
 const WIDTH_MIN: usize = 20;
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     end(groups(arguments))
 }

@@ -1,20 +1,23 @@
-//! Tools that look after a cluster, its topics, groups and transactions, and that look into files.
+//! Tools that administer a cluster and its topics, groups and transactions, and that inspect log
+//! files.
 //!
-//! One file or folder a verb; each has a `run` that takes its arguments. They reach a cluster through the client
-//! alone, so they work with any Kafka cluster.
+//! Each subcommand has its own file or directory, with a `run` function that takes the arguments.
+//! The tools access a cluster only through the client library, so they work with any Kafka cluster.
 //!
 //! # Layout
-//! - [`status`]: the faults that need a person
-//! - [`topics`], [`configs`], [`get_offsets`], [`delete_records`]: what a cluster holds
+//! - [`status`]: problems that need attention
+//! - [`topics`], [`configs`], [`get_offsets`], [`delete_records`]: topics, settings and records
 //! - `brokers`: [`cluster`], [`features`], [`broker_api_versions`], [`metadata_quorum`]
-//! - [`acls`], [`delegation_tokens`]: permissions, and credentials for a while
-//! - `replicas`: [`log_dirs`], [`reassign_partitions`], [`leader_election`], [`replica_verification`]: where they lie,
-//!   who leads, whether they are equal
-//! - [`consumer_groups`], [`share_groups`], [`streams_groups`], [`groups`], [`transactions`]: who reads and writes
+//! - [`acls`], [`delegation_tokens`]: permissions and short-lived credentials
+//! - `replicas`: [`log_dirs`], [`reassign_partitions`], [`leader_election`],
+//!   [`replica_verification`]: replica placement, leadership and consistency
+//! - [`consumer_groups`], [`share_groups`], [`streams_groups`], [`groups`], [`transactions`]:
+//!   groups and transactions
 //! - [`client_metrics`]: metrics that clients push
-//! - [`streams_application_reset`]: applications of Kafka Streams
-//! - [`dump_log`]: files of a log directory
-//! - `topic_filter`, `moment`, `local_time`, `json`, `table`: which topics are meant, times, files of JSON, tables
+//! - [`streams_application_reset`]: resetting Kafka Streams applications
+//! - [`dump_log`]: the files in a log directory
+//! - `topic_filter`, `moment`, `local_time`, `json`, `table`: helpers for topic selection,
+//!   timestamps, JSON files and tables
 pub mod acls;
 mod brokers;
 pub mod client_metrics;

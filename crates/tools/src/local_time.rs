@@ -1,4 +1,4 @@
-//! Dates in the time zone of this machine.
+//! Formats dates in the local time zone.
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -7,12 +7,12 @@ use jiff::tz::TimeZone;
 #[cfg_attr(windows, path = "local_time/windows.rs")]
 mod system;
 
-/// Milliseconds since the epoch as `2026-01-31T12:00`.
+/// Formats milliseconds since the epoch as `2026-01-31T12:00`.
 pub(crate) fn date(ms: i64) -> String {
     shown(ms, own_zone(), "%Y-%m-%dT%H:%M")
 }
 
-/// Milliseconds since the epoch as `2026-01-31 12:00:00,000`.
+/// Formats milliseconds since the epoch as `2026-01-31 12:00:00,000`.
 pub(crate) fn moment(ms: i64) -> String {
     shown(ms, own_zone(), "%Y-%m-%d %H:%M:%S,%3f")
 }
@@ -27,8 +27,8 @@ fn own_zone() -> TimeZone {
     TimeZone::get(&name).or_else(|_| TimeZone::posix(&name)).unwrap_or(TimeZone::UTC)
 }
 
-/// The zone that `TZ` names, that of the machine, or UTC. Where a machine has the file of its zone without the name, it is
-/// the rule at the end of that file, as POSIX writes it.
+/// Returns the time zone from `TZ`, falling back to the system zone and then to UTC. If the system
+/// has a zone file but no zone name, returns the POSIX rule at the end of that file.
 #[must_use]
 pub fn own_zone_name() -> String {
     let named = std::env::var("TZ").ok().map(|name| name.trim_start_matches(':').to_owned());

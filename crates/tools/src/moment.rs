@@ -1,11 +1,12 @@
-//! Points in time as the command line gives them. Pure.
+//! Parses and formats command-line timestamps. Performs no I/O.
 
 use ottla_java::date_pattern::{self, Pattern};
 
-/// Milliseconds since the epoch for `2026-01-31T12:00:00.000`, with or without `Z`, `+02`, `+0200` or `+02:00` behind.
+/// Parses `2026-01-31T12:00:00.000`, optionally followed by `Z`, `+02`, `+0200` or `+02:00`, into
+/// milliseconds since the epoch.
 ///
 /// # Errors
-/// Message of Java's exception.
+/// Returns the message of the corresponding Java exception.
 pub(crate) fn parse_datetime(text: &str) -> Result<i64, String> {
     let (_, time) = text
         .split_once('T')
@@ -17,7 +18,7 @@ pub(crate) fn parse_datetime(text: &str) -> Result<i64, String> {
     Ok(parsed.utc_ms().unwrap_or(parsed.local_ms))
 }
 
-/// A moment as `--to-datetime` reads it.
+/// Formats a timestamp in the form that `--to-datetime` accepts.
 pub(crate) fn datetime(ms: i64) -> String {
     date_pattern::format(ms, "yyyy-MM-dd'T'HH:mm:ss.SSSX").unwrap_or_default()
 }

@@ -1,7 +1,8 @@
-//! `ottla status`: the faults of a cluster that need a person, and its nodes, on one screen.
+//! `ottla status`: shows a cluster's nodes and the problems that need attention on a single screen.
 //!
 //! # Layout
-//! - `screen`: the text; `json`: the same for scripts
+//! - `screen`: text output
+//! - `json`: JSON output for scripts
 
 mod json;
 mod screen;
@@ -17,29 +18,27 @@ use ottla_command_line::connect::{self, Properties};
 use ottla_command_line::options::{Options, Parser, Stop, end};
 use ottla_command_line::output;
 
-const ABOUT: &str = "Tells what needs a person in a cluster. Ends with 0 when nothing does, 1 when something does, \
-                     and 2 when no broker answers.\n\n\
-                     For a broker at localhost:9092 these servers are asked too, if they run:\n  \
-                     Kafka Connect   http://localhost:8083\n  \
-                     the SQL server  http://localhost:8088\n\
-                     Their logins are user:password, under these keys of --command-config:\n  \
-                     connect.basic.auth.user.info\n  \
-                     sql.basic.auth.user.info\n";
+const ABOUT: &str = "Shows what needs attention in a cluster. Exits with status 0 if nothing does, 1 if something \
+     does, and 2 if no broker responds.\n\n\
+     If the broker is localhost:9092, these servers are also checked if they are running:\n  Kafka \
+     Connect   http://localhost:8083\n  the SQL server  http://localhost:8088\n\
+     Set their credentials as user:password in the --command-config file:\n  \
+     connect.basic.auth.user.info\n  sql.basic.auth.user.info\n";
 
 const NEEDS_PERSON: u8 = 1;
 const NO_ANSWER: u8 = 2;
 
-/// The broker of a node without a configuration, and the servers that may run beside it.
+/// The default addresses of the broker and of the servers that may run alongside it.
 const USUAL_BROKER: &str = "localhost:9092";
 const USUAL_SERVERS: [(ServiceKind, &str); 2] =
     [(ServiceKind::Connect, "http://localhost:8083"), (ServiceKind::Sql, "http://localhost:8088")];
 
-/// Time between two looks of `--watch`.
+/// The refresh interval of `--watch`.
 const WATCH_INTERVAL: Duration = Duration::from_secs(5);
 /// Moves the cursor to the top, and clears the screen.
 const CLEAR: &str = "\x1b[H\x1b[2J";
 
-/// The cluster to look at.
+/// The cluster to check.
 struct Target {
     brokers: String,
     client: Properties,
@@ -47,7 +46,7 @@ struct Target {
     optional: Vec<ServiceKind>,
 }
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     end(status(arguments))
 }
@@ -77,14 +76,14 @@ fn status(arguments: &[String]) -> Result<(), Stop> {
 
 fn parser() -> Parser {
     let mut parser = Parser::new();
-    parser.value("bootstrap-server", "Brokers of the cluster.").described_as("host:port");
-    let about_file = "File with settings of the client, and logins for the servers.";
+    parser.value("bootstrap-server", "The brokers to connect to.").described_as("host:port");
+    let about_file = "File with client settings, and credentials for the Connect and SQL servers.";
     parser.value("command-config", about_file).described_as("file");
     for (kind, _) in USUAL_SERVERS {
         parser.value(kind.name(), format!("Address of {kind}.")).described_as("url");
     }
     parser.flag("json", "Print one line of JSON with all findings.");
-    parser.flag("watch", "Look again every 5 seconds, until it is interrupted.");
+    parser.flag("watch", "Refresh every 5 seconds until interrupted.");
     parser
 }
 
@@ -104,16 +103,16 @@ fn tell_once(brokers: &str, looked: &Result<Health, Error>, is_json: bool) -> Re
 
 fn no_answer(brokers: &str, error: &Error) -> String {
     let hint = match error.kind() {
-        ErrorKind::Authentication => "check the login and the trust store in --command-config",
+        ErrorKind::Authentication => "check the credentials and the trust store in --command-config",
         _ if matches!(error, Error::Disconnected { .. }) => {
-            "a listener with TLS or logins needs --command-config"
+            "a listener with TLS or SASL needs --command-config"
         }
-        _ => "`ottla start` runs a node; --bootstrap-server names another",
+        _ => "run `ottla start` to start a node, or specify another with --bootstrap-server",
     };
     format!("error: no broker answers at {brokers}: {error}\n  hint: {hint}\n")
 }
 
-/// One screen of `--watch`, with its time.
+/// Returns one screen of `--watch` output, with a timestamp.
 fn frame(admin: &Admin, text: &str) -> String {
     let clear = if std::io::stdout().is_terminal() { CLEAR } else { "" };
     format!("{clear}{}\n{}\n", crate::moment::datetime(admin.cluster().now_ms()), text.trim_end())
@@ -133,7 +132,7 @@ impl Target {
             let login = client.remove(&format!("{}.basic.auth.user.info", kind.name()));
             let urls = match options.text(kind.name())? {
                 Some(urls) => urls,
-                // Servers on this machine have nothing to do with a cluster elsewhere.
+                // Local servers are unrelated to a remote cluster.
                 None if brokers != USUAL_BROKER => continue,
                 None => {
                     optional.push(kind);

@@ -1,6 +1,6 @@
-//! Tables whose columns are as wide as what they hold, with a tab behind each. Pure.
+//! Formats tables whose columns fit their contents, with a tab after each column. Performs no I/O.
 
-/// The table, without the end of its last line.
+/// Formats a table without a trailing newline.
 pub(crate) fn table<const N: usize>(titles: [&str; N], rows: &[[String; N]]) -> String {
     let width = |column: usize| {
         let cells = rows.iter().map(|row| row[column].chars().count());

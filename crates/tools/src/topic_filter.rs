@@ -1,19 +1,19 @@
-//! Topics chosen by a regular expression, as `--topic` and `--include` of several tools take it: a
-//! comma means "or", blanks and surrounding quotes mean nothing.
+//! Selects topics by regular expression, for the `--topic` and `--include` options of several
+//! tools. A comma means "or"; spaces and surrounding quotes are ignored.
 
 use ottla_command_line::failure::Failure;
 use regex::Regex;
 
 const INTERNAL: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
 
-/// A compiled expression that a whole name has to match.
+/// A compiled expression that must match the entire topic name.
 #[derive(Clone, Debug)]
 pub(crate) struct TopicFilter {
     whole: Regex,
 }
 
 impl TopicFilter {
-    /// Compiles an expression; the message of a refusal is Kafka's.
+    /// Compiles an expression, or fails with Kafka's error message.
     pub(crate) fn new(expression: &str) -> Result<Self, Failure> {
         let joined = expression.trim().replace(',', "|").replace(' ', "");
         let bare = joined.trim_matches(['"', '\'']);
@@ -23,7 +23,7 @@ impl TopicFilter {
         Ok(Self { whole })
     }
 
-    /// Whether the expression means this topic.
+    /// Returns true if the filter selects `topic`.
     pub(crate) fn allows(&self, topic: &str, exclude_internal: bool) -> bool {
         self.whole.is_match(topic) && !(exclude_internal && INTERNAL.contains(&topic))
     }

@@ -1,13 +1,14 @@
-//! Names of topics and groups, from the cluster that the line being typed names.
+//! Completes topic and group names from the cluster specified on the line being typed.
 //!
-//! A person waits at a prompt, so every failure is silent and the whole takes less than a second.
+//! The user is waiting at a prompt, so all errors are silent and the lookup takes less than a
+//! second.
 
 use std::time::Duration;
 
 use ottla_command_line::connect;
 use ottla_command_line::options::{Stop, default_server};
 
-/// Longest wait for the cluster.
+/// The timeout for querying the cluster.
 const PATIENCE: Duration = Duration::from_millis(700);
 
 const SERVER: &str = "--bootstrap-server";
@@ -19,15 +20,17 @@ enum Kind {
     Group,
 }
 
-/// Options whose value is a name.
+/// Options whose value is a topic or group name.
 const OPTIONS: [(&str, Kind); 3] =
     [("--topic", Kind::Topic), ("--input-topic", Kind::Topic), ("--group", Kind::Group)];
 
-/// Candidates for the word at the cursor, if it is a name. `line` has all words but the program's.
+/// Returns the candidates for the word at the cursor, or `None` if it is not a topic or group name.
+/// `line` excludes the program name.
 pub(super) fn candidates(before: &[String], word: &str, line: &[String]) -> Option<Vec<String>> {
     let (kind, option) = wanted(before, word)?;
     let names = listed(kind, line).unwrap_or_default().into_iter();
-    // A group's id may have any character: a line end would split it, and an escape would steer the terminal.
+    // A group ID may contain any character. A newline would split the name, and an escape sequence
+    // could control the terminal.
     let names = names.filter(|name| !name.is_empty() && !name.contains(char::is_control));
     let words = names.map(|name| format!("{option}{name}"));
     let mut words: Vec<String> = words.filter(|whole| whole.starts_with(word)).collect();
@@ -36,7 +39,7 @@ pub(super) fn candidates(before: &[String], word: &str, line: &[String]) -> Opti
     Some(words)
 }
 
-/// The kind of name that the word at the cursor is, and its part before the name, such as `--topic=`.
+/// Returns the kind of name at the cursor, and any prefix before the name, such as `--topic=`.
 fn wanted<'w>(before: &[String], word: &'w str) -> Option<(Kind, &'w str)> {
     let kind = |option: &str| OPTIONS.iter().find(|(name, _)| *name == option).map(|row| row.1);
     let (verb, options) = before.split_first()?;
@@ -74,7 +77,7 @@ fn listed(kind: Kind, line: &[String]) -> Result<Vec<String>, Stop> {
     })
 }
 
-/// The value of `--option VALUE` or `--option=VALUE`.
+/// Returns the value of `--option VALUE` or `--option=VALUE`.
 fn value<'l>(line: &'l [String], option: &str) -> Option<&'l str> {
     line.iter().enumerate().find_map(|(at, word)| match word.strip_prefix(option)? {
         "" => line.get(at + 1).map(String::as_str),
@@ -82,7 +85,7 @@ fn value<'l>(line: &'l [String], option: &str) -> Option<&'l str> {
     })
 }
 
-/// A word with the value of `~` or of an exported `$VARIABLE` at its beginning: shells pass words as they are typed.
+/// Expands a leading `~` or exported `$VARIABLE`, because shells pass words unexpanded.
 fn expanded(word: &str) -> String {
     let (first, rest) = word.split_at(word.find(['/', ':']).unwrap_or(word.len()));
     let value = if first == "~" {

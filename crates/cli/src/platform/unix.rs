@@ -24,7 +24,7 @@ pub(crate) const HELP: PlatformHelp = PlatformHelp {
     start_example: "ottla start --override log.dirs=/tmp/ottla &",
 };
 
-/// Options to complete for the server commands that do not use the parsers of the tools.
+/// Completion candidates for the server commands that do not use the shared parsers.
 pub(crate) const SERVER_OPTIONS: &[(&str, &[&str])] = &[
     ("start", &crate::start::OPTIONS),
     ("registry", &crate::start::registry::OPTIONS),

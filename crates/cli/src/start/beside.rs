@@ -1,7 +1,9 @@
-//! Servers with HTTP beside a node: their settings, and the logins without which they stay off.
+//! HTTP services embedded in a node: their settings, and the authentication they need in order to
+//! start.
 //!
-//! Such a server acts in the cluster for whoever reaches it. So where every client of the node has to log in, it logs in
-//! too, by a name of its own, and so do its callers.
+//! An embedded service accesses the cluster on behalf of anyone who can reach it. If all of the
+//! node's client listeners require authentication, the service must therefore authenticate with its
+//! own credentials, and must require its callers to authenticate as well.
 
 use anyhow::{Context as _, Result, bail};
 use ottla_command_line::{files, java_options};
@@ -11,16 +13,17 @@ use ottla_metadata::config::ServerConfig;
 use super::http_part::{self, HttpPart, Part, Values};
 use super::own_client;
 
-/// A node that runs.
+/// The running node in which a service is embedded.
 #[derive(Clone, Copy)]
 pub(super) struct Surroundings<'n> {
     pub(super) config: &'n ServerConfig,
-    /// Its listeners, as the greeting has them.
+    /// The node's listeners, formatted as in the startup message.
     pub(super) listening: &'n [String],
 }
 
-/// Starts a server that the configuration of the node asks for, with `others` among its settings. The node is of use
-/// without it, so a taken port, or a missing login, is only a warning.
+/// Starts a service if the node's configuration enables it, adding `others` to its settings. The
+/// node is usable without the service, so a port conflict or missing credentials only cause a
+/// warning.
 pub(super) async fn start<P: HttpPart>(node: Surroundings<'_>, others: Values) -> Option<P> {
     let listener = node.config.text(&key::<P>("listener")).filter(|text| !text.is_empty())?;
     let started = async {
@@ -39,8 +42,9 @@ pub(super) fn warn(error: &anyhow::Error) {
     tracing::warn!("{}", text.lines().map(str::trim).collect::<Vec<_>>().join("; "));
 }
 
-/// Refuses addresses that ask callers for no login, if each listener of the node asks its clients for one. With a
-/// listener that asks for none the server starts, with a warning where its callers get further than as clients of Kafka.
+/// Rejects unauthenticated HTTP addresses if all of the node's client listeners require
+/// authentication. Otherwise the service starts, with a warning if it gives callers more access
+/// than they would have as Kafka clients.
 fn check_callers<P: HttpPart>(
     node: Surroundings<'_>,
     values: &Values,
@@ -51,35 +55,36 @@ fn check_callers<P: HttpPart>(
     let open: Vec<Address> = addresses.filter(is_open).collect();
     let Some(first) = open.first() else { return Ok(()) };
     let hint = format!(
-        "hint: set authentication.method=BASIC in the file that {} names, or listen on https:// alone with \
-         listener.name.{}.ssl.client.auth=required; docs/security.md has an example",
+        "hint: set authentication.method=BASIC in the file named by {}, or listen only on \
+         https:// with listener.name.{}.ssl.client.auth=required; docs/security.md has an \
+         example",
         key::<P>("config"),
         P::NAME
     );
     if own_client::is_secured(node.config, node.listening) {
         bail!(
-            "every listener for clients of this node asks for a login, and callers of {} at {first} would need none\n  \
-             {hint}",
+            "every client listener of this node requires authentication, but callers of {} at \
+             {first} would not be authenticated\n  {hint}",
             P::TITLE
         );
     }
     let remote = open.iter().find(|address| !is_loopback(&address.authority));
     let remote = remote.filter(|_| !own_client::is_open_to_others(node.config, node.listening));
     let (address, reason) = match remote {
-        _ if own_client::has_login(values, P::CLIENT) => (first, "act by its login for Kafka"),
-        Some(remote) => (remote, "act by a listener that takes clients of this machine alone"),
+        _ if own_client::has_login(values, P::CLIENT) => (first, "access Kafka with its credentials"),
+        Some(remote) => (remote, "access Kafka through a listener that accepts only local clients"),
         None => return Ok(()),
     };
     tracing::warn!("callers of {} at {address} need no login, and {reason}; {hint}", P::TITLE);
     Ok(())
 }
 
-/// Key of the node's configuration for a server.
+/// Returns the name of a node setting for service `P`.
 fn key<P: Part>(end: &str) -> String {
     format!("ottla.{}.{end}", P::NAME)
 }
 
-/// Settings of the node for the server, and over them those of the server's own file.
+/// Returns the service's settings as derived from the node, overridden by the service's own file.
 pub(super) fn settings<P: Part>(
     node: Surroundings<'_>,
     listener: &str,
@@ -95,7 +100,7 @@ pub(super) fn settings<P: Part>(
     let listener_key = key::<P>("listener");
     if given.remove("listeners").is_some() {
         tracing::warn!(
-            "listeners has no effect in the file that {file} names: {listener_key} counts"
+            "listeners has no effect in the file named by {file}; {listener_key} is used instead"
         );
     }
     java_options::add_login_file(&mut given, P::OPTIONS);
@@ -104,22 +109,24 @@ pub(super) fn settings<P: Part>(
     let of_client = of_client.map(|(key, value)| (key.to_owned(), value.clone())).collect();
     let client = own_client::settings(node.config, node.listening, &of_client).with_context(|| {
         format!(
-            "{} has no login for Kafka that this node takes\n  \
-             hint: set {}security.protocol, and what belongs to it, in the file that {file} names; docs/security.md has an \
-             example",
+            "{} has no Kafka credentials that this node accepts\n  hint: set \
+             {}security.protocol and the related settings in the file named by {file}; \
+             docs/security.md has an example",
             P::TITLE, P::CLIENT
         )
     })?;
     let mut values = Values::from([("listeners".to_owned(), listener.to_owned())]);
     if listener.split(',').filter_map(Address::parse).any(|address| address.is_secure) {
-        // Without a prefix the file has settings of its clients, unless those have a prefix of their own.
+        // Unprefixed TLS settings in the file belong to the service's Kafka clients, unless those
+        // clients have their own prefix.
         let is_replaced = |key: &str| !P::CLIENT.is_empty() && has_store_of(&given, key);
         let tls = own_client::tls(node.config, P::NAME).into_iter();
         let tls = tls.filter(|(key, _)| !is_replaced(key));
         values.extend(tls.map(|(key, value)| (format!("listener.name.https.{key}"), value)));
     }
     values.extend(client.into_iter().map(|(key, value)| (format!("{}{key}", P::CLIENT), value)));
-    // Settings for the address of the registry here are not for another one that the file names.
+    // Settings for the embedded registry must not be applied to a different registry URL from the
+    // file.
     let urls = given.keys().filter(|key| others.contains_key(*key));
     let replaced: Vec<&str> = urls.filter_map(|key| key.strip_suffix("url")).collect();
     let is_replaced = |key: &str| replaced.iter().any(|prefix| key.starts_with(prefix));
@@ -128,7 +135,8 @@ pub(super) fn settings<P: Part>(
     Ok(values)
 }
 
-/// True if a file has a setting of TLS, or another one of the same store.
+/// Returns true if the file has this TLS setting, or any setting of the same key store or trust
+/// store.
 fn has_store_of(given: &Values, key: &str) -> bool {
     let store = ["ssl.key", "ssl.truststore."].into_iter().find(|store| key.starts_with(store));
     given.keys().any(|own| own.starts_with(store.unwrap_or(key)))
@@ -147,7 +155,7 @@ mod tests {
         pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
     }
 
-    /// Settings of a server whose own file has these lines, beside a node with TLS.
+    /// Returns the settings of a service whose file has these lines, embedded in a node with TLS.
     fn read<P: HttpPart>(lines: &str, others: &[(&str, &str)]) -> Values {
         let mut file = tempfile::NamedTempFile::new().expect("a file");
         file.write_all(lines.as_bytes()).expect("written");

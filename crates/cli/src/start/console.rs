@@ -1,4 +1,4 @@
-//! `ottla console`, and the console beside a node.
+//! Runs the web console, either standalone as `ottla console` or embedded in a node.
 
 use std::process::ExitCode;
 
@@ -16,25 +16,25 @@ use super::output::Output;
 use super::signals::Signals;
 use super::{log_levels, own_client};
 
-/// Key of the server configuration for the console beside a node.
+/// The node setting that enables the embedded console.
 pub(crate) const LISTENER: &str = "ottla.console.listener";
-/// Its address where no configuration names one.
+/// The console's default address.
 pub(super) const USUAL_ADDRESS: &str = "localhost:9021";
 
 const ABOUT: &str = "Serves the web console for any Kafka cluster, at http://localhost:9021/ by default.\n\n\
-                     --listener takes host:port or https://host:port.\n\
-                     Keys of --command-config that begin with ottla.console. are the console's own.\n";
+     --listener takes host:port or https://host:port.\n\
+     Settings in --command-config prefixed with ottla.console. configure the console.\n";
 
-/// Options of the verb, with the console's keys that they set.
+/// The subcommand's options and the console settings that they map to.
 const OPTIONS: [(&str, &str, &str); 5] = [
     ("listener", LISTENER, "Address of the console."),
-    ("url", "ottla.console.url", "Address under which a proxy offers the console."),
+    ("url", "ottla.console.url", "External URL of the console behind a proxy."),
     ("registry", "ottla.console.registry.url", "Address of the schema registry."),
-    ("connect", "ottla.console.connect.url", "Address of the workers of Kafka Connect."),
+    ("connect", "ottla.console.connect.url", "Address of the Kafka Connect workers."),
     ("sql", "ottla.console.sql.url", "Address of the SQL server, or of ksqlDB."),
 ];
 
-/// Keys of a node that are the console's, beside those of [`OPTIONS`].
+/// The node's console settings other than those in [`OPTIONS`].
 const OTHER_KEYS: [&str; 7] = [
     "ottla.console.export.enable",
     "ottla.console.masks",
@@ -46,7 +46,7 @@ const OTHER_KEYS: [&str; 7] = [
 ];
 const PROVIDER: &str = "ottla.console.openid.url";
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
     match settings(arguments) {
         Ok(values) => http_part::with_output(|output| serve(values, output)),
@@ -56,8 +56,8 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
 
 fn settings(arguments: &[String]) -> Result<Values, Stop> {
     let mut parser = Parser::new();
-    parser.value("bootstrap-server", "Brokers of the cluster.").described_as("host:port");
-    let about_file = "File with settings of clients and of the console.";
+    parser.value("bootstrap-server", "The brokers to connect to.").described_as("host:port");
+    let about_file = "File with client and console settings.";
     parser.value("command-config", about_file).described_as("file");
     for (name, _, about) in OPTIONS {
         parser.value(name, about).described_as("address");
@@ -95,8 +95,8 @@ fn serve(mut values: Values, output: &Output) -> Result<()> {
     })
 }
 
-/// Serves the console beside a node that asks for it, with the addresses of the node's other servers. The node is of use
-/// without it, so a failure is only a warning.
+/// Starts the embedded console if it is enabled, passing it the addresses of the node's other
+/// services. The node is usable without the console, so a failure only causes a warning.
 pub(super) async fn beside_node(
     node: Surroundings<'_>,
     servers: [(ServiceKind, Option<Vec<String>>); 2],
@@ -126,7 +126,8 @@ fn settings_of_node(node: Surroundings<'_>) -> Result<Values> {
         values.extend(node.config.text(key).map(|value| (key.to_owned(), value.to_owned())));
     }
     let mut tls = own_client::tls(node.config, "console");
-    // Browsers have no certificates for brokers: only the console's own key asks for one.
+    // Browsers do not have Kafka client certificates, so only the console's own setting can require
+    // a certificate.
     if !node.config.values().contains_key("listener.name.console.ssl.client.auth") {
         tls.remove("ssl.client.auth");
     }
@@ -136,10 +137,10 @@ fn settings_of_node(node: Surroundings<'_>) -> Result<Values> {
     Ok(values)
 }
 
-/// A server of this process.
+/// Describes a service that runs in this process.
 fn own_service(node: Surroundings<'_>, kind: ServiceKind, url: &str) -> Result<Service> {
     let mut trusted: Values = own_client::common_tls(node.config, kind.name()).collect();
-    // The address is one of this machine's, which a certificate need not name.
+    // Skip host name verification, because the certificate need not list this local address.
     trusted.insert(own_client::HOST_NAMES.to_owned(), String::new());
     let tls = url.starts_with("https://").then(|| ClientTls::load(&tls_settings(trusted)));
     Service::new(kind, url, tls.transpose()?).map_err(anyhow::Error::msg)

@@ -1,6 +1,8 @@
-//! `ottla start -daemon`: the same command in the background, with its output in `logs/server.log`.
+//! `ottla start -daemon`: reruns the command in the background, with its output in
+//! `logs/server.log`.
 //!
-//! Kafka's script returns at once. `ottla start` waits a moment, and prints the node's greeting or its error.
+//! Kafka's script returns immediately. `ottla start` waits briefly and prints the node's startup
+//! message or error.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Seek as _, SeekFrom};
@@ -15,13 +17,14 @@ use ottla_command_line::output;
 
 use super::signals::BACKGROUND;
 
-/// A line of a node's output that it prints once it serves.
+/// Text that a node prints once it is ready.
 pub(crate) const SERVES: &str = "  stop with ";
 
-/// Longest wait for the greeting. It is short, because a node of a cluster serves only when others have been started.
+/// How long to wait for the startup message. The wait is short, because a node in a cluster is not
+/// ready until other nodes have started.
 const PATIENCE: Duration = Duration::from_secs(3);
 
-/// Interval between looks at the node.
+/// How often the node is checked.
 const LOOK: Duration = Duration::from_millis(20);
 
 /// Starts a node with these arguments in the background.
@@ -33,7 +36,8 @@ pub(super) fn start(arguments: &[String]) -> Result<(), Stop> {
         .and_then(|()| File::options().create(true).append(true).open(&path));
     let log = log.map_err(|error| {
         Stop::refused(format_args!(
-            "error: cannot write {}: {error}\n  hint: LOG_DIR names another folder for the log",
+            "error: cannot write {}: {error}\n  hint: set LOG_DIR to another directory for the \
+             log",
             path.display()
         ))
     })?;
@@ -46,7 +50,8 @@ pub(super) fn start(arguments: &[String]) -> Result<(), Stop> {
 
 fn spawn(arguments: &[String], log: File) -> io::Result<Child> {
     let kept = arguments.iter().filter(|argument| argument.trim_start_matches('-') != "daemon");
-    // On macOS the path may be that of a link such as `kafka-server-start`, whose name would select the verb.
+    // On macOS the path may be a link such as `kafka-server-start`, whose name would select the
+    // subcommand.
     Command::new(std::env::current_exe()?.canonicalize()?)
         .arg("start")
         .args(kept)
@@ -59,17 +64,17 @@ fn spawn(arguments: &[String], log: File) -> io::Result<Child> {
         .spawn()
 }
 
-/// Prints how the start went. The log had `known` bytes before it.
+/// Prints the outcome of the startup. `known` is the size of the log before the node started.
 fn report(mut node: Child, path: &Path, known: u64) -> Result<(), Stop> {
     let (begun, log) = (Instant::now(), path.display());
-    // Several nodes may share a log, so the greeting of this one is known by its process.
+    // Several nodes may share a log, so identify this node's startup message by its process ID.
     let last_line = format!("{SERVES}   kill {}\n", node.id());
     while begun.elapsed() < PATIENCE {
         let has_ended = node.try_wait().is_ok_and(|status| status.is_some());
         let said = format!("\n{}", said_since(path, known));
         if has_ended {
             let error = said.rsplit_once("\nerror: ").map(|(_, error)| error.trim_end());
-            let error = error.unwrap_or("the node has ended");
+            let error = error.unwrap_or("the node exited");
             return Err(Stop::refused(format_args!("error: {error}\n  log: {log}")));
         }
         let before = said.split_once(&last_line).map(|(before, _)| before);
@@ -84,10 +89,10 @@ fn report(mut node: Child, path: &Path, known: u64) -> Result<(), Stop> {
     ))
 }
 
-/// A node's output behind the first `known` bytes of its file.
+/// Returns a node's output after the first `known` bytes of its log file.
 pub(crate) fn said_since(path: &Path, known: u64) -> String {
     let mut said = Vec::new();
-    // A file that cannot be read has nothing to tell.
+    // Treat an unreadable file as empty.
     let _ = File::open(path).and_then(|mut file| {
         file.seek(SeekFrom::Start(known))?;
         file.read_to_end(&mut said)

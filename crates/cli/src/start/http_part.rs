@@ -1,5 +1,5 @@
-//! Servers with HTTP in front of a cluster: the schema registry and SQL. They run as a process of their own, or beside a
-//! node.
+//! Common code for the schema registry and the SQL server, which are HTTP services in front of a
+//! cluster. Each runs either as a separate process or embedded in a node.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -14,56 +14,56 @@ use super::log_levels;
 use super::output::Output;
 use super::signals::Signals;
 
-/// Settings as a file has them.
+/// Unvalidated settings by name.
 pub(super) type Values = BTreeMap<String, String>;
 
-/// A server that is a client of the cluster.
+/// A service that is a client of the cluster.
 pub(super) trait Part {
-    /// Its name in the keys of a node.
+    /// The service's name in node settings.
     const NAME: &'static str;
-    /// Its name in sentences.
+    /// The service's name in messages.
     const TITLE: &'static str;
-    /// Beginning of the keys for its clients of Kafka.
+    /// The prefix of its Kafka client settings.
     const CLIENT: &'static str;
-    /// Variables in which people give its Java program system properties.
+    /// The environment variables that pass system properties to the equivalent Java program.
     const OPTIONS: &'static [&'static str];
 }
 
-/// A server that listens.
+/// A service with HTTP listeners.
 pub(super) trait HttpPart: Part + Sized {
-    /// Its settings, checked.
+    /// The validated settings.
     type Config;
 
-    /// Its verb in the greeting.
+    /// The name of what the service provides, for the startup message.
     const SERVES: &'static str;
-    /// Content that it reads at the start.
+    /// The name of the state that the service loads at startup.
     const CONTENT: &'static str;
 
     /// Reads the settings, and logs warnings about them.
     fn read(values: &Values) -> Result<Self::Config>;
 
-    /// Certificates and users in front of the routes.
+    /// Returns the TLS and authentication settings.
     fn http(config: &Self::Config) -> &HttpConfig;
 
-    /// Addresses to listen on.
+    /// Returns the addresses to listen on.
     fn listeners(config: &Self::Config) -> &[String];
 
-    /// Listens.
+    /// Starts listening.
     async fn start(config: Self::Config) -> Result<Self>;
 
-    /// Reads the content.
+    /// Loads the service's state.
     async fn load(&self) -> Result<()>;
 
-    /// Addresses with their protocol.
+    /// Returns the URLs of the listeners.
     fn urls(&self) -> Vec<String>;
 
-    /// Line of the greeting with a command to try, if there is one.
+    /// Returns the startup message's line with a command to try, or an empty string.
     fn first_command(&self) -> String;
 
     async fn stop(self);
 }
 
-/// Runs a server until it is stopped, with the settings of a file and others that go before.
+/// Runs a service until it is stopped. `others` overrides the settings in the file.
 pub(super) fn run<P: HttpPart>(file: Option<&str>, others: Values) -> ExitCode {
     with_output(|output| serve::<P>(file, others, output))
 }
@@ -82,11 +82,11 @@ pub(super) fn with_output(serve: impl FnOnce(&Output) -> Result<()>) -> ExitCode
     if outcome.is_ok() { ExitCode::SUCCESS } else { ExitCode::from(1) }
 }
 
-/// The settings of a server's file, with what its variables stand for.
+/// Returns the settings of a service's file, with config provider variables resolved.
 pub(super) fn with_variables(entries: Vec<Property>) -> Result<Values> {
     let mut values = entries.into_iter().map(|entry| (entry.key, entry.value)).collect();
     ottla_config_providers::look_up(&mut values).map_err(anyhow::Error::msg)?;
-    // The servers themselves have no such key.
+    // The services themselves do not have this setting.
     values.remove("config.providers");
     Ok(values)
 }
@@ -95,7 +95,7 @@ fn serve<P: HttpPart>(file: Option<&str>, others: Values, output: &Output) -> Re
     let _levels = log_levels::begin(output);
     ottla_world::real::raise_open_files_limit();
     let entries = file.map(files::properties).transpose().map_err(|error| {
-        anyhow::anyhow!("{error}\n  hint: name a readable file, or none for the defaults")
+        anyhow::anyhow!("{error}\n  hint: specify a readable file, or omit it to use the defaults")
     })?;
     let mut values = with_variables(entries.unwrap_or_default())?;
     values.extend(others);

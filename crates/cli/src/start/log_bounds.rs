@@ -1,5 +1,5 @@
-//! Bounds on the log, so that clients cannot fill the disk with it: lines per second from one place in the source,
-//! and bytes per line. Levels below INFO have no limit on their rate.
+//! Limits logging so that clients cannot fill the disk. Each call site is rate-limited, and each
+//! line has a maximum length. Levels below INFO are not rate-limited.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -13,23 +13,24 @@ use tracing_subscriber::fmt::format::{DefaultFields, Format, Full, Writer, forma
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::registry::LookupSpan;
 
-/// Lines from one place in the source before the rate is limited. A node logs one per partition at its start.
+/// The number of lines from one call site before rate limiting starts. At startup, a node logs one
+/// line per partition.
 const BURST: u32 = 1_000;
 
-/// Time between two lines from one place in the source after a burst.
+/// The minimum interval between lines from one call site after a burst.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Longest message with its fields. Names in them come from requests.
+/// The maximum size of a message and its fields, which may contain names from requests.
 const FIELDS_BYTES_MAX: usize = 8 << 10;
 
-/// Formats log lines and withholds those beyond the rate.
+/// Formats log lines and suppresses lines that exceed the rate limit.
 pub struct RateLimitedFormat {
     format: Format<Full>,
     rates: Mutex<HashMap<Identifier, Rate>>,
 }
 
 impl RateLimitedFormat {
-    /// A format that has written no lines yet.
+    /// Creates a format with a full burst allowance.
     pub fn new() -> Self {
         Self { format: format().with_target(false), rates: Mutex::default() }
     }
@@ -80,14 +81,14 @@ enum Permit {
     Written,
     /// Written as the last line of a burst.
     Last,
-    /// Written after `withheld` lines were not.
+    /// Written after `withheld` lines were suppressed.
     WrittenAfter {
         withheld: u64,
     },
     Withheld,
 }
 
-/// Rate limit of one place in the source.
+/// The token bucket of one call site.
 struct Rate {
     room: u32,
     /// Time up to which `room` has been refilled.
@@ -118,11 +119,11 @@ impl Rate {
     }
 }
 
-/// Formats message and fields of an event on one line of bounded length.
+/// Formats an event's message and fields as one line of bounded length.
 pub struct BoundedFields(DefaultFields);
 
 impl BoundedFields {
-    /// The default format with bounds.
+    /// Wraps the default field format.
     pub fn new() -> Self {
         Self(DefaultFields::new())
     }
@@ -221,7 +222,7 @@ mod tests {
         });
         let count = |text: &str| lines.iter().filter(|line| line.contains(text)).count();
         let burst = BURST as usize;
-        // A slow machine earns a second or two while this goes on.
+        // On a slow machine, the allowance refills by a few lines while the test runs.
         assert!((burst..burst + 60).contains(&count("bad request")), "{}", count("bad request"));
         assert_eq!(count("too many lines like this"), 1);
         assert_eq!(count("verbose"), 3 * burst);
@@ -243,7 +244,7 @@ mod tests {
         let next = begun + Duration::from_millis(1_500);
         assert_eq!(rate.take(next), Permit::WrittenAfter { withheld: 3 });
         assert_eq!(rate.take(next), Permit::Withheld);
-        // The half of a pause that was over counts.
+        // The half interval that had already elapsed carries over.
         let next = begun + Duration::from_millis(2_000);
         assert_eq!(rate.take(next), Permit::WrittenAfter { withheld: 1 });
         let later = begun + PAUSE * (10 * BURST);

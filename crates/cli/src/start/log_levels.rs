@@ -1,4 +1,4 @@
-//! Log levels of this process by target. They can be changed while it runs.
+//! The process's log levels by target, which can be changed at runtime.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -13,8 +13,8 @@ use tracing_subscriber::{Layer, Registry, fmt, reload};
 use super::log_bounds::{BoundedFields, RateLimitedFormat};
 use super::output::Output;
 
-/// The parts of the server that log, by the targets of their log lines. Modules below are targets too. `ottla_audit`
-/// has the decisions on what clients may do.
+/// The log targets of the server's components. Their submodules are also valid targets.
+/// `ottla_audit` logs authorization decisions.
 const PARTS: [&str; 25] = [
     "ottla",
     "ottla_audit",
@@ -43,14 +43,14 @@ const PARTS: [&str; 25] = [
     "ottla_tls",
 ];
 
-/// The levels in force, and the function that applies new ones to the subscriber.
+/// The current levels, and the function that applies changes to the subscriber.
 pub struct Levels {
     own: Mutex<BTreeMap<String, String>>,
     apply: Box<dyn Fn(Targets) + Send + Sync>,
 }
 
-/// Starts logging to standard error at the levels of `OTTLA_LOG`, such as `warn,ottla_broker=debug`;
-/// without it, `info`.
+/// Starts logging to standard error at the levels in `OTTLA_LOG`, such as
+/// `warn,ottla_broker=debug`. The default is `info`.
 pub(crate) fn begin(output: &Output) -> Levels {
     let asked = std::env::var("OTTLA_LOG").ok();
     let asked = asked.and_then(|filter| present_filter(&filter).parse::<Targets>().ok());
@@ -199,7 +199,7 @@ mod tests {
 
     #[test]
     fn every_part_that_logs_has_levels() {
-        // Crates of clients log nothing in a server.
+        // The client crates log nothing inside a server.
         const OTHERS: [&str; 6] =
             ["client-core", "command-line", "console-tools", "consumer", "producer", "sim-log"];
         let crates = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name("");

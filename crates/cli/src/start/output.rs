@@ -1,5 +1,5 @@
-//! Standard output and error of a node. A thread of its own writes them, so that a reader that stalls or a full disk
-//! stops neither requests nor the shutdown.
+//! A node's standard output and standard error. A dedicated thread writes them, so that a stalled
+//! reader or a full disk blocks neither requests nor shutdown.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
@@ -14,18 +14,19 @@ use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 
-/// Texts that wait for the thread. More are dropped.
+/// The maximum number of queued messages. Further messages are dropped.
 const QUEUED_MAX: usize = 10_000;
 
-/// Longest wait for the last texts before the process ends.
+/// How long to wait for queued messages before the process exits.
 const FLUSH_WAIT: Duration = Duration::from_secs(1);
 
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
-/// Queue of texts to write.
+/// A handle to the output queue.
 #[derive(Clone)]
 pub(crate) struct Output {
-    /// Bounded by `queued`: a bounded channel takes the memory of all its texts from the start.
+    /// Bounded through `queued`, because a bounded channel would allocate its full capacity up
+    /// front.
     queue: Sender<Message>,
     queued: Arc<AtomicUsize>,
     dropped: Arc<AtomicU64>,
@@ -34,14 +35,15 @@ pub(crate) struct Output {
 enum Message {
     Out(Vec<u8>),
     Error(Vec<u8>),
-    /// Answered when all messages before it are written or dropped.
+    /// Acknowledged once all earlier messages have been written or dropped.
     Flush(SyncSender<()>),
 }
 
 impl Output {
     /// Starts the thread, for the standard output and error of this process.
     pub(crate) fn start() -> io::Result<Self> {
-        // Files of their own: the library buffers standard output and writes a failed text again.
+        // Use duplicated file descriptors, because `std` buffers standard output and retries failed
+        // writes.
         let out = File::from(io::stdout().as_fd().try_clone_to_owned()?);
         let error = File::from(io::stderr().as_fd().try_clone_to_owned()?);
         Self::to(out, error)
@@ -60,12 +62,12 @@ impl Output {
         Ok(Self { queue, queued, dropped })
     }
 
-    /// Prints a text on standard output.
+    /// Prints text to standard output.
     pub(crate) fn print(&self, text: &str) {
         self.send(Message::Out(text.as_bytes().to_vec()));
     }
 
-    /// Prints a text on standard error.
+    /// Prints text to standard error.
     pub(crate) fn print_error(&self, text: &str) {
         self.send(Message::Error(text.as_bytes().to_vec()));
     }
@@ -78,11 +80,11 @@ impl Output {
         }
     }
 
-    /// Waits until everything is written, but not for a reader that stalls.
+    /// Waits until everything is written, with a timeout in case the reader has stalled.
     pub(crate) fn flush(&self) {
         let (done, is_done) = sync_channel(1);
         if self.queue.send(Message::Flush(done)).is_ok() {
-            // An error means that the time is over.
+            // An error means that the wait timed out.
             let _ = is_done.recv_timeout(FLUSH_WAIT);
         }
     }
@@ -104,7 +106,7 @@ fn write_messages(
             Message::Error(text) => error.write(&text),
             Message::Flush(done) => {
                 report_dropped(dropped, error);
-                // The process no longer waits if this fails.
+                // If this fails, the caller is no longer waiting.
                 let _ = done.try_send(());
                 continue;
             }
@@ -124,7 +126,7 @@ fn report_dropped(dropped: &AtomicU64, error: &mut Sink<impl Write>) {
     }
 }
 
-/// A log line about dropped ones. It cannot take the way of other log lines, which may be full.
+/// Formats a log line about dropped lines. It bypasses the queue, which may be full.
 fn notice(lost: u64) -> String {
     let mut time = String::new();
     // Writing to memory does not fail.
@@ -132,10 +134,10 @@ fn notice(lost: u64) -> String {
     format!("{time}  WARN log lines dropped: the log could not be written dropped={lost}\n")
 }
 
-/// A file or pipe that may refuse texts.
+/// A file or pipe whose writes may fail.
 struct Sink<W> {
     writer: W,
-    /// The last text was written in part.
+    /// Whether the last message was only partially written.
     is_torn: bool,
 }
 
@@ -144,7 +146,7 @@ impl<W: Write> Sink<W> {
         Self { writer, is_torn: false }
     }
 
-    /// Writes a text and returns false if it was refused.
+    /// Writes a message. Returns false if it was not written completely.
     fn write(&mut self, text: &[u8]) -> bool {
         if self.is_torn && self.write_bytes(b"\n") == 1 {
             self.is_torn = false;
@@ -154,7 +156,7 @@ impl<W: Write> Sink<W> {
         written == text.len()
     }
 
-    /// Number of bytes written before an error.
+    /// Returns the number of bytes written before any error.
     fn write_bytes(&mut self, bytes: &[u8]) -> usize {
         let mut written = 0;
         while written < bytes.len() {
@@ -171,7 +173,7 @@ impl<W: Write> Sink<W> {
     }
 }
 
-/// Takes the log lines of `tracing`, each in one call.
+/// A writer for `tracing` that receives one log line per call.
 pub(crate) struct LogLine<'a>(&'a Output);
 
 impl Write for LogLine<'_> {
@@ -216,7 +218,7 @@ mod tests {
         assert!((1..=QUEUED_MAX).contains(&dropped), "{dropped}");
     }
 
-    /// A disk with room for so many bytes.
+    /// A disk with a limited number of free bytes.
     #[derive(Clone, Default)]
     struct Disk {
         room: Arc<Mutex<usize>>,

@@ -1,4 +1,5 @@
-//! The way to a node for the schema registry, SQL, tables and the console beside it, which are its clients.
+//! Chooses the listener and client settings with which the embedded schema registry, SQL server,
+//! table writer and console connect to their node.
 
 use anyhow::{Result, bail};
 use ottla_http_server::{Address, is_loopback};
@@ -8,7 +9,7 @@ use ottla_node::authentication::{ProtocolMap, SecurityProtocol};
 use super::beside::Surroundings;
 use super::http_part::Values;
 
-/// Settings of TLS that count for both ends of a connection and tell nobody who is at its other end.
+/// TLS settings that apply to both ends of a connection and do not carry an identity.
 const COMMON: [&str; 7] = [
     "ssl.cipher.suites",
     "ssl.enabled.protocols",
@@ -19,7 +20,7 @@ const COMMON: [&str; 7] = [
     "ssl.truststore.type",
 ];
 
-/// Settings of a server's certificate, and of those that it asks its clients for.
+/// TLS settings for a server's certificate and for client authentication.
 const OF_SERVERS: [&str; 7] = [
     "ssl.client.auth",
     "ssl.key.password",
@@ -30,32 +31,34 @@ const OF_SERVERS: [&str; 7] = [
     "ssl.keystore.type",
 ];
 
-/// Whether a server's certificate has to name its host.
+/// The setting that controls host name verification.
 pub(super) const HOST_NAMES: &str = "ssl.endpoint.identification.algorithm";
 
-/// Reason for which [`for_users`] has no settings.
-pub(super) const NO_USERS: &str = "no listener of this node takes users with a password, with a signed token, or without a login\n  \
-     hint: add SCRAM-SHA-512 to sasl.enabled.mechanisms of a listener with SASL; docs/security.md has an example";
+/// The error to report when [`for_users`] finds no suitable listener.
+pub(super) const NO_USERS: &str = "no listener of this node accepts passwords, signed tokens or unauthenticated clients\n  hint: \
+     add SCRAM-SHA-512 to sasl.enabled.mechanisms of a SASL listener; docs/security.md has an \
+     example";
 
-/// The mechanism that takes bearer tokens.
+/// The SASL mechanism for bearer tokens.
 const BEARER: &str = "OAUTHBEARER";
 
-/// A listener of a node for clients.
+/// One of a node's client listeners.
 struct Listener<'n> {
     name: &'n str,
     protocol: SecurityProtocol,
     config: &'n ServerConfig,
-    /// Line of the greeting about it, without its name.
+    /// The listener's entry in the startup message, without its name.
     address: &'n str,
-    /// True if the configuration names it for other brokers.
+    /// Whether this is explicitly configured as the inter-broker listener.
     is_for_brokers: bool,
 }
 
 impl<'n> Listener<'n> {
-    /// All of them, as the greeting lists them. One that lets other brokers in without a login is none for clients where each
-    /// further listener asks for one: its users may do what brokers may.
+    /// Returns the client listeners in the order of the startup message. An unauthenticated
+    /// inter-broker listener is excluded if all other listeners require authentication, because its
+    /// users would have the brokers' privileges.
     fn all(config: &'n ServerConfig, listening: &'n [String]) -> Vec<Self> {
-        // A node with a wrong map does not start.
+        // A node with an invalid protocol map does not start.
         let Ok(protocols) = ProtocolMap::new(config) else { return Vec::new() };
         let controllers = config.list("controller.listener.names");
         let listeners = listening.iter().filter_map(|listener| listener.split_once("://"));
@@ -81,22 +84,23 @@ impl<'n> Listener<'n> {
         all
     }
 
-    /// True if clients without a password or a certificate are refused.
+    /// Returns true if clients must authenticate with SASL or a certificate.
     fn asks_for_login(&self) -> bool {
         let client_auth = || self.config.listener(self.name).text("ssl.client.auth");
         self.protocol.has_login()
             || self.protocol.has_tls() && client_auth().is_some_and(|wanted| wanted == "required")
     }
 
-    /// True if clients with these settings can log in.
+    /// Returns true if the listener accepts this security protocol and SASL mechanism.
     fn takes(&self, protocol: SecurityProtocol, mechanism: &str) -> bool {
         let enabled = self.config.listener(self.name).text("sasl.enabled.mechanisms");
         let is_enabled = || list_items(&enabled.unwrap_or_default()).any(|one| one == mechanism);
         self.protocol == protocol && (!protocol.has_login() || is_enabled())
     }
 
-    /// Mechanisms by which users of the console can log in. The brokers' own listener is kept from users, so if its tokens
-    /// need no signature, the console must not offer it to them.
+    /// Returns the SASL mechanisms that console users can log in with. Users are not supposed to
+    /// reach the inter-broker listener, so the console must not offer OAUTHBEARER there if unsigned
+    /// tokens are accepted.
     fn mechanisms_for_users(&self) -> Vec<&'static str> {
         let handler = self.of_tokens("sasl.server.callback.handler.class").unwrap_or_default();
         let is_signed = handler.ends_with(".OAuthBearerValidatorCallbackHandler");
@@ -106,12 +110,13 @@ impl<'n> Listener<'n> {
         all
     }
 
-    /// The value of a key for its logins by OAUTHBEARER.
+    /// Returns the listener's value of an OAUTHBEARER setting.
     fn of_tokens(&self, key: &str) -> Option<String> {
         self.config.listener(self.name).of_mechanism(BEARER, key)
     }
 
-    /// Where clients on this machine find it. A certificate names what the listener advertises.
+    /// Returns the address for local clients. Secured listeners use the advertised address, because
+    /// that is the name in the certificate.
     fn reachable(&self) -> String {
         let advertised = self.address.split_once(" (advertised as ");
         match advertised.and_then(|(_, address)| address.strip_suffix(')')?.rsplit_once(':')) {
@@ -125,7 +130,7 @@ impl<'n> Listener<'n> {
         }
     }
 
-    /// Settings for its clients, but for their login.
+    /// Returns the client settings for this listener, excluding credentials.
     fn settings(&self, own: &Values) -> Values {
         let mut values = Values::from([("bootstrap.servers".to_owned(), self.reachable())]);
         if self.protocol == SecurityProtocol::Plaintext {
@@ -143,13 +148,13 @@ impl<'n> Listener<'n> {
     }
 }
 
-/// True if a node has listeners for clients, and each of them asks for a login.
+/// Returns true if the node has client listeners and all of them require authentication.
 pub(super) fn is_secured(config: &ServerConfig, listening: &[String]) -> bool {
     let listeners = Listener::all(config, listening);
     !listeners.is_empty() && listeners.iter().all(Listener::asks_for_login)
 }
 
-/// True if clients on other machines reach a listener of the node that asks for no login.
+/// Returns true if remote clients can reach an unauthenticated listener of the node.
 pub(super) fn is_open_to_others(config: &ServerConfig, listening: &[String]) -> bool {
     let listeners = Listener::all(config, listening);
     let is_for_clients = |one: &Listener<'_>| !one.is_for_brokers || listeners.len() == 1;
@@ -157,8 +162,8 @@ pub(super) fn is_open_to_others(config: &ServerConfig, listening: &[String]) -> 
     listeners.iter().any(|listener| is_for_clients(listener) && is_open(listener))
 }
 
-/// Warns if a server without logins gives other machines access that the node's own listeners do not give them.
-/// `setting` names the server's address.
+/// Warns if an unauthenticated service gives remote machines access that the node's own listeners
+/// do not. `setting` is the name of the service's listener setting.
 pub(super) fn warn_of_open_server(
     node: Surroundings<'_>,
     server: &str,
@@ -167,13 +172,14 @@ pub(super) fn warn_of_open_server(
 ) {
     if !is_loopback(&address.authority) && !is_open_to_others(node.config, node.listening) {
         tracing::warn!(
-            "visitors of the {server} at {address} need no login, and act by a listener that takes clients of this \
-             machine alone; hint: set {setting} to an address on localhost, or give the node a listener with SASL"
+            "visitors of the {server} at {address} need no login, and access Kafka through a \
+             listener that accepts only local clients; hint: set {setting} to an address on \
+             localhost, or give the node a listener with SASL"
         );
     }
 }
 
-/// True if settings behind a prefix have clients show a password or a certificate.
+/// Returns true if the client settings under `prefix` authenticate with SASL or a certificate.
 pub(super) fn has_login(values: &Values, prefix: &str) -> bool {
     let protocol = values.get(&format!("{prefix}security.protocol"));
     let protocol = protocol.and_then(|name| SecurityProtocol::of_name(name));
@@ -184,11 +190,12 @@ pub(super) fn has_login(values: &Values, prefix: &str) -> bool {
     })
 }
 
-/// Settings for clients of a node, whose listeners are `listening`. With a login of its `own`, a client comes to the
-/// listener that takes it; else to one that asks for none, as any other client does.
+/// Returns the settings with which an embedded client connects to the node. If `own` has
+/// credentials, the client uses a listener that accepts them. Otherwise it uses an unauthenticated
+/// listener, like any other client.
 ///
 /// # Errors
-/// No listener lets the client in.
+/// Fails if no listener accepts the client.
 pub(super) fn settings(
     config: &ServerConfig,
     listening: &[String],
@@ -205,7 +212,7 @@ pub(super) fn settings(
             }
             Some(open) => Ok(open.settings(own)),
             None if listeners.is_empty() => Ok(Values::new()),
-            None => bail!("every listener for clients of this node asks for a login"),
+            None => bail!("every client listener of this node requires authentication"),
         };
     };
     if given("bootstrap.servers").is_some() {
@@ -216,8 +223,8 @@ pub(super) fn settings(
     let takes = |one: &&Listener<'_>| protocol.is_some_and(|known| one.takes(known, mechanism));
     let Some(listener) = listeners.iter().find(takes) else {
         let has_login = protocol.is_some_and(SecurityProtocol::has_login);
-        let by = if has_login { format!(" by {mechanism}") } else { String::new() };
-        bail!("no listener of this node takes clients with security.protocol={name}{by}");
+        let by = if has_login { format!(" and {mechanism}") } else { String::new() };
+        bail!("no listener of this node accepts clients with security.protocol={name}{by}");
     };
     let has_certificate = own.keys().any(|key| key.starts_with("ssl.keystore."));
     if listener.protocol == SecurityProtocol::Ssl && listener.asks_for_login() && !has_certificate {
@@ -226,9 +233,13 @@ pub(super) fn settings(
     Ok(listener.settings(own))
 }
 
-/// Settings for clients that act for the users of the console, but for their login: those of a listener that takes
-/// passwords or tokens, if possible not the brokers' own; else of one that asks for no login. Tokens come first for a
-/// console with a provider, else passwords. `sasl.mechanism` names all of the listener's mechanisms.
+/// Returns the client settings, excluding credentials, for connections made on behalf of console
+/// users.
+///
+/// A listener that accepts passwords or tokens is preferred, if possible not the inter-broker
+/// listener. The fallback is an unauthenticated listener. Tokens are preferred if the console has
+/// an OpenID provider, and passwords otherwise. `sasl.mechanism` lists all usable mechanisms of the
+/// listener.
 pub(super) fn for_users(
     config: &ServerConfig,
     listening: &[String],
@@ -253,13 +264,13 @@ pub(super) fn for_users(
     Some(values)
 }
 
-/// The value of a key for a listener: its own, or that of all.
+/// Returns the listener-specific value of a setting, falling back to the node-wide value.
 fn value(config: &ServerConfig, listener: &str, key: &str) -> Option<String> {
     let own = config.values().get(&format!("listener.name.{}.{key}", listener.to_lowercase()));
     own.or_else(|| config.values().get(key)).cloned()
 }
 
-/// Settings of TLS that clients of a listener have as well.
+/// Returns the TLS settings that a listener shares with its clients.
 pub(super) fn common_tls(
     config: &ServerConfig,
     listener: &str,
@@ -267,8 +278,8 @@ pub(super) fn common_tls(
     given(config, listener, &COMMON)
 }
 
-/// Settings of TLS that a node has for a listener. An empty one stands for each that is missing from a store that the
-/// node names, so that no other setting completes it.
+/// Returns the node's TLS settings for a listener. Unset settings of a configured key store or
+/// trust store are returned as empty strings, so that they are not filled in from another source.
 pub(super) fn tls(config: &ServerConfig, listener: &str) -> Values {
     let keys = [&OF_SERVERS[..], &COMMON].concat();
     let given: Values = given(config, listener, &keys).collect();
@@ -293,7 +304,7 @@ fn given(
     pairs.into_iter()
 }
 
-/// The address at which clients on this machine reach a listener.
+/// Returns the address at which local clients reach a listener.
 pub(super) fn reachable(listening: &str) -> String {
     let address = listening.split_once("://").map_or(listening, |(_, address)| address);
     let address = address.split(' ').next().unwrap_or_default();
@@ -311,7 +322,8 @@ mod tests {
         pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
     }
 
-    /// Settings of a client with these of its own, for a node with these, and whether the node is secured.
+    /// Returns the client settings that result from these node and client settings, and whether the
+    /// node is secured.
     fn read(
         node: &[(&str, &str)],
         listening: &[&str],
@@ -356,7 +368,7 @@ mod tests {
         let (settings, is_secured) = read(&NODE, &all, &[]);
         assert_eq!(settings, Ok(values(&[("bootstrap.servers", "h:3")])));
         assert!(!is_secured);
-        // The node's certificate would make the client the node.
+        // With the node's certificate, the client would authenticate as the node.
         let all = ["OUT://:1", "IN://h:2", "OPEN://0.0.0.0:5 (advertised as a.example:6)"];
         let (settings, is_secured) = read(&NODE, &all, &[]);
         let expected = [

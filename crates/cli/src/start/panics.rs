@@ -18,7 +18,8 @@ use super::output::Output;
 /// Exit status after a fatal panic: `EX_SOFTWARE` of `sysexits.h`.
 const EXIT_STATUS: i32 = 70;
 
-/// Contained panics of one scope that get a backtrace. A client may be able to repeat its request without end.
+/// The number of contained panics per scope that print a backtrace. A client may be able to trigger
+/// the same panic indefinitely.
 const BACKTRACES_MAX: u64 = 10;
 
 const SERVICE_PANIC: JobKind = JobKind {
@@ -38,14 +39,15 @@ pub(super) fn install_hook(output: &Output, jobs: &JobMonitor) {
         let Some(scope) = record_panic() else {
             // Not through `tracing`: the panic may come from a log statement, and log levels must not hide this.
             output.print_error(&format!(
-                "error: the node stops because of a bug: thread '{thread}' {panic}\n{:#}  \
-                 hint: restart the node, which then recovers its logs, and report this output\n",
+                "error: the node is stopping because of a bug: thread '{thread}' {panic}\n\
+                 {:#}  hint: restart the node, which then recovers its logs, and report this \
+                 output\n",
                 Backtrace::force_capture()
             ));
             output.flush();
             std::process::exit(EXIT_STATUS);
         };
-        tracing::error!(scope = scope.name(), thread, "a task ends because of a bug: {panic}");
+        tracing::error!(scope = scope.name(), thread, "a task failed because of a bug: {panic}");
         if scope.panics() <= BACKTRACES_MAX {
             output.print_error(&format!("{:#}", Backtrace::force_capture()));
         }

@@ -1,4 +1,5 @@
-//! The servers that run in the process of a node, as its clients: schema registry, SQL, console and Iceberg tables.
+//! The services that are embedded in a node's process and connect to it as clients: the schema
+//! registry, SQL, the console and Iceberg tables.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -19,12 +20,12 @@ use super::beside::{self, Surroundings};
 use super::tables::{self, Tables};
 use super::{console, registry, sql};
 
-/// The settings that each turn a server on.
+/// The settings that enable a service.
 const SWITCHES: [&str; 5] =
     [registry::LISTENER, sql::LISTENER, console::LISTENER, tables::LISTENER, tables::FILE];
 
-/// The runtime of the servers, if any of them is turned on. It is separate from the node's runtime, so that a panic in
-/// one of their tasks, such as a SQL statement, does not end the node.
+/// The runtime of the embedded services, if any is enabled. It is separate from the node's runtime,
+/// so that a panic in a service task, such as a SQL statement, does not terminate the node.
 pub(super) struct PartsRuntime(Option<Runtime>);
 
 impl PartsRuntime {
@@ -58,7 +59,7 @@ impl PartsRuntime {
     }
 }
 
-/// Servers beside a node.
+/// The services embedded in a node.
 #[derive(Default)]
 pub(super) struct Parts {
     registry: Option<RegistryServer>,
@@ -68,7 +69,7 @@ pub(super) struct Parts {
 }
 
 impl Parts {
-    /// Starts those that the configuration asks for; each is told the addresses of the earlier ones.
+    /// Starts the enabled services, passing each the addresses of the services started before it.
     pub(super) async fn start(&mut self, node: &Node, config: &ServerConfig, is_tried_out: bool) {
         let around = Surroundings { config, listening: &node.listening };
         self.registry = beside::start(around, BTreeMap::new()).await;
@@ -82,7 +83,7 @@ impl Parts {
         sql::start_queries(self.sql.as_ref(), config, node.topics());
     }
 
-    /// Their addresses, for the greeting.
+    /// Formats the services' addresses for the startup message.
     pub(super) fn addresses(&self) -> String {
         let catalog = self.tables.catalog.as_ref();
         let console = self.console.as_ref();

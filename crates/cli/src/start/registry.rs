@@ -1,4 +1,5 @@
-//! `ottla registry [schema-registry.properties]`, and the schema registry beside a node.
+//! Runs the schema registry, either standalone as `ottla registry [schema-registry.properties]` or
+//! embedded in a node.
 
 use std::process::ExitCode;
 
@@ -11,23 +12,22 @@ use super::beside::Surroundings;
 use super::http_part::{self, HttpPart, Part, Values};
 use super::own_client;
 
-/// Key of the server configuration for the registry beside a node.
+/// The node setting that enables the embedded registry.
 pub(crate) const LISTENER: &str = "ottla.registry.listener";
 
-const USAGE: &str = "\
-Runs a schema registry, whose schemas are in a topic of a Kafka cluster.
+const USAGE: &str = "Runs a schema registry that stores its schemas in a Kafka topic.
 
 Usage: ottla registry [schema-registry.properties]
 
-  schema-registry.properties  The configuration of Confluent's registry.
-                              Without one: localhost:8081, for the broker at localhost:9092.
+  schema-registry.properties  A Confluent Schema Registry configuration.
+                              Default: localhost:8081, with the broker at localhost:9092.
 
-A node that is started without a configuration has a registry already.";
+A node started without a configuration file already includes a registry.";
 
-/// Options of the command line, for completion.
+/// The command-line options, for completion.
 pub(crate) const OPTIONS: [&str; 1] = ["--help"];
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
     let file = match arguments {
         [] => None,
@@ -35,12 +35,13 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
             return end(Err(Stop::printed(format!("{USAGE}\n"))));
         }
         [file] if !file.starts_with('-') => Some(file.as_str()),
-        _ => return end(Err(Stop::with_usage(USAGE, "one file is enough"))),
+        _ => return end(Err(Stop::with_usage(USAGE, "expected at most one configuration file"))),
     };
     http_part::run::<RegistryServer>(file, Values::new())
 }
 
-/// Settings for clients of the node's own registry, behind a prefix; none if it has no registry.
+/// Returns the client settings for the embedded registry, prefixed with `prefix`. The result is
+/// empty if the node has no registry.
 pub(super) fn for_clients(
     node: Surroundings<'_>,
     registry: Option<&RegistryServer>,
@@ -50,7 +51,8 @@ pub(super) fn for_clients(
     if let Some(url) = registry.and_then(|registry| registry.urls().into_iter().next()) {
         if url.starts_with("https://") {
             values.extend(own_client::common_tls(node.config, "registry"));
-            // The address is one of this machine's, which a certificate need not name.
+            // Skip host name verification, because the certificate need not list this local
+            // address.
             values.insert(own_client::HOST_NAMES.to_owned(), String::new());
         }
         values.insert("url".to_owned(), url);

@@ -1,5 +1,5 @@
-//! Signals that a node reacts to. A JVM stops in order on TERM, INT and HUP; USR1, USR2 and QUIT, which scripts
-//! send by mistake or for a thread dump, must not end the process either.
+//! Signal handling for a node. Like a JVM, the node shuts down cleanly on TERM, INT and HUP. It
+//! ignores USR1, USR2 and QUIT, which scripts send by mistake or to request a thread dump.
 
 mod hangup;
 
@@ -7,14 +7,15 @@ use std::io;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// Set for a node in the background, which outlives the terminal that it was started in.
+/// The environment variable that marks a background node, which outlives the terminal that started
+/// it.
 pub(super) const BACKGROUND: &str = "OTTLA_BACKGROUND";
 
 /// Handlers of all signals that concern a node.
 pub(crate) struct Signals {
     terminate: Signal,
     interrupt: Signal,
-    /// `None` where the parent process has it ignored, as `nohup` does.
+    /// `None` if the parent process set SIGHUP to be ignored, as `nohup` does.
     hangup: Option<Signal>,
     is_in_background: bool,
     quit: Signal,
@@ -36,7 +37,7 @@ impl Signals {
         })
     }
 
-    /// Does a part of a start, which may take long; `None` if a signal stops the process first.
+    /// Runs a possibly slow startup step, or returns `None` if a shutdown signal arrives first.
     pub(crate) async fn unless_stopped<T>(&mut self, part: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;

@@ -1,4 +1,5 @@
-//! `ottla sql-server [ksql-server.properties]`, and SQL beside a node.
+//! Runs the SQL server, either standalone as `ottla sql-server [ksql-server.properties]` or
+//! embedded in a node.
 
 use std::process::ExitCode;
 
@@ -14,27 +15,26 @@ use super::beside::{self, Surroundings};
 use super::http_part::{self, HttpPart, Part, Values};
 use super::registry;
 
-/// Key of the server configuration for SQL beside a node.
+/// The node setting that enables the embedded SQL server.
 pub(crate) const LISTENER: &str = "ottla.sql.listener";
 
-/// Folder for the state of queries, beside the partitions of the node.
+/// The directory for query state, next to the node's partition directories.
 const STATE_FOLDER: &str = "sql-state";
 
-const USAGE: &str = "\
-Runs a server for streams and tables in SQL, whose data is in topics of a Kafka cluster.
+const USAGE: &str = "Runs a SQL server for streams and tables that are stored in Kafka topics.
 
 Usage: ottla sql-server [ksql-server.properties] [--queries-file FILE]
 
-  ksql-server.properties  The configuration of ksqlDB's server.
-                          Without one: localhost:8088, for the broker at localhost:9092.
-  --queries-file FILE     Runs the statements of this file; requests cannot change anything then.
+  ksql-server.properties  A ksqlDB server configuration.
+                          Default: localhost:8088, with the broker at localhost:9092.
+  --queries-file FILE     Runs the statements in this file and rejects requests that make changes.
 
-A node that is started without a configuration serves SQL already. `ottla sql` opens a prompt.";
+A node started without a configuration file already includes a SQL server. `ottla sql` opens a prompt.";
 
-/// Options of the command line, for completion.
+/// The command-line options, for completion.
 pub(crate) const OPTIONS: [&str; 2] = ["--queries-file", "--help"];
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
     let (mut file, mut queries) = (None, None);
     let mut rest = arguments.iter();
@@ -53,7 +53,7 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
                 return refused(&format!("unknown option {option}"));
             }
             path if file.is_none() => file = Some(path.to_owned()),
-            _ => return refused("one configuration file is enough"),
+            _ => return refused("only one configuration file is allowed"),
         }
     }
     let others = queries.map(|queries| ("ksql.queries.file".to_owned(), queries));
@@ -110,8 +110,8 @@ impl HttpPart for SqlServer {
     }
 }
 
-/// Serves SQL beside a node that asks for it. A node without a configuration `is_tried_out`: it keeps a log of records
-/// that were passed over.
+/// Starts the embedded SQL server if it is enabled. `is_tried_out` is true for a node without a
+/// configuration file, which also keeps a processing log of skipped records.
 pub(super) async fn beside_node(
     node: Surroundings<'_>,
     registry: Option<&RegistryServer>,
@@ -132,8 +132,9 @@ pub(super) async fn beside_node(
     beside::start(node, values).await
 }
 
-/// Has the queries of earlier statements run with the node, without a request. Where SQL is off nobody would notice that
-/// they stand still, so the log says it, unless the configuration has an empty listener.
+/// Resumes existing queries when the node starts, without waiting for a request. If SQL is
+/// disabled, stopped queries would go unnoticed, so a warning is logged unless the listener is
+/// explicitly set to be empty.
 pub(super) fn start_queries(
     server: Option<&SqlServer>,
     config: &ServerConfig,

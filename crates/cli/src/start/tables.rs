@@ -1,4 +1,4 @@
-//! Iceberg tables beside a node: their writers, and their catalog.
+//! The Iceberg table writers and catalog embedded in a node.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ use super::{own_client, registry};
 pub(super) const LISTENER: &str = "ottla.iceberg.listener";
 pub(super) const FILE: &str = "ottla.iceberg.config";
 
-/// The parts that run.
+/// The running components.
 #[derive(Default)]
 pub(super) struct Tables {
     writers: Option<TableServer>,
@@ -28,13 +28,14 @@ pub(super) struct Tables {
 
 impl Part for Tables {
     const NAME: &'static str = "iceberg";
-    const TITLE: &'static str = "the writer of Iceberg tables";
+    const TITLE: &'static str = "the Iceberg table writer";
     const CLIENT: &'static str = "";
     const OPTIONS: &'static [&'static str] = &["KAFKA_OPTS"];
 }
 
 impl Tables {
-    /// Starts those that the configuration asks for. The node is of use without them, so a failure is only a warning.
+    /// Starts the enabled components. The node is usable without them, so a failure only causes a
+    /// warning.
     pub(super) async fn beside_node(
         node: &Node,
         around: Surroundings<'_>,
@@ -42,7 +43,7 @@ impl Tables {
     ) -> Self {
         let text = |key| around.config.text(key).filter(|text| !text.trim().is_empty());
         let (listener, is_asked) = (text(LISTENER), text(LISTENER).or(text(FILE)).is_some());
-        // A node with wrong settings of its store has not started.
+        // A node with invalid object storage settings would not have started.
         let store = ottla_node::store_settings(around.config).ok().flatten();
         if !is_asked {
             if store.is_some() && node.serves_clients {
@@ -51,7 +52,7 @@ impl Tables {
             return Self::default();
         }
         let started = async {
-            let store = store.context("there is no store\n  hint: set ottla.remote.storage.url")?;
+            let store = store.context("no object storage is configured\n  hint: set ottla.remote.storage.url")?;
             let others = registry::for_clients(around, registry, "schema.registry.");
             let values = beside::settings::<Self>(around, listener.unwrap_or_default(), others)?;
             let (config, warnings) = TablesConfig::from_properties(&values, store.clone())?;
@@ -96,7 +97,7 @@ async fn catalog(
         }
         anyhow::Ok(catalog)
     };
-    started.await.context("the node writes Iceberg tables, and runs without their catalog")
+    started.await.context("the node writes Iceberg tables, but runs without their catalog")
 }
 
 fn wanted(image: &MetadataImage) -> Wanted {
@@ -109,7 +110,7 @@ fn wanted(image: &MetadataImage) -> Wanted {
     Wanted { topics: topics.collect(), has_other_brokers: image.brokers.len() > 1 }
 }
 
-/// Warns once of each topic that asks for a table.
+/// Warns once for each topic that has an Iceberg table enabled.
 async fn warn_of_idle_topics(topics: KnownTopics) {
     let mut warned = BTreeSet::new();
     loop {
@@ -118,8 +119,8 @@ async fn warn_of_idle_topics(topics: KnownTopics) {
         for topic in names.difference(&warned) {
             tracing::warn!(
                 topic,
-                "the topic asks for an Iceberg table, and this node writes none; hint: set {LISTENER} or {FILE}, \
-                 unless another node has them"
+                "the topic has an Iceberg table enabled, but this node does not write tables; \
+                 hint: set {LISTENER} or {FILE}, unless another node writes the tables"
             );
         }
         warned = names;

@@ -1,4 +1,4 @@
-//! The processes of this machine, on Linux and macOS. This module knows nothing about nodes.
+//! Inspects local processes on Linux and macOS. This module knows nothing about nodes.
 
 use std::path::PathBuf;
 
@@ -14,7 +14,7 @@ pub(super) struct Process {
     pub(super) working_directory: PathBuf,
 }
 
-/// Lists the other processes that this user may inspect, in the order of their ids.
+/// Lists the other processes that this user may inspect, sorted by ID.
 pub(super) fn list() -> Result<Vec<Process>, Stop> {
     // With tasks, Linux would list every thread as a process.
     let details = ProcessRefreshKind::nothing()
@@ -75,7 +75,7 @@ mod tests {
     fn child_is_listed_with_its_arguments_until_it_exits() {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let command_line = ["/bin/sh", "-c", "echo; read line", "two words"];
-        // The shell ends when its input is closed, which also happens if the test fails.
+        // The shell exits when its input is closed, which also happens if the test fails.
         let mut child = Command::new(command_line[0])
             .args(&command_line[1..])
             .current_dir(directory.path())

@@ -47,17 +47,20 @@ pub(super) fn command() -> Command {
 
 fn restore() -> Command {
     let from =
-        "The store: an s3://, gs://, abfss:// or file:// URL, as in ottla.remote.storage.url.";
-    let config = "The configuration file that the node will be started with. Without one: the defaults of `ottla start`.";
-    let set = "Sets a key, whatever the file says, as for `ottla start`. May be repeated.";
-    let skip = "Goes on without the records of damaged or missing objects.";
-    let force = "Does not check that the cluster has stopped. Two running clusters in one bucket lose records.";
+        "The object store to restore from: an s3://, gs://, abfss:// or file:// URL, as in \
+         ottla.remote.storage.url.";
+    let config = "The configuration file that the node will be started with. If omitted, the defaults of \
+         `ottla start` apply.";
+    let set = "Overrides a setting in the file, as for `ottla start`. May be repeated.";
+    let skip = "Skips the records in damaged or missing objects.";
+    let force = "Skips the check that the old cluster has stopped. Running two clusters on one bucket \
+         loses records.";
     Command::new("restore")
-        .help("Bring a lost cluster back from its object store, as a single node in empty directories.")
+        .help("Restore a lost cluster from object storage into the empty directories of a single node.")
         .argument(Argument::new(&["--from"], from).placeholder("URL").required())
         .argument(Argument::new(&["--config", "-c"], config))
         .argument(Argument::new(&["--override"], set).placeholder("KEY=VALUE").append())
-        .argument(Argument::new(&["--dry-run"], "Prints what the store holds, and writes nothing.").flag())
+        .argument(Argument::new(&["--dry-run"], "Prints what would be restored, without writing anything.").flag())
         .argument(Argument::new(&["--skip-damaged"], skip).flag())
         .argument(Argument::new(&["--force"], force).flag())
 }

@@ -1,4 +1,4 @@
-//! Log directories of a node, and random ids for them.
+//! A node's log directories, and random IDs for them.
 
 use std::path::PathBuf;
 
@@ -6,7 +6,7 @@ use ottla_metadata::config::ServerConfig;
 use ottla_wire::Uuid;
 use ottla_world::{OsRandom, Random as _};
 
-/// A random id without dashes, as Kafka 4.4 makes them. One at the beginning would look like an option.
+/// Returns a random ID without dashes, as in Kafka 4.4. A leading dash would look like an option.
 pub(crate) fn random_id() -> Uuid {
     loop {
         let mut bytes = [0; 16];
@@ -18,13 +18,13 @@ pub(crate) fn random_id() -> Uuid {
     }
 }
 
-/// Directory of the metadata log: `metadata.log.dir`, or the first log directory.
+/// Returns the directory of the metadata log: `metadata.log.dir`, or the first log directory.
 pub(super) fn metadata_directory(config: &ServerConfig) -> Option<PathBuf> {
     let own = config.text("metadata.log.dir").map(PathBuf::from);
     own.or_else(|| config.list("log.dirs").first().map(PathBuf::from))
 }
 
-/// All directories of a node, in order of their names.
+/// Returns all of a node's directories, sorted by name.
 pub(super) fn directories(config: &ServerConfig) -> Vec<PathBuf> {
     let mut paths: Vec<PathBuf> = config.list("log.dirs").into_iter().map(PathBuf::from).collect();
     paths.extend(metadata_directory(config));

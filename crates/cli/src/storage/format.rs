@@ -63,7 +63,8 @@ struct Format {
 }
 
 impl Format {
-    /// Splits into formatted directories, which must belong to this node, and new ones.
+    /// Splits `paths` into formatted directories, which must belong to this node, and unformatted
+    /// directories.
     fn sort(&self, paths: Vec<PathBuf>) -> Result<(Vec<PathBuf>, Vec<PathBuf>), Stop> {
         let mut named: Vec<String> =
             paths.iter().map(|path| path.to_string_lossy().into_owned()).collect();
@@ -155,7 +156,7 @@ impl Format {
         Ok(())
     }
 
-    /// The first records as Java prints them.
+    /// Formats the bootstrap records as Java prints them.
     fn shown(&self) -> String {
         let levels = self.levels.recorded();
         let levels = levels.iter().map(|(name, level)| {

@@ -1,17 +1,18 @@
-//! `ottla storage`, the counterpart of `kafka-storage.sh`.
+//! `ottla storage`, the equivalent of `kafka-storage.sh`.
 //!
-//! Ottla and Apache Kafka both start on a formatted directory. A node formats a new directory by itself;
-//! this tool lets an operator choose the cluster's id, features and voters.
+//! Both Ottla and Apache Kafka can start on a directory formatted by this tool. A node formats a
+//! new directory automatically; the tool lets an operator choose the cluster ID, features and
+//! voters.
 //!
 //! # Layout
-//! - `verb`: runs the subcommand
-//! - `directories`: log directories of a node
-//! - `declared`: subcommands and their arguments
-//! - `format`: writing directories
-//! - `voters`: the first quorum of a cluster
-//! - `scram`: the first users of a cluster
-//! - `restore`: directories from an object store
-//! - `info`: state of formatted directories
+//! - `verb`: dispatches to the subcommands
+//! - `directories`: a node's log directories
+//! - `declared`: the subcommands and their arguments
+//! - `format`: formatting directories
+//! - `voters`: the initial quorum
+//! - `scram`: the initial users
+//! - `restore`: restoring directories from object storage
+//! - `info`: inspecting formatted directories
 
 mod declared;
 mod directories;

@@ -1,4 +1,5 @@
-//! `storage restore`: fills a node's empty directories from the object store of a lost cluster, and says what it holds.
+//! `storage restore`: fills a node's empty directories from the object storage of a lost cluster,
+//! and reports what was restored.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use ottla_world::{OsRandom, RealDisk, SystemClock};
 
 use crate::start::{self, Options};
 
-/// Names that one line of the report lists at most.
+/// The maximum number of names in one line of the report.
 const NAMES_MAX: usize = 50;
 
 /// Runs the subcommand.
@@ -36,7 +37,7 @@ pub(super) fn restore(arguments: &Arguments) -> Result<(), Stop> {
     output::text(next_steps(&options))
 }
 
-/// The command line with which the node will be started, and its configuration.
+/// Returns the options that the node must be started with, and the resulting configuration.
 fn node(arguments: &Arguments) -> Result<(Options, ServerConfig), Stop> {
     let overrides = arguments.texts("override").iter().map(|pair| format!("--override={pair}"));
     let mut options = start::options(&overrides.collect::<Vec<_>>()).map_err(Stop::misused)?;
@@ -56,7 +57,8 @@ fn node(arguments: &Arguments) -> Result<(Options, ServerConfig), Stop> {
         options.overrides.push((STORE_URL.to_owned(), from.to_owned()));
         if let Some(url) = url {
             output::warn(format_args!(
-                "the configuration names another store, {url}: never start the restored node on that one"
+                "the configuration points to a different object store, {url}; never start the \
+                 restored node with that URL"
             ));
         }
     }
@@ -71,12 +73,12 @@ fn summary(report: &RestoreReport, is_dry_run: bool) -> String {
     let mut row = |name: &str, value: String| {
         let _ = writeln!(text, "  {name:<13}{value}");
     };
-    row("metadata", format!("as of {}, its last change in the store", time(report.metadata_ms)));
+    row("metadata", format!("as of {}, its last change in object storage", time(report.metadata_ms)));
     if let Some((oldest, newest)) = report.snapshots_ms {
         let (count, oldest, newest) = (report.snapshots, time(oldest), time(newest));
         row(
             "records",
-            format!("as of {oldest} to {newest}, the last changes that {count} snapshots have"),
+            format!("as of {oldest} to {newest}, the last changes in {count} snapshots"),
         );
     }
     if report.journaled > 0 {
@@ -84,7 +86,7 @@ fn summary(report: &RestoreReport, is_dry_run: bool) -> String {
         row("diskless", format!("{count} partitions, with every acknowledged record"));
     }
     row("topics", format!("{}, with {} partitions", report.topics, report.partitions));
-    row("remote", format!("{} segments, which stay in the store", report.remote_segments));
+    row("remote", format!("{} segments, which remain in object storage", report.remote_segments));
     row("access", format!("{} SCRAM credentials, {} ACLs", report.credentials, report.acls));
     let (committed, aborted) = (report.committed_transactions, report.aborted_transactions);
     if committed + aborted > 0 {
@@ -94,12 +96,12 @@ fn summary(report: &RestoreReport, is_dry_run: bool) -> String {
         );
     }
     for (name, meaning, names) in [
-        ("empty", "the store has no records of these", &report.empty_topics),
-        ("set back", "groups whose offsets lay behind a partition's end", &report.groups_set_back),
-        ("left out", "settings of single brokers", &report.dropped_settings),
+        ("empty", "topics with no records in object storage", &report.empty_topics),
+        ("reset", "groups whose offsets were beyond the log end offset", &report.groups_set_back),
+        ("left out", "per-broker settings", &report.dropped_settings),
         (
             "unknown",
-            "snapshots that the metadata lacks, and that the node will delete, of the topic ids",
+            "topic IDs missing from the metadata, whose snapshots the node will delete",
             &report.unknown_topics,
         ),
     ] {
@@ -119,9 +121,9 @@ fn next_steps(options: &Options) -> String {
         command.push(format!("--override {}", quoted(&format!("{key}={value}"))));
     }
     format!(
-        "  1. Keep every node of the lost cluster down: this one goes on in the same store.\n  \
-         2. Start the node, in this directory:\n       {}\n  \
-         3. Start its clients anew, those of Kafka Streams and SQL with an empty state.dir.\n",
+        "  1. Keep every node of the lost cluster down: the restored node uses the same object \
+         store.\n  2. Start the node, in this directory:\n       {}\n  3. Restart all clients. \
+         Start Kafka Streams applications and SQL servers with an empty state.dir.\n",
         command.join(" ")
     )
 }
@@ -139,7 +141,7 @@ fn listed(names: &[String]) -> String {
     }
 }
 
-/// A word as a shell takes it.
+/// Quotes a word for a shell, if necessary.
 fn quoted(word: &str) -> String {
     match word.chars().all(|one| one.is_ascii_alphanumeric() || "=:/.,_-@+".contains(one)) {
         true => word.to_owned(),

@@ -1,4 +1,4 @@
-//! `--add-scram`: the first users of a new cluster, each with a credential.
+//! `--add-scram`: the initial SCRAM credentials of a new cluster.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use ottla_world::{OsRandom, Random as _};
 const FIRST_VERSION: MetadataVersion = MetadataVersion(11);
 const SALT_BYTES: usize = 24;
 
-/// Reads `SCRAM-SHA-256=[name=alice,password=alice-secret]` and the like.
+/// Parses arguments such as `SCRAM-SHA-256=[name=alice,password=alice-secret]`.
 pub(super) fn credentials(
     arguments: &[String],
     version: MetadataVersion,
@@ -74,7 +74,7 @@ fn record(
         (None, Some(_)) if salt.is_none() => {
             return Err("You must supply 'salt' with 'saltedpassword' to add-scram".to_owned());
         }
-        // The text may be good enough to log in with, so the message leaves it out.
+        // The value may be enough to authenticate, so it is omitted from the message.
         (None, Some(text)) => {
             let decoded = BASE64.decode(text);
             Some(decoded.map_err(|_| "Failed to decode given saltedPassword".to_owned())?)
@@ -113,7 +113,7 @@ fn record(
     Ok(credential.to_record(mechanism, user))
 }
 
-/// The record as Java prints it, without the keys.
+/// Formats the record as Java prints it, with the secrets hidden.
 pub(super) fn shown(record: &UserScramCredentialRecord) -> String {
     let UserScramCredentialRecord { name, mechanism, iterations, .. } = record;
     format!(
@@ -128,7 +128,7 @@ mod tests {
 
     #[test]
     fn keys_are_those_of_kafkas_own_tool() {
-        // As `kafka-storage.sh format` of Apache Kafka 4.4.0 printed them.
+        // The expected values come from `kafka-storage.sh format` in Apache Kafka 4.4.0.
         let by_salted_password = "SCRAM-SHA-256=[name=alice,salt=\"MWx2NHBkbnc0ZndxN25vdGN4bTB5eTFrN3E=\",\
              saltedpassword=\"mT0yyUUxnlJaC99HXgRTSYlbuqa4FSGtJCJfTMvjYCE=\",iterations=8192]";
         let by_password = "SCRAM-SHA-512=[name=bob,salt=MWx2,password=secret]";

@@ -1,4 +1,4 @@
-//! Runs the subcommand on the configuration that `--config` names.
+//! The entry point of `ottla storage`, which dispatches to its subcommands.
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -12,7 +12,7 @@ use super::directories::random_id;
 use super::{declared, format, info, restore};
 use crate::configuration::{self, ConfigurationError};
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
     end(execute(arguments))
 }
@@ -29,7 +29,7 @@ fn execute(arguments: &[String]) -> Result<(), Stop> {
     }
 }
 
-/// The configuration that `--config` names.
+/// Loads the configuration given with `--config`.
 fn configuration(arguments: &Arguments) -> Result<ServerConfig, Stop> {
     let path = arguments.text("config").unwrap_or_default();
     let (config, _) =

@@ -1,4 +1,4 @@
-//! The quorum that a cluster begins with: its voters, their directories and addresses.
+//! A cluster's initial quorum: the voters, with their directory IDs and addresses.
 
 use ottla_command_line::options::{Arguments, Stop};
 use ottla_metadata::config::ServerConfig;
@@ -9,14 +9,14 @@ use super::directories::random_id;
 /// Source of the quorum's voters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Quorum {
-    /// The key `controller.quorum.voters`.
+    /// The `controller.quorum.voters` setting.
     Static,
-    /// The metadata log. `None` when this node is not formatted with the first voters.
+    /// The metadata log. `None` if this node is not formatted with the initial voters.
     Dynamic(Option<Vec<Voter>>),
 }
 
 impl Quorum {
-    /// Chooses by command line and configuration.
+    /// Determines the quorum from the command line and the configuration.
     pub(super) fn choose(arguments: &Arguments, config: &ServerConfig) -> Result<Self, Stop> {
         let is_controller = config.list("process.roles").iter().any(|role| role == "controller");
         let has_voters = !config.list("controller.quorum.voters").is_empty();
@@ -51,7 +51,7 @@ impl Quorum {
         Ok(if has_voters { Self::Static } else { Self::Dynamic(None) })
     }
 
-    /// Voters to write to the first snapshot.
+    /// Returns the voters to write to the bootstrap snapshot.
     pub(super) fn voters(&self) -> &[Voter] {
         match self {
             Self::Dynamic(Some(voters)) => voters,
@@ -60,13 +60,13 @@ impl Quorum {
     }
 }
 
-/// This node as the only voter.
+/// Describes this node as the only voter.
 fn own(config: &ServerConfig) -> Voter {
     let id = config.number("node.id").and_then(|id| i32::try_from(id).ok()).unwrap_or(1);
     own_voter(config, id, random_id())
 }
 
-/// `id@host:port:directory`.
+/// Parses `id@host:port:directory`.
 fn parse(text: &str) -> Result<Voter, Stop> {
     let refuse = |why: &str| Stop::refused(why);
     let (id, rest) =

@@ -1,4 +1,4 @@
-//! A real server for S3, with one bucket.
+//! A real S3-compatible server with one bucket.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -9,13 +9,13 @@ pub use tooling::minio::{BUCKET as NAME, KEY_ID, SECRET};
 
 use crate::server::{Server, program};
 
-/// MinIO as a process. Its objects outlast [`Server::kill`].
+/// A MinIO process. Its objects survive [`Server::kill`].
 pub struct Bucket {
     pub server: Server,
 }
 
 impl Bucket {
-    /// Starts the server; `None` where it is not installed.
+    /// Starts the server, or returns `None` if it is not installed.
     pub fn start() -> Option<Bucket> {
         let minio = program("minio", "minio-server of conda-forge")?;
         let mut server = Server::prepare();
@@ -28,7 +28,8 @@ impl Bucket {
         format!("http://127.0.0.1:{}", self.server.port)
     }
 
-    /// The objects below a prefix, which may be empty. Requests fail until the server has read its disk.
+    /// Returns a client for the objects under `prefix`, which may be empty. Requests fail until the
+    /// server has read its disk.
     pub fn store(&self, prefix: &str) -> Arc<dyn ObjectStore> {
         let mut settings =
             StoreSettings::new(&format!("s3://{NAME}/{prefix}"), Environment::default());

@@ -1,4 +1,5 @@
-//! The sink for ClickHouse against clickhouse-server. The statements are those that Debian's version 18 has.
+//! Tests the ClickHouse sink against clickhouse-server, using only statements that Debian's version
+//! 18 supports.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -6,7 +7,7 @@ use std::net::TcpStream;
 use crate::server::{Server, program};
 use crate::stores::{DEAD_LETTERS, Platform, TEXTS, fixture, headers, json, until};
 
-/// The basic configuration of the original's manual, but for its address and topic.
+/// The basic configuration from the upstream connector's manual, except for the address and topic.
 const BASIC: &str = "connector.class=com.clickhouse.kafka.connect.ClickHouseSinkConnector
     tasks.max=1
     consumer.override.max.poll.records=5000
@@ -25,12 +26,12 @@ const BASIC: &str = "connector.class=com.clickhouse.kafka.connect.ClickHouseSink
 
 struct ClickHouse {
     server: Server,
-    /// Holds the port with TLS.
+    /// Reserves the TLS port.
     secure: Server,
 }
 
 impl ClickHouse {
-    /// Starts a server; `None` where ClickHouse is not installed.
+    /// Starts a server, or returns `None` if ClickHouse is not installed.
     fn start() -> Option<ClickHouse> {
         let program = program("clickhouse-server", "apt-get install clickhouse-server")?;
         let (mut server, secure) = (Server::prepare(), Server::prepare());
@@ -51,7 +52,7 @@ impl ClickHouse {
         Some(ClickHouse { server, secure })
     }
 
-    /// Words of the answer to a statement.
+    /// Runs a statement and returns the words of the response.
     fn ask(&self, statement: &str) -> String {
         let mut stream = TcpStream::connect(("127.0.0.1", self.server.port)).expect("it listens");
         let head = format!("POST /?password=xyzzy HTTP/1.0\r\nContent-Length: {}", statement.len());
@@ -74,7 +75,7 @@ impl ClickHouse {
         );
     }
 
-    /// A sink of one topic, over TLS.
+    /// Returns the configuration of a sink for one topic, over TLS.
     fn sink(&self, topic: &str) -> String {
         let trust = format!(
             "jdbcConnectionProperties=?ssl=true&sslmode=strict&sslrootcert={}",
@@ -152,7 +153,7 @@ fn rows_arrive_over_crashes_bad_records_and_changed_tables() {
     }
     house.expect("SELECT count(), uniqExact(id) FROM rows", "200 200");
 
-    // A table that is away for a while makes no dead letters.
+    // A temporarily missing table produces no dead-letter records.
     assert_eq!(house.ask("RENAME TABLE rows TO changing"), "");
     platform.write("rows", rows(200..300, r#","new":"x""#));
     until(|| house.server.log(), |log| log.contains("Code: 60"));

@@ -1,4 +1,4 @@
-//! The console tools, compared case by case with the output of Apache's.
+//! Compares the output of the console tools with that of the Apache tools, case by case.
 
 use std::fmt::Write as _;
 use std::io::Write as _;
@@ -66,7 +66,7 @@ fn run(tool: &str, words: &[&str], stdin: &[u8]) -> String {
     command.arg(tool).args(words).env_remove("OTTLA_LOG").env("OTTLA_TOOLS", "apache");
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().expect("the binary starts");
-    // A tool that refuses its options does not read its input.
+    // A tool that rejects its options does not read its input.
     let _ = child.stdin.take().expect("piped").write_all(stdin);
     let done = child.wait_with_output().expect("it ends");
     let mut shown = format!("code {}\n", done.status.code().expect("not killed"));
@@ -75,7 +75,7 @@ fn run(tool: &str, words: &[&str], stdin: &[u8]) -> String {
     shown
 }
 
-/// Lines with a mark each; as `capture.py` has them.
+/// Adds a marker to each line, as `capture.py` does.
 fn plain(name: &str, text: &str) -> String {
     let mut shown = String::new();
     for line in text.split_inclusive('\n') {
@@ -94,7 +94,7 @@ fn without_times(line: &str) -> String {
     format!("{before}CreateTime:N{}", rest.trim_start_matches(|c: char| c.is_ascii_digit()))
 }
 
-/// `[time] ERROR text (class)` as `ERROR text`; warnings of the client are left out.
+/// Reduces `[time] ERROR text (class)` to `ERROR text`, and drops client warnings.
 fn log_text(line: &str) -> Option<String> {
     let after_time = line.strip_prefix('[').and_then(|line| line.split_once("] "));
     match after_time.map(|(_, text)| text.trim_start()) {

@@ -1,4 +1,4 @@
-//! A consumer without a group: assigned partitions, positions, times.
+//! Tests a consumer without a group: manual assignment, positions and timestamps.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::node::Node;
 
 pub const POLL: Duration = Duration::from_secs(30);
 
-/// Reads until `count` records have come: partition and value of each.
+/// Reads `count` records and returns the partition and value of each.
 pub async fn read(consumer: &mut Consumer, count: usize) -> Vec<(i32, u32)> {
     let mut found = Vec::new();
     while found.len() < count {
@@ -29,7 +29,8 @@ pub fn values(found: &[(i32, u32)]) -> Vec<u32> {
     found.iter().map(|(_, value)| *value).collect()
 }
 
-/// A fetch session leaves out partitions without news. Kafka Streams waits until it knows that there is nothing to read.
+/// A fetch session omits unchanged partitions, but Kafka Streams waits until it knows that there is
+/// nothing to read.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lag_is_known_when_a_partition_comes_back() {
     let node = Node::start();
@@ -122,7 +123,7 @@ async fn out_of_range_positions_are_reset_or_refused() {
         consumer.assign(std::slice::from_ref(&key)).await.expect("possible");
         consumer.seek(&key, 99).expect("assigned");
         let outcome = match expected {
-            // The position stays as set until the broker has answered.
+            // The position does not change until the broker responds.
             Some(3) => {
                 consumer.poll(Duration::from_millis(1)).await.expect("nothing yet");
                 while consumer.position(&key).await.expect("known") == 99 {
@@ -175,7 +176,7 @@ async fn unreadable_record_is_reported_while_another_partition_has_records() {
     node.write("t", 1, 1_000_000_000..1_000_000_001).await;
     let keys = [TopicPartition::new("t", 0), TopicPartition::new("t", 1)];
     let mut consumer = Consumer::new(ConsumerConfig::new(&node.address, None)).expect("valid");
-    // Only records with a value of one digit fit.
+    // Only records with a single-digit value fit.
     consumer.limit_decompressed_record_bytes(12);
     consumer.assign(&keys).await.expect("possible");
     for key in &keys {

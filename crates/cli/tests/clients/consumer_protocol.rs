@@ -1,4 +1,4 @@
-//! Groups whose coordinator assigns the partitions (KIP-848).
+//! Tests groups whose coordinator assigns the partitions (KIP-848).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -162,7 +162,7 @@ async fn fenced_members_are_notified_and_rejoin() {
     consumer.subscribe(["t"]).await.expect("possible");
     consumer.listen(Listener(Arc::clone(&heard))).expect("subscribed");
     assert_eq!(values(&read(&mut consumer, 3).await), [0, 1, 2]);
-    // Without a poll the member leaves by itself, and a commit is refused.
+    // A member that does not poll leaves the group, and its commits are then rejected.
     let gone = async {
         while consumer.group_metadata().is_some_and(|own| own.generation > 0)
             && consumer.commit().await.is_ok()

@@ -1,4 +1,5 @@
-//! A DNS server on the loopback with fixed records. It sends SRV records only over TCP, as servers do with large responses.
+//! A loopback DNS server with fixed records. It sends SRV records only over TCP, as servers do with
+//! large responses.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -20,7 +21,7 @@ pub struct Record {
 }
 
 impl Record {
-    /// The address 127.0.0.1.
+    /// Creates an A record for 127.0.0.1.
     pub fn loopback(name: &str) -> Record {
         Record { name: encode(name), kind: A, data: vec![127, 0, 0, 1] }
     }
@@ -30,7 +31,7 @@ impl Record {
         Record { name: encode(name), kind: SRV, data }
     }
 
-    /// One record that consists of these strings.
+    /// Creates one TXT record that consists of these strings.
     pub fn txt(name: &str, strings: &[&str]) -> Record {
         Record {
             name: encode(name),

@@ -1,4 +1,5 @@
-//! Reasons of rebalances and expiry of offsets, which `consumer-groups` shows beyond Kafka's protocol.
+//! Tests the rebalance reasons and offset expiry that `consumer-groups` shows through Ottla's
+//! protocol extension.
 
 use std::time::Duration;
 
@@ -24,7 +25,7 @@ fn describe(node: &Node, options: &[&str]) -> String {
     String::from_utf8(output.stdout).expect("text")
 }
 
-/// Lines of a table that contain `text`, split into words.
+/// Returns the lines of a table that contain `text`, split into words.
 fn rows<'a>(table: &'a str, text: &str) -> Vec<Vec<&'a str>> {
     let lines = table.lines().filter(|line| line.contains(text));
     lines.map(|line| line.split_whitespace().collect()).collect()
@@ -42,7 +43,7 @@ async fn groups_show_rebalance_reasons_and_offset_expiry() {
     node.write("t", 0, 10..13).await;
     let mut leaves = Consumer::new(config(&node, "leaves")).expect("valid");
     leaves.subscribe(["t"]).await.expect("possible");
-    // Two members, one partition: once both have settled one of them has nothing.
+    // With two members and one partition, one member has no assignment once the group is stable.
     let patience = tokio::time::Instant::now() + POLL;
     while rows(&describe(&node, &["--rebalances"]), "completed").len() < 2 {
         assert!(tokio::time::Instant::now() < patience, "the group never settles");
@@ -65,7 +66,7 @@ async fn groups_show_rebalance_reasons_and_offset_expiry() {
     let left = rows(&table, "member-left").pop().expect("seen above");
     assert!(left.contains(&"leaves/127.0.0.1") && left.contains(&"1"), "{table}");
 
-    // The coordinator has settled the group before its member hears of it.
+    // The coordinator completes the rebalance before the member learns about it.
     while let Err(error) = stays.commit().await {
         assert!(tokio::time::Instant::now() < patience, "{error}");
         stays.poll(Duration::from_millis(20)).await.expect("readable");

@@ -1,4 +1,4 @@
-//! Consumers that share topics as a group.
+//! Tests consumer groups.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -50,7 +50,7 @@ fn config(node: &Node, group: &str, assignors: &[Assignor]) -> ConsumerConfig {
     }
 }
 
-/// Polls both until each has `share` partitions, and returns the values that they read.
+/// Polls both consumers until each has `share` partitions, and returns the values that they read.
 pub async fn settle(first: &mut Consumer, second: &mut Consumer, share: usize) -> Vec<u32> {
     let mut found = Vec::new();
     let patience = tokio::time::Instant::now() + POLL;
@@ -179,7 +179,7 @@ async fn static_members_keep_partitions_over_a_restart() {
     assert_eq!(error.code(), Some(ottla_wire::ErrorCode::FencedInstanceId));
 }
 
-/// Hands the offset 5 over for the partitions that are revoked first, and nothing for others.
+/// Commits offset 5 for the first partitions that are revoked, and nothing afterward.
 struct HandsOver(bool);
 
 impl RebalanceListener for HandsOver {
@@ -194,7 +194,8 @@ impl RebalanceListener for HandsOver {
     }
 }
 
-// On one thread nothing happens between the poll that revokes partitions and the end of the consumer.
+// On a single thread, nothing runs between the poll that revokes partitions and closing the
+// consumer.
 #[tokio::test]
 async fn offsets_of_revoked_partitions_are_committed_before_a_member_leaves() {
     let node = Node::start();
@@ -247,7 +248,7 @@ async fn members_that_are_removed_while_they_join_lose_their_partitions() {
         first.poll(Duration::from_millis(20)).await.expect("readable");
         second.poll(Duration::from_millis(20)).await.expect("readable");
     }
-    // The second member does not join again for now, and the first one has to wait for it.
+    // The second member does not rejoin yet, so the first member has to wait for it.
     let mut third = Consumer::new(config).expect("valid");
     third.subscribe(["t"]).await.expect("possible");
     while !first.is_rebalancing() {

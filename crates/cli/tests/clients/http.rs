@@ -1,8 +1,8 @@
-//! The HTTP connectors against a server that the tests run.
+//! Tests the HTTP connectors against a test server.
 //!
 //! # Layout
-//! - `server`: answers by a script, and remembers the requests
-//! - `sink`, `source`: quick starts of the originals, mistakes and crashes
+//! - `server`: sends scripted responses and records the requests
+//! - `sink`, `source`: the upstream connectors' quick starts, errors and crashes
 
 mod server;
 mod sink;
@@ -20,7 +20,7 @@ use crate::node::Node;
 
 /// A node and a standalone worker.
 struct Platform {
-    /// Dropping it is `kill -9`.
+    /// Dropping the worker kills it with SIGKILL.
     worker: RefCell<Option<Worker>>,
     node: Node,
     folder: TempDir,
@@ -68,13 +68,13 @@ impl Platform {
         self.worker.borrow().as_ref().expect("running").wait_for_states(name, states)
     }
 
-    /// Waits until the committed offsets of a connector have this text.
+    /// Waits until the committed offsets of a connector contain `text`.
     fn wait_for_offset(&self, name: &str, text: &str) {
         let path = format!("/connectors/{name}/offsets");
         wait(|| self.ask("GET", &path, None).1.contains(text).then_some(()));
     }
 
-    /// Writes keys with their values. An empty text is null.
+    /// Writes key-value pairs. An empty string means null.
     fn write(&self, topic: &str, records: &[(&str, &str)]) {
         self.runtime.block_on(async {
             let producer = Producer::new(ProducerConfig::new(&self.node.address)).expect("valid");
@@ -91,14 +91,14 @@ impl Platform {
         });
     }
 
-    /// Waits for so many values in a topic, and returns all of them, sorted.
+    /// Waits for at least `count` values in a topic, and returns all values, sorted.
     fn values(&self, topic: &str, count: usize) -> Vec<String> {
         let read = || self.runtime.block_on(committed(&self.node, topic));
         wait(|| Some(read()).filter(|values| values.len() >= count))
     }
 }
 
-/// A configuration with more keys.
+/// Returns a configuration with additional settings.
 fn with(config: &Value, more: Value) -> Value {
     let mut config = config.clone();
     let Value::Object(more) = more else { panic!("an object") };

@@ -1,4 +1,5 @@
-//! HTTPS and logins of all servers, asked by curl with the certificates of `crates/security/fixtures`.
+//! Tests HTTPS and authentication of all servers, using curl and the certificates in
+//! `crates/security/fixtures`.
 
 use std::io::{BufRead as _, BufReader};
 use std::net::TcpListener;
@@ -13,7 +14,7 @@ use crate::node::{Node, ottla};
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../security/fixtures");
 const ALICE: [&str; 2] = ["-u", "alice:secret"];
 
-/// Settings of a key store and a trust store, behind a prefix.
+/// Returns key store and trust store settings with the given prefix.
 fn stores(prefix: &str) -> Vec<String> {
     let mut lines = Vec::new();
     for (store, file) in [("keystore", "keystore.p12"), ("truststore", "truststore.p12")] {
@@ -29,7 +30,7 @@ fn free_address() -> String {
     free.local_addr().expect("bound").to_string()
 }
 
-/// Status, headers in lower case, and body of an answer. An error has curl's words.
+/// Returns the status, lowercased headers and body of a response, or curl's error message.
 fn curl(url: &str, options: &[&str]) -> Result<(u16, String, String), String> {
     let mut curl = Command::new("curl");
     curl.args(["-sSi", "--max-time", "30", "--cacert", &format!("{FIXTURES}/root.pem")]);
@@ -47,7 +48,7 @@ fn status(url: &str, options: &[&str]) -> Result<u16, String> {
     curl(url, options).map(|(status, _, _)| status)
 }
 
-/// Options with which curl shows a certificate.
+/// Returns the options that make curl present a client certificate.
 fn certificate() -> [String; 4] {
     let path = |name: &str| format!("{FIXTURES}/{name}");
     ["--cert".to_owned(), path("chain.pem"), "--key".to_owned(), path("key.pem")]
@@ -62,7 +63,7 @@ fn login_file(folder: &Path, context: &str, class: &str, users: &str) -> String 
     format!("java.security.auth.login.config={}", jaas.display())
 }
 
-/// A server as a process of its own.
+/// A server running as a separate process.
 struct Process(Child);
 
 impl Process {
@@ -82,7 +83,7 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // It may have ended already.
+        // The process may have exited already.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
@@ -102,7 +103,8 @@ fn metrics_are_served_over_https() {
     assert!(curl(&format!("http://{address}/healthz"), &[]).is_err());
 }
 
-/// The answers are those of Apache's worker of 4.4.0 with its extension.
+/// The expected responses come from the Apache Kafka 4.4.0 worker with its authentication
+/// extension.
 #[test]
 fn workers_of_connect_know_users_and_certificates() {
     let (node, folder) = (Node::start(), TempDir::new().expect("a folder"));
@@ -171,7 +173,7 @@ fn workers_of_a_group_hand_requests_on_over_https() {
         let config = r#"{"connector.class":"Datagen","kafka.topic":"t","quickstart":"orders","iterations":"1"}"#;
         let put = ["-X", "PUT", "-H", "Content-Type: application/json", "-d", config];
         let url = format!("https://{address}/connectors/c{number}/config");
-        // A rebalance refuses requests for a moment.
+        // Requests are briefly rejected during a rebalance.
         let head = wait(|| match curl(&url, &put).expect("an answer") {
             (201, head, _) => Some(head),
             (200, ..) => Some(String::new()),
@@ -215,7 +217,7 @@ fn registries_know_users_and_hand_changes_on_over_https() {
         );
         assert!(head.contains("www-authenticate: basic realm=\"registry\""), "{head}");
         assert_eq!(self::status(&format!("{url}/subjects"), &["-u", "bob:secret"]), Ok(403));
-        // One of the two has to hand it on, with the user.
+        // One of the two instances has to forward the request, including its credentials.
         let schema =
             format!(r#"{{"schema":"{{\"type\":\"fixed\",\"name\":\"F{number}\",\"size\":1}}"}}"#);
         let json = "Content-Type: application/vnd.schemaregistry.v1+json";
@@ -226,7 +228,7 @@ fn registries_know_users_and_hand_changes_on_over_https() {
         assert!(status == 200 && body.contains(&id), "{status} {body}");
     }
 
-    // The console tools find the way by Confluent's names.
+    // The console tools are configured with Confluent's setting names.
     let mut producer = ottla();
     producer.args(["avro-console-producer", "--bootstrap-server", &node.address, "--topic", "t"]);
     let url = &instances[0].1;

@@ -1,7 +1,7 @@
-//! Checks of the JDBC connectors that hold for every database: time zones, and the columns of `mode`.
+//! JDBC connector checks that apply to every database: time zones, and the columns used by `mode`.
 //!
-//! The server's zone is five hours behind UTC now. For MySQL and MariaDB, which convert instants to local times and back, it
-//! was four hours behind until 2024-11-03 06:00 UTC, as New York's was.
+//! The server's time zone is currently UTC-5. For MySQL and MariaDB, which convert instants to
+//! local time and back, it was UTC-4 until 2024-11-03 06:00 UTC, like New York's.
 
 use ottla_connect::api::json::Json;
 
@@ -31,7 +31,7 @@ const HOUR_MS: i64 = 3_600_000;
 pub struct Subject<'a> {
     /// Runs statements, and returns a line for each row.
     pub sql: &'a dyn Fn(&str) -> String,
-    /// Settings that name the database.
+    /// The connector's connection settings.
     pub connection: String,
     /// The types of a timestamp without a zone, of an instant, and of a generated key.
     pub local: &'a str,
@@ -127,7 +127,8 @@ impl Subject<'_> {
         assert_eq!(numbers(platform, "lax-numbered", "id", 1), [2]);
     }
 
-    /// The first query's limit falls within the second time, and the third time has more rows than the limit.
+    /// The first query's limit falls among the rows of the second timestamp, and the third
+    /// timestamp has more rows than the limit.
     fn a_row_limit_skips_no_rows_with_the_same_time(&self, platform: &Platform) {
         let Subject { sql, local, .. } = self;
         let seconds = [1, 1, 2, 2, 3, 3, 3, 3, 3, 4];

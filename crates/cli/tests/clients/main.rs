@@ -1,32 +1,37 @@
-//! The Rust consumer and the tools against a real node. Output of tools is compared with that of Apache's.
+//! Tests the Rust client, the tools and the services against a real node. Tool output is compared
+//! with that of the Apache tools.
 //!
 //! # Layout
-//! - `node`: the process; `server`: a database or another server that a connector talks to; `bucket`: one for S3
-//! - `consumer`, `group`, `consumer_protocol`: the library
-//! - `transactions`: the producer's transactions
-//! - `secured`: TLS and logins of the library
-//! - `streams`: applications of Kafka Streams
-//! - `explained`: rebalances and expiry that `consumer-groups` shows beyond Kafka's protocol
-//! - `console`: `ottla console-producer` and `ottla console-consumer`, by the cases in `tests/golden/cli/console`
-//! - `connect`: a worker of Kafka Connect
+//! - `node`: the node process
+//! - `server`, `bucket`: databases, S3 and other servers that connectors use
+//! - `consumer`, `group`, `consumer_protocol`: the consumer library
+//! - `transactions`: producer transactions
+//! - `secured`: TLS and authentication in the client library
+//! - `streams`: Kafka Streams applications
+//! - `explained`: rebalance reasons and offset expiry in `consumer-groups`
+//! - `console`: `ottla console-producer` and `ottla console-consumer`, checked against
+//!   `tests/golden/cli/console`
+//! - `connect`: Kafka Connect workers
 //! - `http`: the HTTP sinks and the HTTP source
-//! - `https`: HTTPS and logins of all servers
-//! - `life`: tables that change at random while all is killed, for the tests of both databases
+//! - `https`: HTTPS and authentication of all servers
+//! - `life`: the crash test with randomly changing tables, shared by both databases
 //! - `mirror`: MirrorMaker between two nodes
-//! - `mysql`: tables of MariaDB and MySQL as events and back, where they are installed
-//! - `object_store`: requests to a bucket, where MinIO is installed
-//! - `opensearch`: records as documents, where OpenSearch is installed
-//! - `postgres`: tables of PostgreSQL as events and back, where PostgreSQL is installed
-//! - `redis`, `mqtt`, `mongodb`, `clickhouse`: their connectors, where the servers are installed; `stores`: node and worker for them
-//! - `registry`: the schema registry, and serializers; `schema_ids`: records whose headers name their schemas;
-//!   `schema_rules`: rules that encrypt
-//! - `s3`: records as objects, where MinIO is installed
-//! - `saved_json`: requests in the encodings of editors
-//! - `signals`: signals and incremental snapshots, for the tests of both databases
-//! - `sql`: streams and tables in SQL, and their prompt
-//! - `sql_servers`: tables that several servers hold, and rows that are inserted in a stream
-//! - `tables`: topics as Iceberg tables, and their catalog
-//! - `tools`: tools that manage a cluster, by the cases in `tests/golden/cli/cluster`
+//! - `mysql`: MariaDB and MySQL sources and sinks, if the servers are installed
+//! - `object_store`: requests to a bucket, if MinIO is installed
+//! - `opensearch`: the OpenSearch sink, if OpenSearch is installed
+//! - `postgres`: PostgreSQL sources and sinks, if PostgreSQL is installed
+//! - `redis`, `mqtt`, `mongodb`, `clickhouse`: their connectors, if the servers are installed
+//! - `stores`: the node and worker for those connector tests
+//! - `registry`: the schema registry and serializers
+//! - `schema_ids`: schema IDs in record headers
+//! - `schema_rules`: encryption rules
+//! - `s3`: the S3 sink, if MinIO is installed
+//! - `saved_json`: request bodies in the encodings that editors produce
+//! - `signals`: signals and incremental snapshots, shared by both databases
+//! - `sql`: SQL streams and tables, and the SQL prompt
+//! - `sql_servers`: tables spread over several servers, and streaming inserts
+//! - `tables`: Iceberg tables and their catalog
+//! - `tools`: the administration tools, checked against `tests/golden/cli/cluster`
 
 // These tests need Linux: `/proc`, Debian's servers and many loopback addresses.
 #![cfg(target_os = "linux")]

@@ -1,8 +1,9 @@
-//! MirrorMaker between two nodes.
+//! Tests MirrorMaker between two nodes.
 //!
 //! # Layout
-//! - `process`: MirrorMaker as a process
-//! - `permissions`: clusters with authorizers; `settings`: the keys of the file, and several processes
+//! - `process`: the MirrorMaker process
+//! - `permissions`: clusters with authorizers
+//! - `settings`: the configuration file, and multiple processes
 //! - `comparison`: Ottla's and Apache's MirrorMaker on the same seeded input
 
 mod comparison;
@@ -43,7 +44,7 @@ async fn read_until(
     let begun = Instant::now();
     while !is_done(&records) {
         assert!(begun.elapsed() < TIMEOUT, "{topic}-{partition} has only {records:?}");
-        // The topic may not be there yet.
+        // The topic may not exist yet.
         records.extend(consumer.poll(Duration::from_millis(200)).await.unwrap_or_default());
     }
     records
@@ -64,7 +65,7 @@ async fn retention(node: &Node, topic: &str) -> Option<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_signal_during_the_start_stops_the_flows_that_have_started() {
-    // This cluster takes connections, and never answers.
+    // This cluster accepts connections but never responds.
     let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
     let node = Node::start();
     let silent_address = silent.local_addr().expect("bound").to_string();
@@ -99,14 +100,15 @@ async fn topics_and_groups_are_replicated_over_a_crash() {
     read_until(&b, "a.orders", 0, all(300)).await;
     read_until(&b, "heartbeats", 0, |records| !records.is_empty()).await;
 
-    // A group stands at the same records on both clusters, or a little before.
+    // The translated offset points to the same record as on the source, or slightly earlier.
     commit(&a, "readers", &TopicPartition::new("orders", 0), 300).await;
     let copy = TopicPartition::new("a.orders", 0);
     let translated = async || committed_offset(&b, "readers", &copy).await;
     until("the group's offset", async || translated().await >= Some(300)).await;
     assert_eq!(translated().await, Some(300));
 
-    // What is written while nobody replicates comes afterwards; a new topic comes with its configuration.
+    // Records written while MirrorMaker is down are replicated later, and a new topic is replicated
+    // with its configuration.
     drop(maker);
     a.write("orders", 0, 300..400).await;
     let maker = MirrorMaker::start(&a, &b, "b.session.timeout.ms=6000");
@@ -162,7 +164,7 @@ fn committed_records_are_replicated_once_while_workers_are_killed() {
         let values = round * 1000..round * 1000 + 1000;
         runtime.block_on(async {
             a.write("orders", 0, values.clone()).await;
-            // What is taken back is not replicated.
+            // Aborted records are not replicated.
             let config = ProducerConfig {
                 transactional_id: Some("taken-back".to_owned()),
                 ..ProducerConfig::new(&a.address)

@@ -1,4 +1,4 @@
-//! The connectors for MongoDB against mongod.
+//! Tests the MongoDB connectors against mongod.
 
 mod large_events;
 mod srv;
@@ -19,13 +19,13 @@ const EVENTS: &str =
 
 struct Mongo {
     server: Server,
-    /// `USER:PASSWORD@` of the test's own commands.
+    /// The `USER:PASSWORD@` prefix for commands that the test itself sends.
     login: &'static str,
     runtime: Runtime,
 }
 
 impl Mongo {
-    /// Starts a server with more arguments; `None` where MongoDB is not installed.
+    /// Starts a server with additional arguments, or returns `None` if MongoDB is not installed.
     fn start(more: &[&str]) -> Option<Mongo> {
         let program = program("mongod", "micromamba create -c conda-forge mongodb")?;
         let mut server = Server::prepare();
@@ -58,7 +58,7 @@ impl Mongo {
         format!("connection.uri=mongodb://{}/?replicaSet=rs0", self.address())
     }
 
-    /// The reply of this very server, or the error as its field `failure`.
+    /// Sends a command directly to this server. An error is returned in the `failure` field.
     fn ask(&self, database: &str, command: &str) -> Document {
         let uri = format!("mongodb://{}{}/?directConnection=true", self.login, self.address());
         let properties = Properties::from([("connection.uri".to_owned(), uri)]);
@@ -91,7 +91,7 @@ impl Mongo {
         self.run(database, &format!("{{insert: '{collection}', documents: [{documents}]}}"));
     }
 
-    /// All documents of a collection, by their ids.
+    /// Returns all documents of a collection, sorted by ID.
     fn all(&self, database: &str, collection: &str, style: Style) -> String {
         let find = format!("{{find: '{collection}', sort: {{_id: 1}}, batchSize: 10000}}");
         let reply = self.ask(database, &find);
@@ -110,7 +110,7 @@ impl Mongo {
     }
 }
 
-/// Waits until the offsets of a source have a text.
+/// Waits until the offsets of a source contain `text`.
 fn await_offset(platform: &Platform, connector: &str, text: &str) -> String {
     let path = format!("/connectors/{connector}/offsets");
     until(|| platform.worker().send("GET", &path, None).1, |offsets| offsets.contains(text))
@@ -227,7 +227,7 @@ fn a_copy_that_is_broken_off_keeps_its_token_and_a_gap_is_an_error() {
     let records = platform.read("d.a", has(r#""operationType": "delete""#));
     assert!(has(r#""n": "text""#)(&records), "{records:?}");
 
-    // The token of an event is unknown to the stream of another collection.
+    // An event's resume token is not valid for the change stream of another collection.
     let event = Document::parse(values(&records).last().expect("one")).expect("an event");
     let token = event.document("_id").expect("a token").to_json(Style::Relaxed);
     let offsets =

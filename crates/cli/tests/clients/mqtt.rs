@@ -1,4 +1,4 @@
-//! Source and sink for MQTT against Mosquitto, with its own clients at the other end.
+//! Tests the MQTT source and sink against Mosquitto and its command-line clients.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -12,13 +12,14 @@ use crate::stores::{DEAD_LETTERS, Platform, TEXTS, fixture, headers, output, unt
 
 const SOURCE: &str = "connector.class=io.confluent.connect.mqtt.MqttSourceConnector";
 const SINK: &str = "connector.class=io.confluent.connect.mqtt.MqttSinkConnector";
-/// Settings with which the server saves each message that it queues.
+/// Settings that make the server persist each queued message.
 const SAVING: &str = "persistence true\nautosave_on_changes true\nautosave_interval 1";
 
 struct Mosquitto(Server);
 
 impl Mosquitto {
-    /// Starts a server with more lines of configuration; `None` where Mosquitto is not installed.
+    /// Starts a server with additional configuration lines, or returns `None` if Mosquitto is not
+    /// installed.
     fn start(more: &str) -> Option<Mosquitto> {
         program("mosquitto_pub", "apt-get install mosquitto-clients")?;
         let program = program("mosquitto", "apt-get install mosquitto")?;
@@ -29,7 +30,7 @@ impl Mosquitto {
                 .args(["-c", "-b", "passwords", "myuser", "mypassword"])
                 .current_dir(server.folder()),
         );
-        // Started by root, it would change to a user that can't read the directory.
+        // When started as root, Mosquitto would switch to a user that cannot read the directory.
         let config = format!(
             "user root\nlog_type all\npassword_file passwords\n{more}\nlistener {} 127.0.0.1\n",
             server.port
@@ -59,7 +60,7 @@ impl Mosquitto {
         assert!(status.expect("mosquitto_pub runs").success());
     }
 
-    /// Waits until the log has this text so many times.
+    /// Waits until the log contains `text` at least `count` times.
     fn logs(&self, text: &str, count: usize) {
         until(|| self.0.log(), |log| log.matches(text).count() >= count);
     }
@@ -72,12 +73,12 @@ impl Mosquitto {
     }
 }
 
-/// A client that ends with this value.
+/// A client process that is killed on drop.
 struct Running(Child);
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // It may have ended already.
+        // The process may have exited already.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
@@ -167,17 +168,18 @@ fn lasting_sessions_lose_nothing_when_node_worker_and_server_are_killed() {
     server.logs("Sending SUBACK", 2);
     server.publish("a/b", 0..30);
     arrive(&platform, 30);
-    // The server sends only twenty messages ahead of their acknowledgements.
+    // The server allows only twenty unacknowledged messages.
     server.logs("Received PUBACK from ottla-qos1", 30);
     server.logs("Received PUBCOMP from ottla-qos2", 30);
 
-    // The worker reads messages that no broker takes.
+    // The worker receives messages while no broker is available.
     platform.node.stop();
     server.publish("a/b", 30..45);
     server.logs("Sending PUBLISH to ottla-qos", 2 * 45);
     platform.kill_worker();
     server.publish("a/c", 45..60);
-    // Mosquitto saves a message after it has answered the publisher, and before it answers another client.
+    // Mosquitto persists a message after it responds to the publisher, but before it responds to
+    // another client.
     server.publish("other", 0..1);
     server.0.kill();
     platform.node.start_again();
@@ -220,7 +222,8 @@ fn sinks_publish_all_but_bad_records_when_worker_and_server_are_killed() {
     let dead = platform.read("dead", |records| records.len() >= 2);
     assert!(headers(&dead[0]).contains("may be too large"), "{dead:?}");
     assert!(headers(&dead[1]).contains("a text or bytes"), "{dead:?}");
-    // The reader ends only when it has all: at a time-out of its own it acknowledges messages that it does not print.
+    // The subscriber exits only once it has every message. With its own timeout, it would
+    // acknowledge messages without printing them.
     let arrive = |server: &Mosquitto, count: u32| {
         let path = server.0.folder().join("heard");
         let file = File::options().create(true).append(true).open(&path).expect("opened");

@@ -1,10 +1,10 @@
-//! MariaDB and MySQL, where they are installed.
+//! Tests against MariaDB and MySQL, if they are installed.
 //!
 //! # Layout
 //! - `jdbc`: the JDBC sink and source
-//! - `life`: random changes while worker, node and database are killed
-//! - `protocol`: logins, queries and the binary log, by the connectors' client
-//! - `source`: tables and their changes as Debezium's events
+//! - `life`: random changes while the worker, node and database are killed
+//! - `protocol`: authentication, queries and the binary log in the connectors' client
+//! - `source`: change data capture with Debezium's event format
 //! - `signals`: signals and incremental snapshots
 
 mod jdbc;
@@ -26,7 +26,7 @@ use tempfile::TempDir;
 
 use crate::server::{Server, program};
 
-/// Longest wait for a server that listens to answer.
+/// How long to wait for a listening server to respond.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The database and the users of Debezium's tutorial.
@@ -37,14 +37,14 @@ const TUTORIAL: &str = "
     GRANT SELECT, RELOAD, SHOW DATABASES, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO debezium;
     GRANT ALL ON inventory.* TO mysqluser;";
 
-/// Options of a small server that does not wait for the disk. Its commits outlive `kill -9` all the same.
+/// Options for a small server that does not sync to disk. Its commits still survive `kill -9`.
 const SMALL: &str = "--innodb-buffer-pool-size=32M --innodb-flush-log-at-trx-commit=2 \
     --innodb-doublewrite=0 --innodb-use-native-aio=0 --performance-schema=0 --sync-binlog=0";
 const SMALL_MARIADB: &str = "--innodb-log-file-size=16M --debug-no-sync";
 const SMALL_MYSQL: &str = "--innodb-redo-log-capacity=16M --innodb-flush-method=nosync --mysqlx=0";
 
-/// A server with a binary log of rows, an empty database `inventory`, and the users `debezium` (password `dbz`), who reads
-/// everything, and `mysqluser` (`mysqlpw`), who owns that database.
+/// A server with a row-based binary log, an empty database `inventory`, and two users: `debezium`
+/// (password `dbz`), who can read everything, and `mysqluser` (`mysqlpw`), who owns that database.
 pub struct Database {
     pub is_mariadb: bool,
     server: Server,
@@ -52,7 +52,7 @@ pub struct Database {
 }
 
 impl Database {
-    /// Starts MariaDB with further options; `None` where it is not installed.
+    /// Starts MariaDB with additional options, or returns `None` if it is not installed.
     pub fn mariadb(options: &[&str]) -> Option<Database> {
         static FILES: OnceLock<PathBuf> = OnceLock::new();
         let daemon = program("mariadbd", "mariadb-server")?;
@@ -62,7 +62,7 @@ impl Database {
         Database::start(&daemon, FILES.get_or_init(|| first_files(&daemon, install)), true, options)
     }
 
-    /// Starts MySQL with further options; `None` where it is not installed.
+    /// Starts MySQL with additional options, or returns `None` if it is not installed.
     pub fn mysql(options: &[&str]) -> Option<Database> {
         static FILES: OnceLock<PathBuf> = OnceLock::new();
         let daemon = program("mysqld", "mysql-server")?;
@@ -102,7 +102,7 @@ impl Database {
         self.server.port
     }
 
-    /// JDBC URL of `inventory`.
+    /// Returns the JDBC URL of `inventory`.
     pub fn url(&self) -> String {
         format!("jdbc:mysql://127.0.0.1:{}/inventory", self.port())
     }
@@ -112,23 +112,23 @@ impl Database {
         self.try_sql(statements).unwrap_or_else(|error| panic!("{error}\n{}", self.log()))
     }
 
-    /// As [`sql`](Self::sql), for statements that may fail.
+    /// Like [`sql`](Self::sql), for statements that may fail.
     pub fn try_sql(&self, statements: &str) -> Result<String, String> {
         self.sql_in("inventory", statements)
     }
 
-    /// Ends the server by `kill -9`.
+    /// Kills the server with SIGKILL.
     pub fn kill(&mut self) {
         self.server.kill();
     }
 
-    /// Starts the server with its port and files, after `kill -9` if it still runs.
+    /// Restarts the server with the same port and files, killing it first if it is still running.
     pub fn start_again(&mut self) {
         self.server.start_again();
         self.wait_for_answer();
     }
 
-    /// Output of the server.
+    /// Returns the server's output.
     pub fn log(&self) -> String {
         self.server.log()
     }
@@ -147,7 +147,7 @@ impl Database {
         answer(self.client(database).stdin(input))
     }
 
-    /// The command line client, as root in a database.
+    /// Returns a command that runs the command-line client as root in `database`.
     fn client(&self, database: &str) -> Command {
         let mut client = Command::new(&self.client);
         client.args(["--no-defaults", "--user=root", "--batch", "--skip-column-names"]);
@@ -158,7 +158,7 @@ impl Database {
     }
 }
 
-/// Rows that a client prints, or its complaint.
+/// Runs a client and returns the rows or the error that it prints.
 fn answer(client: &mut Command) -> Result<String, String> {
     let output = client.output().expect("the client runs");
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim_matches('\n').to_owned();
@@ -169,7 +169,8 @@ fn small<'a>(is_mariadb: bool) -> impl Iterator<Item = &'a str> {
     SMALL.split(' ').chain(if is_mariadb { SMALL_MARIADB } else { SMALL_MYSQL }.split(' '))
 }
 
-/// Directory with the files of a new server. Making them takes seconds, so it is done once for each installed program.
+/// Returns a freshly initialized data directory. Initialization takes seconds, so it is done once
+/// per installed server.
 fn first_files(daemon: &Path, mut install: Command) -> PathBuf {
     let kept = Path::new(env!("CARGO_TARGET_TMPDIR"));
     let program = fs::metadata(daemon).expect("a program");
@@ -180,7 +181,7 @@ fn first_files(daemon: &Path, mut install: Command) -> PathBuf {
         let made = folder.path().join("data");
         install.arg(format!("--datadir={}", made.display()));
         run(install.arg(format!("--tmpdir={}", folder.path().display())));
-        // Each copy is to draw a UUID of its own. MariaDB has no such file.
+        // Each copy must generate its own server UUID. MariaDB has no such file.
         let _ = fs::remove_file(made.join("auto.cnf"));
         // Another process may have been faster.
         assert!(fs::rename(&made, &files).is_ok() || files.exists());

@@ -1,4 +1,4 @@
-//! A node as a process on a free port of the loopback, with its data in a temporary directory.
+//! A node process on a free loopback port, with its data in a temporary directory.
 
 use std::io::{BufRead as _, BufReader};
 use std::net::TcpListener;
@@ -35,7 +35,7 @@ impl Node {
         Node::start_with_options("", settings)
     }
 
-    /// Starts a node with additional settings, and options of Java in `KAFKA_OPTS`.
+    /// Starts a node with additional settings, and with Java options in `KAFKA_OPTS`.
     pub fn start_with_options(options: &str, settings: &[&str]) -> Node {
         let folder = TempDir::new().expect("a temporary directory");
         let free = TcpListener::bind("127.0.0.1:0").expect("a free port");
@@ -46,7 +46,7 @@ impl Node {
         Node { child, address, folder, options, settings: settings.collect() }
     }
 
-    /// Kills the node. Its data stays.
+    /// Kills the node but keeps its data.
     pub fn stop(&mut self) {
         self.child.kill().expect("running");
         self.child.wait().expect("ended");
@@ -66,7 +66,8 @@ impl Node {
             format!("log.dirs={}", folder.path().join("data").display()),
             "group.initial.rebalance.delay.ms=0".to_owned(),
             "offsets.topic.num.partitions=3".to_owned(),
-            // `write` uses timestamps of 1970, which the first run of retention would delete under a slow test.
+            // `write` uses timestamps from 1970, so the first retention run would delete the
+            // records during a slow test.
             "log.initial.task.delay.ms=3600000".to_owned(),
         ] {
             command.args(["--override", &setting]);
@@ -134,7 +135,7 @@ impl Node {
 
 impl Drop for Node {
     fn drop(&mut self) {
-        // It may have ended already.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

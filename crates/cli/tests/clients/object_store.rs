@@ -1,4 +1,4 @@
-//! The crate `object-store` against a real server.
+//! Tests the `object-store` crate against a real server.
 
 #[path = "../../../object-store/tests/stores/contract.rs"]
 mod contract;
@@ -11,7 +11,8 @@ use ottla_object_store::{Credentials, Environment, Secret, StoreError, StoreSett
 
 use crate::bucket::{self, Bucket};
 
-/// Hands out the bucket's key as the metadata service of an instance does: a token, the role, its credentials.
+/// Simulates an instance metadata service, which serves a token, the role and the role's
+/// credentials for the bucket.
 fn serve_role(listener: &TcpListener) {
     let (key_id, secret) = (bucket::KEY_ID, bucket::SECRET);
     let key = format!(

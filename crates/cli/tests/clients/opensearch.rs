@@ -1,4 +1,5 @@
-//! Records as documents of a real OpenSearch. It takes long to start, so one test goes through all stages.
+//! Tests the sink against a real OpenSearch server. The server starts slowly, so a single test runs
+//! all stages.
 
 mod engine;
 
@@ -19,10 +20,10 @@ const OLDER_AIVEN: &str = "io.aiven.kafka.connect.opensearch.OpensearchSinkConne
 
 const TOPICS: [&str; 7] =
     ["test-elasticsearch-sink", "test-opensearch-sink", "Orders", "users", "hits", "dead", "late"];
-/// Keys of the records that are written around the crashes.
+/// The number of distinct keys written before and after the crashes.
 const KEYS: usize = 20;
 
-/// Files of the connectors. The first two are the quick starts of the originals.
+/// Returns the connector configurations. The first two are the upstream connectors' quick starts.
 fn connectors(address: &str) -> Vec<String> {
     let quick_start = |name: &str, class: &str| {
         format!(
@@ -64,7 +65,7 @@ fn connectors(address: &str) -> Vec<String> {
     ]
 }
 
-/// A value of JsonConverter with its schema.
+/// Wraps `payload` with its schema for JsonConverter.
 fn typed(fields: &[Value], payload: Value) -> Option<Value> {
     Some(json!({"schema": {"type": "struct", "fields": fields}, "payload": payload}))
 }
@@ -74,7 +75,7 @@ fn order(count: usize) -> Option<Value> {
 }
 
 struct Scene {
-    /// `None` while it is down.
+    /// `None` while the worker is down.
     worker: Option<Worker>,
     engine: Engine,
     node: Node,
@@ -83,7 +84,8 @@ struct Scene {
 }
 
 impl Scene {
-    /// Starts a worker that commits no offsets unless it is stopped: after a crash, all records come again.
+    /// Starts a worker that commits offsets only on shutdown, so that all records are redelivered
+    /// after a crash.
     fn start_worker(&mut self) {
         let files = connectors(&self.engine.address());
         let files: Vec<&str> = files.iter().map(String::as_str).collect();
@@ -160,7 +162,7 @@ fn quick_starts(scene: &Scene) {
     }
 }
 
-/// Returns the documents that stay.
+/// Returns the documents that remain in the index.
 fn types_and_bad_records(scene: &Scene) -> Value {
     let logical = |name: &str| format!("org.apache.kafka.connect.data.{name}");
     let fields = [

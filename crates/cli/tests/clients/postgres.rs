@@ -1,4 +1,4 @@
-//! Tables of PostgreSQL as events, and topics as tables. Each test has a server of its own on a unix socket.
+//! Tests the PostgreSQL source and sink. Each test runs its own server on a Unix socket.
 
 mod copies;
 mod documented;
@@ -27,18 +27,18 @@ use crate::node::Node;
 const PASSWORD: &str = "very secret";
 const GOLDEN: &str = "../../tests/golden/connect/postgres";
 const FIXTURES: &str = "../security/fixtures";
-/// Longest wait for records.
+/// The timeout when waiting for records.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// A server in a temporary directory.
 struct Database {
     folder: TempDir,
     programs: PathBuf,
-    /// User and group of the server: it refuses to run as root.
+    /// The user and group of the server, which does not run as root.
     owner: (u32, u32),
-    /// Of the unix socket, and of the loopback with [`Database::encrypt`].
+    /// The port of the Unix socket and, after [`Database::encrypt`], of the loopback listener.
     port: u16,
-    /// Settings beside those of all servers.
+    /// Settings in addition to the common ones.
     settings: Vec<String>,
     process: Option<Child>,
 }
@@ -49,7 +49,7 @@ fn number(program: &str, arguments: &[&str]) -> Option<u32> {
 }
 
 impl Database {
-    /// Starts a server; `None` where PostgreSQL is not installed.
+    /// Starts a server, or returns `None` if PostgreSQL is not installed.
     fn start() -> Option<Database> {
         let versions = std::fs::read_dir("/usr/lib/postgresql").ok();
         let programs = versions
@@ -113,7 +113,7 @@ impl Database {
         wait(|| self.try_query("postgres", "SELECT 1").status.success().then_some(()));
     }
 
-    /// Has the server listen on the loopback too, for encrypted connections alone.
+    /// Makes the server also listen on the loopback address, for TLS connections only.
     fn encrypt(&mut self) {
         self.crash();
         let data = self.folder.path().join("data");
@@ -139,7 +139,7 @@ impl Database {
         self.resume();
     }
 
-    /// Ends the server at once, without a word to its clients.
+    /// Stops the server immediately, without notifying its clients.
     fn crash(&mut self) {
         if let Some(mut process) = self.process.take() {
             let id = process.id().to_string();
@@ -166,14 +166,14 @@ impl Database {
         String::from_utf8(output.stdout).expect("text").trim().to_owned()
     }
 
-    /// Runs a file of the golden cases.
+    /// Runs a SQL file from the golden directory.
     fn run(&self, database: &str, file: &str) {
         let output = self.psql(database).arg("-f").arg(Path::new(GOLDEN).join(file)).output();
         let output = output.expect("psql runs");
         assert!(output.status.success(), "{file}: {output:?}");
     }
 
-    /// Settings of a source of this database.
+    /// Returns the settings of a source connector for `database`.
     fn source(&self, database: &str, more: &str) -> String {
         format!(
             "name=source\nconnector.class=io.debezium.connector.postgresql.PostgresConnector\n\
@@ -188,20 +188,20 @@ impl Drop for Database {
     fn drop(&mut self) {
         if let Some(process) = &mut self.process {
             let id = process.id().to_string();
-            // It may have ended already.
+            // The process may have exited already.
             let _ = Command::new("kill").args(["-QUIT", &id]).status();
             let _ = process.wait();
         }
     }
 }
 
-/// Lines of a configuration as the JSON of a request.
+/// Converts configuration lines to a JSON request body.
 fn json(lines: &str) -> String {
     let members = lines.lines().filter_map(|line| line.split_once('='));
     Json::object(members.map(|(key, value)| (key, value.into()))).to_string()
 }
 
-/// Reads all topics of the source until there are so many records in all.
+/// Reads all of the source's topics until there are `count` records in total.
 async fn read(consumer: &mut Consumer, records: &mut Vec<ConsumerRecord>, count: usize) {
     let begun = Instant::now();
     while records.len() < count {
@@ -226,7 +226,7 @@ fn events(node: &Node) -> Consumer {
     consumer
 }
 
-/// Without what differs between two runs; members in one order.
+/// Removes values that vary between runs, and sorts object members.
 fn comparable(json: &Json) -> Json {
     const VOLATILE: [&str; 8] =
         ["ts_ms", "ts_us", "ts_ns", "txId", "lsn", "sequence", "version", "db"];
@@ -285,7 +285,7 @@ async fn events_are_those_of_debezium() {
         ] {
             let theirs = event.get(part).cloned().unwrap_or(Json::Null);
             let mut ours = ours.map_or(Json::Null, |bytes| Json::parse(bytes).expect("JSON"));
-            // A schema stands with its first event alone.
+            // The golden file includes each schema only with its first event.
             if let Json::Object(members) = &mut ours
                 && theirs.get("schema").is_none()
             {
@@ -303,11 +303,11 @@ async fn events_are_those_of_debezium() {
     assert_eq!(records.len(), expected.len());
 }
 
-/// Differences on purpose, with the reason.
+/// Intentional differences and their reasons.
 const DIFFERENT: [(&str, &str); 1] =
     [("types 5 value.payload.after.nm", "Debezium loses values of the type name in changes")];
 
-/// Notes where two values differ.
+/// Records the paths at which two values differ.
 fn compare(place: &str, ours: &Json, theirs: &Json, differences: &mut Vec<String>) {
     match (ours, theirs) {
         (Json::Object(left), Json::Object(right)) if left.len() == right.len() => {
@@ -374,7 +374,7 @@ async fn tables_are_copied_while_servers_and_workers_crash() {
     };
     is_equal(&database);
 
-    // Changes that wait in the log of a server which was killed are not lost.
+    // Unread changes in the log of a killed server are not lost.
     database.query("postgres", &insert(1000));
     database.crash();
     database.resume();
@@ -382,7 +382,7 @@ async fn tables_are_copied_while_servers_and_workers_crash() {
         .query("postgres", "UPDATE a SET v = 'x' WHERE id % 3 = 0; DELETE FROM a WHERE id % 5 = 0");
     is_equal(&database);
 
-    // Nor are those that were made while no worker ran; and new columns follow.
+    // Changes made while no worker was running are not lost either, and new columns are propagated.
     drop(worker);
     database.query("postgres", &insert(3000));
     database.query("postgres", "UPDATE a SET id = -id WHERE id % 7 = 0; ALTER TABLE a ADD COLUMN more int; UPDATE a SET more = 1 WHERE id < 10");
@@ -395,7 +395,7 @@ async fn tables_are_copied_while_servers_and_workers_crash() {
         (sum("postgres", "a") == sum("copy", "copied")).then_some(())
     });
 
-    // A slot that is gone is said, for changes are missing.
+    // A dropped slot is reported, because changes have been lost.
     worker.stop();
     wait(|| {
         let sql = "SELECT pg_drop_replication_slot('debezium')";

@@ -1,4 +1,4 @@
-//! The sink for Redis against redis-server, read back by redis-cli.
+//! Tests the Redis sink against redis-server, reading the results with redis-cli.
 
 mod failover;
 
@@ -17,7 +17,8 @@ const PLAIN_JSON: &str = "key.converter=org.apache.kafka.connect.storage.StringC
 struct Redis(Server);
 
 impl Redis {
-    /// Starts a server with more lines of configuration; `None` where Redis is not installed.
+    /// Starts a server with additional configuration lines, or returns `None` if Redis is not
+    /// installed.
     fn start(more: &str) -> Option<Redis> {
         let program = program("redis-server", "apt-get install redis-server")?;
         let mut server = Server::prepare();
@@ -27,7 +28,7 @@ impl Redis {
         Some(Redis(server))
     }
 
-    /// Words of the answer to a command.
+    /// Runs a command and returns the words of the response.
     fn ask(&self, command: &str) -> String {
         let mut client = Command::new("redis-cli");
         client.args(["-h", "127.0.0.1", "-p", &self.0.port.to_string()]).args(command.split(' '));
@@ -41,7 +42,7 @@ impl Redis {
         );
     }
 
-    /// The first lines of a sink of one topic.
+    /// Returns the base configuration of a sink for one topic.
     fn sink(&self, topic: &str) -> String {
         format!("{CLASS}\ntasks.max=1\ntopics={topic}\nredis.uri=redis://127.0.0.1:{}", self.0.port)
     }
@@ -97,7 +98,8 @@ fn quick_start_and_each_kind_of_key_work_as_pasted() {
 
 #[test]
 fn hashes_follow_their_topic_over_crashes_bad_records_and_new_fields() {
-    // Redis puts off writing to its file while a sync of it lasts, and would lose with `kill -9` what it has answered.
+    // Redis delays writes to its file during an fsync, so `kill -9` could otherwise lose
+    // acknowledged writes.
     let Some(mut redis) = Redis::start("appendonly yes\nappendfsync no") else { return };
     let mut platform = Platform::start(&["rows", "dead"]);
     let rows = |keys: std::ops::Range<u32>, more: &'static str| {
@@ -114,7 +116,7 @@ fn hashes_follow_their_topic_over_crashes_bad_records_and_new_fields() {
     assert!(headers(&dead[1]).contains("a struct or a map"), "{dead:?}");
     redis.expect("DBSIZE", "201");
 
-    // A server that takes no writes for a while makes no dead letters.
+    // A server that temporarily rejects writes causes no dead-letter records.
     redis.expect("CONFIG SET min-replicas-to-write 1", "OK");
     platform.write("rows", rows(50..250, r#","old":null,"new":"x""#));
     until(|| redis.ask("INFO errorstats"), |errors| errors.contains("NOREPLICAS"));

@@ -1,4 +1,4 @@
-//! `ottla registry` and the registry beside a node, over HTTP and by the serializers.
+//! Tests the standalone and embedded schema registry, through HTTP and through the serializers.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
@@ -19,14 +19,14 @@ use crate::node::{Node, ottla};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A process of `ottla registry` in front of a node.
+/// An `ottla registry` process connected to a node.
 pub struct Registry {
     child: Child,
     pub address: String,
 }
 
 impl Registry {
-    /// Starts a registry with additional settings. The error is what it printed instead.
+    /// Starts a registry with additional settings. On failure, returns its output.
     pub fn start(node: &Node, settings: &[&str]) -> Result<Registry, String> {
         Registry::start_at(free_address(), node, settings)
     }
@@ -61,7 +61,8 @@ impl Registry {
         )
     }
 
-    /// Sends requests. What is expected behind `200 …` are members among others.
+    /// Sends requests and checks the responses. An expectation that starts with `200 …` lists only
+    /// a subset of the members.
     async fn check(&self, rows: &[(&str, &str, &str, &str)]) {
         for (method, path, body, expected) in rows {
             let answer = self.ask(method, path, body).await;
@@ -80,13 +81,13 @@ impl Registry {
 
 impl Drop for Registry {
     fn drop(&mut self) {
-        // It may have ended already.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// Checks that an answer is an object with these members among others.
+/// Asserts that a response is an object with at least these members.
 fn assert_members(answer: &str, members: &str) {
     let members = members.trim_matches(['{', '}']).split(',');
     for member in members {
@@ -231,7 +232,7 @@ async fn settings_modes_and_contexts_are_answered_as_by_confluents_registry() {
             ("GET", "/subjects/s/versions?deletedAsNegative=true", "", "200 [-1,2]"),
             ("GET", "/subjects/s/versions?deleted=true&offset=1&limit=1", "", "200 [2]"),
             ("POST", "/contexts/eu/subjects/t/versions", string, r#"200 … {"id":1}"#),
-            // A name without a context is looked for in all of them.
+            // A subject without a context is looked up in all contexts.
             ("GET", "/subjects/t/versions/1/schema", "", r#"200 "string""#),
             (
                 "PUT",
@@ -268,7 +269,7 @@ async fn tags_and_associations_are_kept() {
             ("GET", "/subjects/s/versions", "", "200 [1,2]"),
         ])
         .await;
-    // An instance sends a change again when the answer was lost.
+    // An instance resends a forwarded change if the response was lost.
     let again = request("POST", "/subjects/s/versions/latest/tags").header("x-repeated", "true");
     let again = again.body(Bytes::from_static(tag.as_bytes())).expect("valid");
     let answer = exchange(&registry.address, again, PATIENCE).await.expect("a response");
@@ -358,7 +359,7 @@ async fn settings_are_removed_by_null_and_answered_whole() {
         .await;
 }
 
-/// Confluent's client in Python keeps the answer for its readers.
+/// Confluent's Python client caches the response for its deserializers.
 #[tokio::test]
 async fn descriptors_are_answered_as_they_were_sent() {
     let node = Node::start();
@@ -387,7 +388,7 @@ async fn instances_elect_a_writer_that_all_changes_go_to() {
         let path = format!("/subjects/s{number}/versions");
         let given = asked.ask("POST", &path, &body).await;
         assert_members(&given, &format!(r#"{{"id":{}}}"#, number + 1));
-        // Both know it at once.
+        // Both instances see the change immediately.
         for registry in [&first, &second] {
             assert_eq!(registry.ask("GET", &path, "").await, "200 [1]");
         }
@@ -398,7 +399,7 @@ async fn instances_elect_a_writer_that_all_changes_go_to() {
         let group = group.expect("described");
         assert_eq!((group.protocol_type.as_str(), group.members.len()), ("sr", 2));
     }
-    // One of them writes. Whichever goes, the other goes on.
+    // Only one instance is the writer. Whichever instance stops, the other keeps working.
     drop(first);
     let given = second.ask("POST", "/subjects/s7/versions", &schema_named(7)).await;
     assert_members(&given, r#"{"id":7}"#);
@@ -428,7 +429,7 @@ async fn registration_whose_client_hangs_up_is_made_or_not() {
         );
         let mut stream = std::net::TcpStream::connect(&registry.address).expect("connected");
         stream.write_all(request.as_bytes()).expect("sent");
-        // Some clients wait for a moment, in which the change may be anywhere on its way.
+        // Some clients wait briefly, so that they disconnect at different stages of the write.
         if number % 3 > 0 {
             let wait = Duration::from_micros(150 * (number as u64 % 20));
             stream.set_read_timeout(Some(wait.max(Duration::from_micros(1)))).expect("set");
@@ -500,7 +501,7 @@ async fn node_has_a_registry_that_refuses_other_machines_and_pages() {
     assert_eq!(ask("Origin", "null").await, 403);
     assert_eq!(ask("Origin", "http://localhost:3000").await, 200);
     assert_eq!(ask("Accept", "application/json").await, 200);
-    // Another node with the same port for its registry starts nevertheless.
+    // A second node still starts although its registry port is taken.
     Node::start_with(&[&setting]);
 }
 
@@ -531,7 +532,7 @@ async fn registry_beside_a_secured_node_has_a_login_of_its_own_and_users() {
         ),
     );
     let address = free_address();
-    // The file of the node's logins may have the context of the registry's users, too.
+    // The node's JAAS file may also contain the context for the registry's users.
     let _node = Node::start_with_options(
         &format!("-Djava.security.auth.login.config={logins}"),
         &[
@@ -583,7 +584,7 @@ async fn serializers_exchange_rust_types_in_all_formats() {
         let deserializer = Deserializer::new(registry.client(), Field::Value);
         let read: Order = deserializer.deserialize(&topic, &bytes).await.expect("deserialized");
         assert_eq!(read, order, "{format}");
-        // Without the right to register, the same schema is found and another one is not.
+        // Without auto-registration, the existing schema is found and a new schema is not.
         let config =
             SerializerConfig { auto_register: false, ..SerializerConfig::new(Field::Value) };
         let known = Serializer::new(registry.client(), Schema::new(format, schema), config.clone());
@@ -622,7 +623,8 @@ async fn serializers_work_through_an_outage_of_the_registry() {
     assert_eq!(deserializer.deserialize::<i64>("t", &bytes).await.expect("read"), 7);
 
     drop(registry);
-    // Schemas that are known do their work, the latest too, and others wait.
+    // Cached schemas keep working, including the latest version, while lookups of other schemas
+    // wait.
     let bytes = serializer.serialize("t", &8).await.expect("serialized");
     assert_eq!(id(&bytes), first);
     assert_eq!(deserializer.deserialize::<i64>("t", &bytes).await.expect("read"), 8);
@@ -665,7 +667,7 @@ async fn missing_schemas_are_answered_from_memory() {
 async fn schema_that_no_record_can_hold_is_refused_at_once() {
     let node = Node::start();
     let registry = Registry::start(&node, &[]).expect("started");
-    // The request just has its size, and the record also holds the subject.
+    // The request is just within the size limit, but the record also contains the subject.
     let padding = "x".repeat(1_046_000);
     let schema = format!(
         r#"{{"schema":"{{\"type\":\"fixed\",\"name\":\"F\",\"size\":1,\"padding\":\"{padding}\"}}"}}"#
@@ -701,7 +703,7 @@ async fn console_tools_write_and_read_records_with_schemas() {
             &[&[verb.as_str()], &common[..], &["--from-beginning", "--max-messages", "1"]].concat(),
             "",
         );
-        // A warning that `--property` is old may come first.
+        // A deprecation warning for `--property` may come first.
         let lines = String::from_utf8_lossy(&read.stdout).into_owned();
         assert_eq!(lines.lines().last(), Some(line), "{read:?}");
     }

@@ -1,4 +1,4 @@
-//! The sink for S3 against MinIO.
+//! Tests the S3 sink against MinIO.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -23,7 +23,8 @@ const QUICK_START: &str = "connector.class=io.confluent.connect.s3.S3SinkConnect
     partitioner.class=io.confluent.connect.storage.partitioner.DefaultPartitioner
     schema.compatibility=NONE";
 
-/// The quick start with the address and the login of the bucket, and with more lines.
+/// Returns the quick start configuration with the bucket's address and credentials, plus additional
+/// lines.
 fn sink(bucket: &Bucket, more: &str) -> String {
     format!(
         "{QUICK_START}\nstore.url={}\ns3.bucket.name={}\naws.access.key.id={}\naws.secret.access.key={}
@@ -35,7 +36,8 @@ fn sink(bucket: &Bucket, more: &str) -> String {
     )
 }
 
-/// Waits until a summary of the objects in a folder is the expected one, and returns them by their keys.
+/// Waits until the summary of the objects under a prefix matches `expected`, and returns the
+/// objects by key.
 fn expect(
     bucket: &Bucket,
     folder: &str,
@@ -96,7 +98,7 @@ fn quick_start_works_as_pasted_and_no_status_shows_a_secret() {
     assert!(second.starts_with("Obj\x01") && second.contains(r#""name":"myrecord""#), "{second}");
     assert!(second.contains("\x0cvalue4\x0cvalue5\x0cvalue6"), "{second}");
 
-    // The key has 32 bytes, and MinIO takes none without TLS.
+    // The key has the required 32 bytes, but MinIO accepts customer keys only over TLS.
     let customer_key =
         "s3.ssea.name=AES256\ns3.sse.customer.key=xyzzyxyzzyxyzzyxyzzyxyzzyxyzzyxyzzyxyzzyxyw=";
     for (name, more, reason) in [
@@ -121,7 +123,7 @@ fn quick_start_works_as_pasted_and_no_status_shows_a_secret() {
     }
 }
 
-/// Records whose schema has a further field if their id is one of every third ten.
+/// Returns records whose schema has an additional field in every third block of ten IDs.
 fn rows(ids: Range<u32>) -> impl Iterator<Item = (String, String)> {
     ids.map(|id| {
         let field = |name| format!(r#"{{"field":"{name}","type":"int32"}}"#);
@@ -196,7 +198,8 @@ fn each_record_is_stored_once_over_crashes_a_bad_record_and_changing_schemas() {
     assert!(objects.values().eq([whole.as_bytes()]));
     platform.worker().wait_for_states("rows", "RUNNING,RUNNING");
 
-    // A connector without offsets, whose files would end elsewhere, replaces the objects one by one.
+    // A connector without offsets and with different file boundaries replaces the objects one by
+    // one.
     assert_eq!(platform.worker().send("DELETE", "/connectors/rows", None).0, 204);
     platform.configure("again", &format!("{by_shop}\nflush.size=61"));
     platform.write("rows", rows(300..310));

@@ -14,7 +14,7 @@ use crate::sql::{Server, free_address};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A text in every encoding that JSON may have.
+/// Encodes `text` in every encoding that JSON allows.
 fn saved(text: &str) -> Vec<Vec<u8>> {
     let encoded = |text: &str| {
         let units = || text.encode_utf16();
@@ -30,7 +30,7 @@ fn saved(text: &str) -> Vec<Vec<u8>> {
     [encoded(text), encoded(&format!("\u{feff}{text}"))].concat()
 }
 
-/// Status and body of an answer.
+/// Sends a request and returns the status and body of the response.
 async fn send(address: &str, (method, path): (&str, &str), body: Vec<u8>) -> String {
     let request = Request::builder().method(method).uri(path);
     let request = request.header(CONTENT_TYPE, "application/json").body(body.into());
@@ -45,7 +45,7 @@ async fn malformed_connector_json_is_reported_with_line_and_column() {
     let worker = Worker::start(&node, folder.path(), &[], &[]);
     let body = "{\"name\": \"a\",\n \"config\": {\"topic\": \"t\",}}";
     let response = send(&worker.address, ("POST", "/connectors"), body.into()).await;
-    // Apache's worker answers with the same status.
+    // The Apache worker responds with the same status.
     let expected =
         r#"500 {"error_code":500,"message":"Invalid JSON at line 2, column 26: trailing comma"}"#;
     assert_eq!(response, expected);

@@ -1,4 +1,5 @@
-//! Records whose schemas are named in headers: by serializers, console tools, converters and a connector that is a program.
+//! Tests schema IDs in record headers with serializers, console tools, converters and an external
+//! connector program.
 
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
@@ -18,7 +19,7 @@ const HEADERS: &str =
 const AVRO: &str = r#"{"type":"record","name":"Order","fields":[{"name":"id","type":"int"}]}"#;
 const PROTOBUF: &str = r#"syntax = "proto3"; message Other {} message Order { int32 id = 1; }"#;
 
-/// Formats with a schema, the words of their tools and their converters.
+/// For each format: the tool name prefix, a schema and the converter class.
 const FORMATS: [(&str, &str, &str); 3] = [
     ("avro", AVRO, "io.confluent.connect.avro.AvroConverter"),
     (
@@ -66,7 +67,7 @@ async fn serializers_put_ids_into_headers_and_find_them_there() {
         assert_eq!(read.ok(), Some(order.clone()), "{format}");
         let id = deserializer.schema_id(&headers, &bytes).expect("an id");
         assert!(matches!(id, SchemaId::Guid(_)), "{id}");
-        // A record that goes on with other data has no use for the header of the first.
+        // When a record is forwarded with different data, the stale schema header is removed.
         let bytes = serializer(IdPlace::Prefix);
         let bytes = bytes.serialize_with_headers(topic, &mut headers, &order).await;
         assert_eq!((bytes.expect("serialized"), headers), (prefixed, Vec::new()));
@@ -75,7 +76,7 @@ async fn serializers_put_ids_into_headers_and_find_them_there() {
     }
 }
 
-/// A sink in the words of a shell: keeps the records that it is given.
+/// A sink written as a shell script, which saves the records that it receives.
 const KEEPER: &str = r#"#!/bin/sh
 if [ "$1" = describe ]; then
     echo '{"class":"com.acme.Keeper","type":"sink","version":"1","config":[{"name":"file","type":"STRING"}]}'

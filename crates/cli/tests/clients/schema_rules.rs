@@ -1,4 +1,5 @@
-//! Rules that schemas have for their data: no client here runs them, so none writes or reads as if they were not there.
+//! Tests schemas with data rules. Ottla's clients cannot execute the rules, so they must fail
+//! rather than silently ignore them.
 
 use std::sync::Arc;
 
@@ -15,7 +16,7 @@ use crate::registry::{Registry, run};
 const SCHEMA: &str = r#"{"type":"record","name":"R","fields":[{"name":"line","type":"string"}]}"#;
 const MISSED: &str = "Could not find rule executor of type ENCRYPT";
 
-/// Registers the schema with a rule that encrypts, and returns its id.
+/// Registers the schema with an encryption rule, and returns its ID.
 async fn register(registry: &Registry, subject: &str, rule: &str) -> i32 {
     let rule = format!(r#"{{"name":"pii","kind":"TRANSFORM","type":"ENCRYPT"{rule}}}"#);
     let body = serde_json::json!({ "schema": SCHEMA });

@@ -1,4 +1,5 @@
-//! The Rust client on a secured node: every way in, and what a client is told where it finds none.
+//! Tests the Rust client against a secured node: every authentication method, and the errors when
+//! authentication fails.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpListener;
@@ -21,13 +22,13 @@ use crate::node::Node;
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/fixtures");
 const MODULE: &str = "org.apache.kafka.common.security";
 
-/// Settings of a client, without its servers.
+/// Client settings, excluding the bootstrap servers.
 type Settings = Vec<(&'static str, String)>;
 
-/// A node with a listener for each way in.
+/// A node with a listener for each security configuration.
 struct Secured {
     _node: Node,
-    /// For administration: neither TLS nor a login.
+    /// The listener for administration, without TLS or authentication.
     open: String,
     encrypted: String,
     /// The certificate names another host.
@@ -40,7 +41,7 @@ struct Secured {
 
 impl Secured {
     fn start() -> Secured {
-        // All are free at once, so that no two are the same.
+        // Bind all ports at the same time, so that they are distinct.
         let free = [(); 5].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
         let [open, encrypted, elsewhere, login, both] =
             free.map(|free| free.local_addr().expect("bound").to_string());
@@ -69,7 +70,7 @@ impl Secured {
         Secured { _node, open, encrypted, elsewhere, login, both }
     }
 
-    /// Gives `bob` a password for SCRAM.
+    /// Creates a SCRAM credential for `bob`.
     async fn add_bob(&self) {
         let bob = ScramAlteration {
             user: "bob".to_owned(),
@@ -121,7 +122,7 @@ fn scram(user: &str, password: &str, more: &str) -> Settings {
     login("SCRAM-SHA-512", "scram.ScramLoginModule", &options)
 }
 
-/// A certificate and a login.
+/// Returns settings with both a client certificate and SASL credentials.
 fn both(password: &str) -> Settings {
     let mut settings = trusting();
     settings.extend(plain(password).split_off(1));
@@ -131,7 +132,7 @@ fn both(password: &str) -> Settings {
     settings
 }
 
-/// An issuer of tokens on a free port, for clients that know its secret. Returns its URL.
+/// Starts a token issuer on a free port for clients that know its secret, and returns its URL.
 fn issuer() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let url = format!("http://{}/token", listener.local_addr().expect("bound"));
@@ -208,7 +209,7 @@ async fn records_go_through_every_way_in() {
     }
 }
 
-/// The error of each kind of client. None of them tries again for long.
+/// Returns the error from each kind of client, none of which may retry for long.
 async fn refusals(address: &str, settings: &Settings) -> [Error; 3] {
     let begun = Instant::now();
     let listed = admin(address, settings).list_topics(true).await;

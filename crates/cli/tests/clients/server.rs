@@ -1,4 +1,4 @@
-//! A server of others as a process, with a temporary directory and a port on the loopback.
+//! Runs a third-party server with a temporary directory and a loopback port.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -11,11 +11,11 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-/// Folders with programs beside those of `PATH`, written as that is.
+/// The environment variable that lists additional program directories, in the format of `PATH`.
 const FOLDERS: &str = "OTTLA_TEST_SERVERS";
-/// Longest wait for a server to listen.
+/// How long to wait for a server to start listening.
 const PATIENCE: Duration = Duration::from_secs(120);
-/// Ports below those that the system hands out: no other socket gets one while its server is down.
+/// Ports below the ephemeral range, so that no other socket takes a port while its server is down.
 const PORTS: Range<u16> = 20_000..32_000;
 
 /// Finds a program. If it is not installed, prints the `skipped:` line by which `cargo xtask test` reports the calling
@@ -30,10 +30,10 @@ pub fn program(name: &str, package: &str) -> Option<PathBuf> {
     found
 }
 
-/// A server that ends with this value. It keeps its port and its files when it is killed and started again.
+/// A server process that is killed on drop. It keeps its port and files across restarts.
 pub struct Server {
     pub port: u16,
-    /// The same number for UDP, which keeps other tests from choosing it.
+    /// A UDP socket on the same port number, which stops other tests from choosing the port.
     _claim: UdpSocket,
     folder: TempDir,
     command: Vec<OsString>,
@@ -41,14 +41,15 @@ pub struct Server {
 }
 
 impl Server {
-    /// A directory and a free port, for [`start`](Self::start).
+    /// Reserves a directory and a free port for [`start`](Self::start).
     pub fn prepare() -> Server {
         let folder = TempDir::new().expect("a temporary directory");
         let claim = |port: u16| {
             let claim = UdpSocket::bind(("127.0.0.1", port)).ok()?;
             TcpStream::connect(("127.0.0.1", port)).is_err().then_some((port, claim))
         };
-        // By chance, so that a late client of one test does not meet the server of the next.
+        // Choose randomly, so that a lingering client from one test does not reach the next test's
+        // server.
         let skipped = RandomState::new().hash_one(0) as usize % (PORTS.len() / 2);
         let (port, _claim) = PORTS.skip(skipped).find_map(claim).expect("a free port");
         Server { port, _claim, folder, command: Vec::new(), process: None }
@@ -82,16 +83,16 @@ impl Server {
         }
     }
 
-    /// Ends the server by `kill -9`.
+    /// Kills the server with SIGKILL.
     pub fn kill(&mut self) {
         if let Some(mut process) = self.process.take() {
-            // It may have ended already.
+            // The process may have exited already.
             let _ = process.kill();
             let _ = process.wait();
         }
     }
 
-    /// Output of all its runs.
+    /// Returns the output of all runs of the server.
     pub fn log(&self) -> String {
         fs::read_to_string(self.log_file()).unwrap_or_default()
     }

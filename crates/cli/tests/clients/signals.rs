@@ -1,4 +1,4 @@
-//! Signals and incremental snapshots: what the tests of PostgreSQL and of MySQL share.
+//! Tests of signals and incremental snapshots that PostgreSQL and MySQL share.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -13,7 +13,7 @@ use tokio::runtime::Runtime;
 use crate::connect::Worker;
 use crate::node::Node;
 
-/// Longest wait for a condition.
+/// The timeout when waiting for a condition.
 const PATIENCE: Duration = Duration::from_secs(60);
 /// Rows of `table2`, ten for each value of `a`.
 const ROWS: u32 = 300;
@@ -24,7 +24,7 @@ const TABLES: &str = "incremental_snapshot_collections";
 const LAST_KEY: &str = "incremental_snapshot_primary_key";
 const PAUSED: &str = "incremental_snapshot_paused";
 
-/// Debezium's signalling table.
+/// The columns of Debezium's signaling table.
 pub const SIGNAL_COLUMNS: &str =
     "(id VARCHAR(42) PRIMARY KEY, type VARCHAR(32) NOT NULL, data VARCHAR(2048) NULL)";
 /// Columns of `table1` and `table2`.
@@ -33,7 +33,7 @@ pub const COLUMNS: [&str; 2] = [
     "(a int, b varchar(10), n int, secret varchar(10), hidden int, large text, PRIMARY KEY (a, b))",
 ];
 
-/// A source of a database, whose `topic.prefix` is `srv`.
+/// A source connector whose `topic.prefix` is `srv`.
 pub struct Source<'a> {
     /// Runs statements, and returns a line for each row.
     sql: &'a dyn Fn(&str) -> String,
@@ -46,7 +46,7 @@ pub struct Source<'a> {
     last_number: Cell<u32>,
 }
 
-/// Waits until there is no complaint.
+/// Waits until `check` succeeds.
 fn until(check: impl Fn() -> Result<(), String>) {
     let begun = Instant::now();
     while let Err(complaint) = check() {
@@ -64,7 +64,7 @@ fn until_offset(worker: &Worker, is_reached: impl Fn(&str) -> bool) {
     });
 }
 
-/// A value in an event, by the names on the way to it.
+/// Returns the value at a dotted path in an event.
 fn text(event: &Json, path: &str) -> String {
     match path.split('.').try_fold(event, |json, name| json.get(name)) {
         Some(Json::String(text)) => text.clone(),
@@ -73,8 +73,8 @@ fn text(event: &Json, path: &str) -> String {
 }
 
 impl<'a> Source<'a> {
-    /// A source with these settings, of a database that has `table1` in `schema`, and a signalling table. `NODE` in them is the
-    /// address of its node.
+    /// Creates a source for a database that has `table1` in `schema` and a signaling table. `NODE`
+    /// in `settings` is replaced with the node's address.
     pub fn new(
         sql: &'a dyn Fn(&str) -> String,
         (schema, signal_table): (&'a str, &'a str),
@@ -89,7 +89,7 @@ impl<'a> Source<'a> {
         Source { sql, schema, signal_table, settings, node, folder, runtime, last_number }
     }
 
-    /// A number that no row has yet.
+    /// Returns a number that no row has used yet.
     fn number(&self) -> u32 {
         self.last_number.replace(self.last_number.get() + 1)
     }
@@ -117,7 +117,7 @@ impl<'a> Source<'a> {
         (self.sql)(&format!("INSERT INTO {} VALUES {}", self.signal_table, rows.join(", ")));
     }
 
-    /// Keys and values in the topic of a table.
+    /// Returns the keys and values in a table's topic.
     fn events(&self, table: &str) -> Vec<(Json, Json)> {
         self.runtime.block_on(async {
             let config = ConsumerConfig::new(&self.node.address, None);
@@ -140,7 +140,8 @@ impl<'a> Source<'a> {
         })
     }
 
-    /// A value of each row that incremental snapshots have read: `key.id`, `after.color`.
+    /// Returns the value at `path`, such as `key.id` or `after.color`, for each row read by an
+    /// incremental snapshot.
     fn read(&self, table: &str, path: &str) -> Vec<String> {
         let mut events = self.events(table);
         events.retain(|(_, event)| text(event, "op") == "r");
@@ -151,9 +152,12 @@ impl<'a> Source<'a> {
         events.iter().map(value).collect()
     }
 
-    /// Adds `table2` to the filters and has it read by `example`, Debezium's statement, while it changes and workers are killed.
-    /// Its large values have `large` characters. A trigger updates the rows with `b` = `k'1` before each window closes, and
-    /// while `gate` has a row it lets none open once the signalling table has 30 rows.
+    /// Adds `table2` to the filters and snapshots it with `example`, Debezium's statement, while
+    /// the table changes and workers are killed. Large values have `large` characters.
+    ///
+    /// A trigger updates the rows with `b` = `k'1` before each window closes. While `gate` has a
+    /// row, the trigger also prevents new windows from opening once the signaling table has 30
+    /// rows.
     pub fn reads_a_table_that_is_added_later(&self, example: &str, large: usize) {
         let (schema, sql) = (self.schema, self.sql);
         sql(&format!("INSERT INTO {schema}.table1 VALUES (1, 'blue'), (2, 'red'), (3, 'blue')"));
@@ -194,8 +198,8 @@ impl<'a> Source<'a> {
         assert_eq!(first, 10, "the table goes on where it was");
     }
 
-    /// Waits for an offset. Changes rows of `table2` but for the first ten whenever the snapshot has moved on, so that they
-    /// never come faster than the connector reads.
+    /// Waits for an offset while changing rows of `table2` other than the first ten. Rows change
+    /// only when the snapshot has advanced, so that changes never outpace the connector.
     fn change_until(&self, worker: &Worker, is_reached: impl Fn(&str) -> bool) {
         let (table, last) = (format!("{}.table2", self.schema), Cell::new(String::new()));
         until_offset(worker, |offset| {
@@ -219,7 +223,7 @@ impl<'a> Source<'a> {
         });
     }
 
-    /// Compares `table2` with the sum of its events.
+    /// Compares `table2` with the result of applying its events.
     fn compare(&self) -> Result<(), String> {
         let mut rows: BTreeMap<String, (String, usize)> = BTreeMap::new();
         for (key, event) in self.events("table2") {
@@ -247,8 +251,9 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// Has tables read by signals from a topic while the database is quiet. The key of `ordered` has the hardest types of its
-    /// database, and its column `n` counts its rows in their order.
+    /// Triggers snapshots with signals from a topic while the database is idle. The key of
+    /// `ordered` uses the database's most difficult types, and its column `n` numbers the rows in
+    /// key order.
     pub fn takes_signals_from_a_topic(&self, more: &str) {
         let (schema, sql) = (self.schema, self.sql);
         sql(&format!(
@@ -270,7 +275,7 @@ impl<'a> Source<'a> {
         };
         let by = |column: &str| execute("keyless", &format!(r#", "surrogate-key": "{column}""#));
         self.send("other", &execute("ordered", ""));
-        // None of these can be carried out, and none holds up the others.
+        // None of these signals can be executed, and none blocks the others.
         let filter =
             r#", "additional-conditions": [{"data-collection": ".*", "filter": "color=blue"}]"#;
         let unfit = [execute("keyless", ""), by("same"), by("missing"), execute("ordered", filter)];

@@ -1,4 +1,4 @@
-//! `ottla sql-server` and `ottla sql`: the tutorial of the manual, with a crash on the way.
+//! Runs the manual's tutorial for `ottla sql-server` and `ottla sql`, with a crash partway through.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
@@ -11,14 +11,14 @@ use tempfile::{NamedTempFile, TempDir};
 
 use crate::node::{Node, ottla};
 
-/// Time within which everything here has to happen.
+/// The timeout for every wait in these tests.
 const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// The page with the tutorial.
 const MANUAL: &str = include_str!("../../../../docs/sql.md");
 
-/// A process of `ottla sql-server` in front of a node.
+/// An `ottla sql-server` process connected to a node.
 pub struct Server {
     pub child: Child,
     pub address: String,
@@ -67,7 +67,7 @@ impl Server {
         Server { child, address: address.to_owned() }
     }
 
-    /// Output of `ottla sql` for some statements.
+    /// Runs statements with `ottla sql` and returns the output.
     pub fn run(&self, statements: &str) -> String {
         self.try_run(statements).unwrap_or_else(|error| panic!("{statements}: {error}"))
     }
@@ -84,7 +84,8 @@ impl Server {
         }
     }
 
-    /// Runs a query until its rows pass a test. A table can't be read before its query runs.
+    /// Repeats a query until its rows satisfy `is_enough`. A table cannot be read until its query
+    /// is running.
     fn run_until(&self, query: &str, is_enough: impl Fn(&str) -> bool) -> String {
         let begun = Instant::now();
         loop {
@@ -102,7 +103,7 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // As `kill -9` does. It may have ended already.
+        // Send SIGKILL. The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -113,14 +114,14 @@ pub fn free_address() -> String {
     free.local_addr().expect("bound").to_string()
 }
 
-/// Statements of the tutorial: those that run on, the pull query, the push query.
+/// Returns the tutorial's persistent statements, its pull query and its push query.
 fn tutorial() -> (String, String, String) {
     let block = MANUAL.split("```sql\n").nth(1).and_then(|rest| rest.split("```").next());
     let statements: Vec<&str> = block.expect("statements").split_inclusive(';').collect();
     (statements[..3].concat(), statements[3].to_owned(), statements[4].to_owned())
 }
 
-/// Writes lines of a browser at a time.
+/// Writes `count` browser visits with the given timestamp.
 async fn visit(node: &Node, system: &str, count: usize, timestamp: i64) {
     let producer = Producer::new(ProducerConfig::new(&node.address)).expect("valid");
     for _ in 0..count {
@@ -131,11 +132,11 @@ async fn visit(node: &Node, system: &str, count: usize, timestamp: i64) {
     producer.flush().await;
 }
 
-/// The client of Java speaks HTTP/2 from its first byte on.
+/// The Java client uses HTTP/2 with prior knowledge.
 #[test]
 fn configured_node_serves_sql_over_http_2() {
     const SETTINGS: &[u8] = &[0, 0, 0, 4, 0, 0, 0, 0, 0];
-    // GET /info of localhost, as a frame that ends both the headers and the request.
+    // `GET /info` for localhost, as one frame that ends both the headers and the request.
     const REQUEST: &[u8] = b"\0\0\x14\x01\x05\0\0\0\x01\x82\x86\x04\x05/info\x01\x09localhost";
     let address = free_address();
     let _node = Node::start_with(&[&format!("ottla.sql.listener={address}")]);
@@ -157,7 +158,7 @@ async fn visits_are_counted_exactly_across_a_crash() {
     let node = Node::start_with(&[
         "transaction.state.log.num.partitions=2",
         "group.min.session.timeout.ms=100",
-        // The visits are old.
+        // The visits have old timestamps.
         "log.retention.ms=-1",
     ]);
     let state = TempDir::new().expect("a folder");
@@ -199,7 +200,7 @@ fn latest_value_is_the_last_one_written_to_any_partition() {
          CREATE TABLE ends AS SELECT name, EARLIEST_BY_OFFSET(price) AS first, LATEST_BY_OFFSET(price) AS last, COUNT(*)
              AS n FROM prices GROUP BY name;",
     );
-    // The later ones lie at the start of the other partition.
+    // The later records are at the start of the other partition.
     for (id, price) in [(2, 1), (2, 2), (2, 3), (1, 4), (1, 5)] {
         server.run(&format!("INSERT INTO prices VALUES ({id}, 'x', {price});"));
         server.run_until("SELECT n FROM ends WHERE name = 'x';", |rows| {
@@ -298,7 +299,7 @@ async fn tables_and_queries_can_be_seen_while_the_cluster_is_away() {
     server.run_until("SELECT n FROM pages;", |rows| rows == "N\n2\n");
 }
 
-/// Topics and groups of the cluster.
+/// Returns the number of topics and groups in the cluster.
 async fn left(node: &Node) -> (usize, usize) {
     let admin = node.admin();
     let topics = admin.list_topics(true).await.expect("answered").len();
@@ -337,7 +338,7 @@ async fn dropped_push_queries_leave_nothing_behind() {
     }
 }
 
-/// Files and connections of the server: each query has one to the broker.
+/// Counts the server's open file descriptors. Each query has one connection to the broker.
 fn descriptors(server: &Server) -> usize {
     std::fs::read_dir(format!("/proc/{}/fd", server.child.id())).expect("a process").count()
 }
@@ -355,7 +356,7 @@ fn requests_change_neither_the_way_to_kafka_nor_internal_topics() {
         "SET 'ksql.pull.queries.enable'='true'; SHOW STREAMS;".to_owned(),
     ] {
         let refusal = server.try_run(&statement).expect_err(&statement);
-        // The prompt asks about keys before it sets them.
+        // The prompt checks each setting with the server before applying it.
         let is_refused = ["Cannot override property", "prohibited by the KSQL server"];
         let is_refused = is_refused.iter().any(|words| refusal.contains(words));
         assert!(is_refused, "{statement}: {refusal}");

@@ -1,4 +1,5 @@
-//! Two servers of SQL that share the partitions of a table, one of which falls silent; rows that are inserted in a stream.
+//! Tests two SQL servers that share a table's partitions while one stops responding, and streaming
+//! inserts.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -12,13 +13,13 @@ use tempfile::TempDir;
 use crate::node::Node;
 use crate::sql::{Server, free_address};
 
-/// Time within which everything here has to happen.
+/// The timeout for every wait in these tests.
 const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(50);
-/// Time in which a query is answered that need not wait for a silent server.
+/// The time limit for a query that does not need to wait for an unresponsive server.
 const AT_ONCE: Duration = Duration::from_secs(5);
 const KEYS: usize = 20;
-/// Properties of a request from another server, which must not be asked back.
+/// The properties of a forwarded request, which must not be forwarded again.
 const ALONE: &str = r#"{"request.ksql.query.pull.skip.forwarding": "true"}"#;
 
 async fn post(
@@ -35,7 +36,7 @@ async fn post(
     if answer.status().is_success() { Ok(text) } else { Err(text) }
 }
 
-/// First columns of the rows that a server answers.
+/// Runs a query and returns the first column of each row.
 async fn keys(
     server: &Server,
     query: &str,
@@ -51,7 +52,7 @@ async fn keys(
     keys.collect()
 }
 
-/// Keys of an answer, as soon as they pass a test.
+/// Repeats a query until its keys satisfy `is_enough`, and returns them.
 async fn keys_until(
     server: &Server,
     properties: &str,
@@ -75,13 +76,13 @@ fn signal(server: &Server, name: &str) {
     assert!(Command::new("kill").args([name, &id]).status().expect("kill runs").success());
 }
 
-/// Two servers with some settings that share a table, and the keys that each of them has.
+/// Starts two servers that share a table, and returns them with the keys that each hosts.
 async fn share(
     node: &Node,
     folders: &[TempDir; 2],
     settings: &[&str],
 ) -> ([Server; 2], [BTreeSet<String>; 2]) {
-    // A silent member stays in its group for longer than the test takes.
+    // An unresponsive member stays in its group for longer than the test takes.
     let settings = [&["ksql.streams.session.timeout.ms=60000"], settings].concat();
     let servers =
         [0, 1].map(|number| Server::start_with(node, &folders[number], &free_address(), &settings));
@@ -114,7 +115,7 @@ async fn keys_are_read_where_they_are_while_another_server_is_silent() {
             assert_eq!(found, BTreeSet::from([key.clone()]));
         }
     }
-    // Some of them lie where the partitioner of this library would not put them.
+    // Some records are in partitions that this library's partitioner would not choose.
     let producer = Producer::new(ProducerConfig::new(&node.address)).expect("valid");
     for partition in 0..4 {
         let record = ProducerRecord {
@@ -168,7 +169,7 @@ async fn copies_are_read_if_the_server_with_the_partitions_is_silent() {
 async fn topics_that_go_with_a_table_do_not_come_back() {
     let node = Node::start();
     let folders = [(); 2].map(|()| TempDir::new().expect("a folder"));
-    // The queries hold back what they write until they end.
+    // The queries buffer their output until they stop.
     let settings = [
         "ksql.streams.commit.interval.ms=600000",
         "ksql.streams.processing.guarantee=at_least_once",

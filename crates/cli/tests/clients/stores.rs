@@ -1,4 +1,5 @@
-//! A node and a standalone worker for the tests of connectors, with records written and read as texts.
+//! A node and a standalone worker for connector tests, with helpers that write and read string
+//! records.
 
 use std::cell::RefCell;
 use std::path::Path;
@@ -15,9 +16,10 @@ use tokio::runtime::Runtime;
 use crate::connect::Worker;
 use crate::node::Node;
 
-/// Longest wait for a condition. A task that has met an outage may pause for over 30 seconds.
+/// The timeout when waiting for a condition. After an outage, a task may back off for over 30
+/// seconds.
 const PATIENCE: Duration = Duration::from_secs(120);
-/// Settings with which a worker that was killed leaves its groups soon.
+/// Settings that make a killed worker drop out of its groups quickly.
 const WORKER: [&str; 2] =
     ["consumer.session.timeout.ms=6000", "consumer.heartbeat.interval.ms=200"];
 
@@ -31,14 +33,14 @@ pub const DEAD_LETTERS: &str = "errors.tolerance=all
 pub struct Platform {
     worker: Option<Worker>,
     pub node: Node,
-    /// Names and configurations, which a new worker gets again.
+    /// Connector names and configurations, which are resubmitted to a new worker.
     connectors: RefCell<Vec<(String, String)>>,
     folder: TempDir,
     runtime: Runtime,
 }
 
 impl Platform {
-    /// Starts node and worker, and creates topics of one partition.
+    /// Starts a node and a worker, and creates single-partition topics.
     pub fn start(topics: &[&str]) -> Platform {
         let mut platform = Platform {
             worker: None,
@@ -56,7 +58,7 @@ impl Platform {
         self.worker.as_ref().expect("the worker runs")
     }
 
-    /// Ends the worker by `kill -9`.
+    /// Kills the worker with SIGKILL.
     pub fn kill_worker(&mut self) {
         self.worker = None;
     }
@@ -66,7 +68,7 @@ impl Platform {
         self.connectors.take().iter().for_each(|(name, lines)| self.configure(name, lines));
     }
 
-    /// Creates or changes a connector by lines of `KEY=VALUE`.
+    /// Creates or reconfigures a connector from `KEY=VALUE` lines.
     pub fn configure(&self, name: &str, lines: &str) {
         let path = format!("/connectors/{name}/config");
         let (status, answer) = self.worker().send("PUT", &path, Some(&json(name, lines)));
@@ -118,14 +120,14 @@ impl Platform {
     }
 }
 
-/// Lines of a configuration as the JSON of a request; of two with the same key the later one counts.
+/// Converts configuration lines to a JSON request body. The last value of a setting wins.
 pub fn json(name: &str, lines: &str) -> String {
     let pairs = lines.lines().filter_map(|line| line.trim().split_once('='));
     let pairs: std::collections::BTreeMap<&str, &str> = pairs.chain([("name", name)]).collect();
     Json::object(pairs.into_iter().map(|(key, value)| (key, Json::from(value)))).to_string()
 }
 
-/// Headers of a record as `KEY=VALUE`, one a line.
+/// Formats a record's headers as `KEY=VALUE`, one per line.
 pub fn headers(record: &ConsumerRecord) -> String {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let lines = record.headers.iter().map(|header| {
@@ -134,7 +136,7 @@ pub fn headers(record: &ConsumerRecord) -> String {
     lines.collect()
 }
 
-/// Waits until a text holds, and shows the last one if it never does.
+/// Waits until the result of `text` satisfies `holds`, and prints the last result on timeout.
 pub fn until(mut text: impl FnMut() -> String, holds: impl Fn(&str) -> bool) -> String {
     let begun = Instant::now();
     loop {
@@ -147,13 +149,13 @@ pub fn until(mut text: impl FnMut() -> String, holds: impl Fn(&str) -> bool) -> 
     }
 }
 
-/// Standard output of a program, whether it succeeds or not.
+/// Runs a program and returns its standard output, regardless of its exit status.
 pub fn output(command: &mut Command) -> String {
     let output = command.stdin(Stdio::null()).output().expect("the program runs");
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-/// Absolute path of a certificate, key or store.
+/// Returns the absolute path of a certificate, key or key store fixture.
 pub fn fixture(name: &str) -> String {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../security/fixtures");
     folder.join(name).display().to_string()

@@ -1,4 +1,4 @@
-//! Topics as Iceberg tables in a folder, read back through the node's catalog.
+//! Tests Iceberg tables in a local directory, reading them back through the node's catalog.
 
 #[path = "../../../table-server/src/tests/rows.rs"]
 mod rows;
@@ -30,7 +30,7 @@ const TABLES: &str = "/v1/namespaces/topics/tables";
 const COMMIT_INTERVAL: &str = "ottla.iceberg.commit.interval.ms";
 const MODULE: &str = "org.apache.kafka.common.security";
 
-/// A node with a store and a catalog.
+/// A node with object storage and a catalog.
 struct Lake {
     node: Node,
     catalog: String,
@@ -44,7 +44,7 @@ fn free_addresses<const COUNT: usize>() -> [String; COUNT] {
 }
 
 impl Lake {
-    /// `file` has the lines of `ottla.iceberg.config`.
+    /// Starts the node. `file` is the content of the `ottla.iceberg.config` file.
     fn start(catalog: String, settings: &[String], file: &str) -> Lake {
         let folder = TempDir::new().expect("a temporary directory");
         let (url, path) =
@@ -90,7 +90,7 @@ impl Lake {
         }
     }
 
-    /// Status and body of the answer to a request such as `GET /v1/config`.
+    /// Sends a request such as `GET /v1/config`, and returns the status and body of the response.
     async fn ask(&self, line: &str, login: &str, body: &str) -> (u16, Value) {
         let (method, path) = line.split_once(' ').expect("a method and a path");
         let mut request =
@@ -103,7 +103,7 @@ impl Lake {
         (answer.status().as_u16(), serde_json::from_slice(answer.body()).unwrap_or_default())
     }
 
-    /// Waits until a table has so many rows, or more.
+    /// Waits until a table has at least `count` rows.
     async fn rows(&self, topic: &str, login: &str, count: usize) -> Vec<Row> {
         let (begun, mut ticks) = (Instant::now(), tokio::time::interval(Duration::from_millis(50)));
         loop {
@@ -121,7 +121,7 @@ impl Lake {
         }
     }
 
-    /// Waits until the table `t` has these partitions, offsets and numbers as values.
+    /// Waits until the table `t` has rows with these partitions, offsets and values.
     async fn expect(&self, expected: &[(i32, i64, u32)]) {
         let row = |&(partition, offset, value): &(i32, i64, u32)| {
             (partition, offset, vec![Column::Bytes(value.to_string().into_bytes())])
@@ -208,7 +208,8 @@ async fn records_that_wait_for_their_commit_are_committed_when_the_topic_is_dele
     lake.alter("t", &[("ottla.iceberg.mode", "raw"), (COMMIT_INTERVAL, "3600000")]).await;
     lake.expect(&[(0, 0, 0)]).await;
 
-    // A data file that no commit names shows that the writer has read records: they exceed its memory.
+    // The records exceed the writer's memory, so an uncommitted data file shows that it has read
+    // them.
     let producer = Producer::new(ProducerConfig::new(&lake.node.address)).expect("valid");
     for _ in 0..8 {
         let value = vec![b'x'; 500_000];
@@ -245,7 +246,7 @@ async fn records_wait_for_a_registry_that_is_away_and_unknown_schemas_make_bad_o
         let delivery = producer.send(ProducerRecord::new("t", value)).await.expect("taken");
         delivery.await.expect("written");
     }
-    // The port tells when the writer asks, and answers nothing.
+    // This listener detects the writer's request but never responds.
     let silent = tokio::net::TcpListener::bind(&registry).await.expect("a free port");
     lake.set_mode("t", "schema").await;
     let asked = tokio::time::timeout(PATIENCE, silent.accept()).await;
@@ -263,7 +264,7 @@ async fn users_of_the_cluster_see_the_tables_of_the_topics_that_they_may_read() 
     let [catalog, open, login] = free_addresses();
     let plain = format!("{MODULE}.plain.PlainLoginModule required");
     let settings = [
-        // The brokers' own listener lets in no users, so the node counts as secured.
+        // The inter-broker listener is not for users, so the node is considered secured.
         format!("listeners=PLAINTEXT://{open},SASL_PLAINTEXT://{login}"),
         "inter.broker.listener.name=PLAINTEXT".to_owned(),
         "sasl.enabled.mechanisms=PLAIN,OAUTHBEARER".to_owned(),

@@ -1,4 +1,4 @@
-//! Tools that manage a cluster, compared case by case with the output of Apache's.
+//! Compares the output of the administration tools with that of the Apache tools, case by case.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -11,9 +11,9 @@ use crate::node::{Node, ottla};
 
 const CASES: &str = include_str!("../../../../tests/golden/cli/cluster/cases.txt");
 const EXPECTED: &str = include_str!("../../../../tests/golden/cli/cluster/expected.txt");
-/// Options in a help that Apache's tools do not have.
+/// Options in the help that the Apache tools do not have.
 const OWN_OPTIONS: [&str; 3] = ["--expiry", "--rates", "--rebalances"];
-/// Longest wait for a group to reach a state.
+/// The timeout for a group to reach an expected state.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A tool that was left running.
@@ -21,7 +21,7 @@ struct Background(Child);
 
 impl Drop for Background {
     fn drop(&mut self) {
-        // It may have ended already.
+        // The process may have exited already.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
@@ -68,7 +68,7 @@ fn command(node: &Node, line: &str, folder: &Path) -> Command {
     let mut command = ottla();
     command.current_dir(folder).env_remove("OTTLA_LOG").env("OTTLA_TOOLS", "apache");
     if matches!(words[0], "features" | "transactions") {
-        // Their commands come behind what all of them share.
+        // For these tools, the subcommand follows the shared options.
         command.args([words[0], "--bootstrap-server", &node.address]).args(&words[1..]);
         return command;
     }
@@ -83,12 +83,13 @@ fn command(node: &Node, line: &str, folder: &Path) -> Command {
 fn run(mut command: Command, stdin: &str) -> Output {
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().expect("the binary starts");
-    // A tool that reads nothing may be gone already.
+    // A tool that does not read its input may have exited already.
     let _ = child.stdin.take().expect("piped").write_all(stdin.as_bytes());
     child.wait_with_output().expect("it ends")
 }
 
-/// Exit code and lines, with values that differ from run to run replaced as `capture.py` replaces them.
+/// Returns the exit code and output, normalizing values that vary between runs as `capture.py`
+/// does.
 fn shown(output: &Output, node: &Node) -> String {
     let code = output.status.code().expect("not killed");
     let out = plain("out", &output.stdout, node);

@@ -21,7 +21,7 @@ async fn set_transaction_version(node: &Node, level: i16) {
     let update = FeatureUpdate { feature, level, upgrade: FeatureUpgrade::SafeDowngrade };
     let updated = node.admin().update_features(&[update], false).await.expect("answered");
     for (feature, outcome) in updated {
-        // The level is the first one's already.
+        // The cluster starts at the first level, so that update changes nothing.
         if level < VERSIONS[0] {
             outcome.unwrap_or_else(|error| panic!("{feature} {level}: {error}"));
         }
@@ -212,7 +212,7 @@ async fn newer_producers_fence_older_ones() {
     assert_eq!(stored(&node, "t", IsolationLevel::ReadCommitted).await, [0, 0, 0]);
 }
 
-/// A producer whose transaction with two records was aborted by its coordinator.
+/// Returns a producer whose two-record transaction was aborted by the coordinator.
 async fn timed_out(node: &Node, id: &str) -> Producer {
     let transaction_timeout = Duration::from_millis(100);
     let producer = producer(ProducerConfig { transaction_timeout, ..config(node, id) }).await;
@@ -226,7 +226,7 @@ async fn timed_out(node: &Node, id: &str) -> Producer {
     producer
 }
 
-/// The codes are those that Kafka's Java client reports.
+/// The expected codes match those of Kafka's Java client.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn transactions_that_time_out_can_not_be_committed() {
     let interval = "transaction.abort.timed.out.transaction.cleanup.interval.ms=50";

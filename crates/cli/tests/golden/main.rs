@@ -1,8 +1,8 @@
-//! Compares the output of tools with that of Apache Kafka's, for each line of `tests/golden/cli/*.txt`.
+//! Compares the tools' output with Apache Kafka's for each command in `tests/golden/cli/*.txt`.
 //!
-//! `tests/golden/cli/capture.py` wrote those files and documents their format. A file runs top to bottom on one
-//! fresh node, which is started at its first line that names BROKER or CONTROLLER. Its certificates are those of
-//! `crates/tls/fixtures`.
+//! `tests/golden/cli/capture.py` wrote those files and documents their format. Each file runs from
+//! top to bottom against one fresh node, which is started at the first line that mentions BROKER or
+//! CONTROLLER. The node uses the certificates in `crates/tls/fixtures`.
 
 use std::fs::{self, File};
 use std::net::TcpListener;
@@ -19,10 +19,10 @@ fn golden() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/golden/cli")
 }
 
-/// One command line, and output and exit code of Apache's tool.
+/// A command line, with the output and exit code of the Apache tool.
 struct Case {
     line: String,
-    /// Files to write before: name and text.
+    /// The names and contents of files to create first.
     files: Vec<(String, String)>,
     /// Standard input.
     given: String,
@@ -31,7 +31,7 @@ struct Case {
     code: String,
 }
 
-/// Settings of a file's node by key; `folder` has the certificates.
+/// Returns the node settings for a golden file. `folder` contains the certificates.
 fn settings(file: &str, folder: &str) -> Vec<(String, String)> {
     let text = fs::read_to_string(golden().join(file)).expect("a captured file");
     let text = text.replace("DIR", folder);
@@ -64,7 +64,7 @@ fn cases(file: &str) -> Vec<Case> {
     cases
 }
 
-/// Splits as a shell does, as far as the cases need it.
+/// Splits a line as a shell does, supporting only the syntax that the cases use.
 fn words(line: &str) -> Vec<String> {
     let mut words = Vec::new();
     for (at, part) in line.split('\'').enumerate() {
@@ -77,7 +77,7 @@ fn words(line: &str) -> Vec<String> {
     words
 }
 
-/// Values that differ from run to run, and their names in the captured files.
+/// Patterns for values that vary between runs, and their placeholders in the captured files.
 const CHANGING: [(&str, &str); 7] = [
     (r"\[\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d{3}\]", "[TIME]"),
     (HMAC, "HMAC"),
@@ -91,15 +91,15 @@ const CHANGING: [(&str, &str); 7] = [
 /// The secret of a delegation token.
 const HMAC: &str = r"[\w+/]{86}==";
 
-/// The number of a member, and the rest of its column.
+/// Matches a consumer's random number and the padding after it.
 const MEMBER: &str = r"perf-consumer-(\d+)\)( *)";
 
-/// Compiles a pattern, for ASCII alone. That takes a while, so each is compiled once.
+/// Compiles an ASCII-only pattern. Compilation is slow, so each pattern is compiled only once.
 fn pattern(text: &str) -> Regex {
     RegexBuilder::new(text).unicode(false).build().expect("valid")
 }
 
-/// Replaces values that differ from run to run by the names in the captured files.
+/// Replaces values that vary between runs with the placeholders used in the captured files.
 fn normal(text: &str, names: &[(&str, &str)]) -> Vec<String> {
     static PATTERNS: LazyLock<Vec<(Regex, &str)>> =
         LazyLock::new(|| CHANGING.iter().map(|(text, name)| (pattern(text), *name)).collect());
@@ -111,7 +111,7 @@ fn normal(text: &str, names: &[(&str, &str)]) -> Vec<String> {
     for (pattern, name) in PATTERNS.iter() {
         text = pattern.replace_all(&text, *name).into_owned();
     }
-    // The column is as wide as ever, however long the number: it was captured with five digits.
+    // The column has a fixed width, so adjust the padding to the five-digit number in the capture.
     let text = COLUMN.replace_all(&text, |found: &regex::Captures<'_>| {
         let width = (found[1].len() + found[2].len()).saturating_sub(5);
         format!("perf-consumer-N){}", " ".repeat(width))
@@ -119,13 +119,13 @@ fn normal(text: &str, names: &[(&str, &str)]) -> Vec<String> {
     text.lines().map(str::to_owned).collect()
 }
 
-/// Options that Apache's tools do not have, by tool. Their lines in a help are left out of the comparison.
+/// Ottla-specific options by tool. Their help lines are excluded from the comparison.
 const OWN_OPTIONS: [(&str, &[&str]); 2] = [
     ("consumer-groups", &["--expiry", "--rates", "--rebalances"]),
     ("share-groups", &["--redrive"]),
 ];
 
-/// The lines without those of our own options, each of which must be there in a help.
+/// Removes the help lines of Ottla-specific options, all of which must be present.
 fn without_own(tool: &str, lines: Vec<String>) -> Vec<String> {
     let own = OWN_OPTIONS.iter().find(|(name, _)| *name == tool).map_or(&[][..], |(_, own)| own);
     if !lines.iter().any(|line| line.starts_with("--help ")) {
@@ -153,7 +153,8 @@ struct Node {
 }
 
 impl Node {
-    /// Starts a node with these settings; `protocol` is that of its listener.
+    /// Starts a node with these settings. The `protocol` entry selects the listener's security
+    /// protocol.
     fn start(folder: &Path, mut settings: Vec<(String, String)>, has_controller: bool) -> Self {
         let at = settings.iter().position(|(key, _)| key == "protocol");
         let protocol = at.map_or("PLAINTEXT".to_owned(), |at| settings.remove(at).1);
@@ -267,7 +268,8 @@ fn compare(file: &str) {
         let out = normal(&out, &names);
         let err = normal(&String::from_utf8_lossy(&ended.stderr), &names);
         let tool = line.split_whitespace().next().unwrap_or_default();
-        // Captures leave out causes, which belong to stack traces, and what clients log of their connections.
+        // The captures omit causes, which are part of stack traces, and the clients' connection
+        // warnings.
         let is_kept =
             |line: &&String| !line.starts_with("Caused by: ") && !line.starts_with("[TIME]  WARN ");
         let err: Vec<String> = without_own(tool, err).iter().filter(is_kept).cloned().collect();

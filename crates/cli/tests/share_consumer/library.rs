@@ -1,4 +1,4 @@
-//! `ShareConsumer`.
+//! Tests of `ShareConsumer`.
 
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
@@ -28,7 +28,7 @@ async fn subscribed(config: ShareConsumerConfig) -> ShareConsumer {
     consumer
 }
 
-/// The next records, which must have these offsets and delivery counts.
+/// Polls the next records and asserts their offsets and delivery counts.
 async fn poll(consumer: &mut ShareConsumer, expected: &[(i64, i16)]) -> Vec<ShareRecord> {
     let records = consumer.poll(PATIENCE).await.expect("records");
     let found: Vec<_> =
@@ -37,7 +37,7 @@ async fn poll(consumer: &mut ShareConsumer, expected: &[(i64, i16)]) -> Vec<Shar
     records
 }
 
-/// The result of a commit in the one partition.
+/// Commits, and returns the result for the only partition.
 async fn commit(consumer: &mut ShareConsumer) -> Result<(), Error> {
     let [(partition, result)]: [_; 1] = consumer.commit_sync().await.try_into().expect("one");
     assert_eq!(&*partition.topic, TOPIC);

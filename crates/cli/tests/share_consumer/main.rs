@@ -1,4 +1,4 @@
-//! The Rust share consumer, its tools and the examples of queues against a real node.
+//! Tests the Rust share consumer, its tools and the queue examples against a real node.
 //!
 //! # Layout
 //! - `queue`: a node with share groups, a topic and a group

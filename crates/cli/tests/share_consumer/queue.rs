@@ -1,4 +1,5 @@
-//! A node with share groups, a topic with one partition, and a group that begins at its first record.
+//! A node with share groups enabled, a single-partition topic, and a group that starts at the
+//! earliest offset.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +12,7 @@ use crate::node::Node;
 
 pub const TOPIC: &str = "jobs";
 pub const GROUP: &str = "workers";
-/// Time for anything that must happen.
+/// The timeout for every wait in these tests.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Starts a node that serves share groups, and assigns their partitions without delay.
@@ -19,7 +20,7 @@ pub async fn start_node() -> Node {
     let node = Node::start_with(&[
         "group.share.assignment.interval.ms=0",
         "group.share.min.record.lock.duration.ms=1000",
-        // The records have timestamps of 1970.
+        // The records have timestamps from 1970.
         "log.retention.ms=-1",
         "share.coordinator.state.topic.num.partitions=1",
     ]);
@@ -51,7 +52,7 @@ pub async fn configure(node: &Node, key: &str, value: &str) {
     altered.expect("answered")[0].1.clone().expect("a valid setting");
 }
 
-/// Waits until the group has stored that all offsets are finished but `lag`.
+/// Waits until the group's persisted lag equals `lag`.
 pub async fn await_lag(node: &Node, lag: i64) {
     let (admin, started) = (node.admin(), Instant::now());
     loop {

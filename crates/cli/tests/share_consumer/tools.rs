@@ -1,4 +1,5 @@
-//! The three tools at work. `tests/golden/cli/share-consumers.txt` has their help and refusals.
+//! Runs the three share consumer tools. `tests/golden/cli/share-consumers.txt` covers their help
+//! and usage errors.
 
 use std::process::Command;
 
@@ -7,7 +8,8 @@ use regex::Regex;
 use crate::node::Node;
 use crate::queue::{GROUP, TOPIC, await_lag, start_node, start_with_records};
 
-/// Standard output and standard error of a tool that succeeds, with `TIME` for what the clock decides.
+/// Runs a tool that must succeed, and returns its standard output and standard error with
+/// time-dependent values replaced by `TIME`.
 fn run(node: &Node, line: &str) -> (String, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ottla"));
     command.args(line.split_whitespace()).env_remove("OTTLA_LOG").env("OTTLA_TOOLS", "apache");

@@ -1,10 +1,11 @@
-//! Commands with subcommands and short flags, read as argparse4j 0.7 does for Kafka's tools.
+//! Commands with subcommands and short flags, parsed as argparse4j 0.7 parses them for the Apache
+//! tools.
 //!
-//! A flag may be cut short while it stays unambiguous, and so may the name of a subcommand. Values
-//! are checked as they are read; what is required is checked at the end.
+//! Flags and subcommand names may be abbreviated to any unambiguous prefix. Values are validated as
+//! they are read; required arguments are checked at the end.
 //!
 //! # Layout
-//! Here: declaring a command. [`read`]: reading a command line; [`values`]: what it says.
+//! This module declares commands, [`read`] parses a command line, and [`values`] holds the result.
 
 mod read;
 mod values;
@@ -14,16 +15,16 @@ use crate::mode::Mode;
 
 pub use self::values::Arguments;
 
-/// Effect of a flag, and the values that it takes.
+/// The effect of a flag and the number of values it takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Action {
-    /// Takes one value; the last one counts.
+    /// Takes one value; the last occurrence wins.
     Store,
     /// Takes one or more values.
     StoreMany,
     /// Takes one value each time it is given.
     Append,
-    /// Takes nothing.
+    /// Takes no value.
     StoreTrue,
     /// Prints the version.
     Version,
@@ -40,19 +41,19 @@ pub struct Argument {
     pub(super) action: Action,
     pub(super) is_required: bool,
     pub(super) default: Option<String>,
-    /// A Java class and what its values satisfy.
+    /// For numeric flags, the Java class name and a function that validates a value.
     number: Option<(&'static str, fn(&str) -> bool)>,
     choices: Vec<&'static str>,
     /// Index of its mutually exclusive group.
     pub(super) group: Option<usize>,
     /// Index of its section at the end of the help.
     pub(super) section: Option<usize>,
-    /// Its absence is reported like that of a group.
+    /// Whether a missing value is reported like a missing required group.
     is_one_of: bool,
 }
 
 impl Argument {
-    /// A flag that takes a value, by all its spellings.
+    /// Creates a flag that takes a value. `flags` lists all of its spellings.
     pub fn new(flags: &[&'static str], help: impl Into<String>) -> Self {
         Self {
             flags: flags.to_vec(),
@@ -69,19 +70,20 @@ impl Argument {
         }
     }
 
-    /// Names the value in the help. Without it, the flag's name in capitals does.
+    /// Sets the name of the value in the help. The default is the flag's name in uppercase.
     pub fn placeholder(mut self, placeholder: &'static str) -> Self {
         self.placeholder = Some(placeholder);
         self
     }
 
-    /// Makes it required.
+    /// Makes the flag required.
     pub fn required(mut self) -> Self {
         self.is_required = true;
         self
     }
 
-    /// Makes it required and reports its absence like that of a group: Kafka's tool declares a group of one.
+    /// Makes the flag required and reports it like a missing group, for cases where the Apache tool
+    /// declares a group with one member.
     pub fn required_group(mut self) -> Self {
         self.is_one_of = true;
         self.required()
@@ -93,32 +95,32 @@ impl Argument {
         self
     }
 
-    /// Makes it a flag without a value.
+    /// Makes the flag take no value.
     pub fn flag(mut self) -> Self {
         self.action = Action::StoreTrue;
         self.default = Some("false".to_owned());
         self
     }
 
-    /// Makes it take one or more values.
+    /// Makes the flag take one or more values.
     pub fn many(mut self) -> Self {
         self.action = Action::StoreMany;
         self
     }
 
-    /// Allows it several times.
+    /// Allows the flag to be repeated.
     pub fn append(mut self) -> Self {
         self.action = Action::Append;
         self
     }
 
-    /// Makes it print the version of Kafka.
+    /// Makes the flag print the Kafka version.
     pub fn version(mut self) -> Self {
         self.action = Action::Version;
         self
     }
 
-    /// Accepts only numbers; `class` is Java's name of the type, such as `Integer`.
+    /// Accepts only numbers. `class` is the Java type name, such as `Integer`.
     pub fn number<T: std::str::FromStr>(mut self, class: &'static str) -> Self {
         self.number = Some((class, |text| text.parse::<T>().is_ok()));
         self
@@ -130,7 +132,7 @@ impl Argument {
         self
     }
 
-    /// The name under which its value is kept: the first long flag, without dashes.
+    /// Returns the name under which the value is stored: the first long flag, without dashes.
     pub(super) fn name(&self) -> &'static str {
         let long = self.flags.iter().find(|flag| flag.starts_with("--"));
         long.unwrap_or(&self.flags[0]).trim_start_matches('-')
@@ -144,7 +146,7 @@ impl Argument {
         let listed = self.choices.join(",");
         match self.number {
             Some((_, valid)) if !valid(value) && Mode::current() == Mode::Ottla => {
-                Err(format!("'{value}' is not a number that it takes"))
+                Err(format!("'{value}' is not a valid number for this option"))
             }
             Some((class, valid)) if !valid(value) => {
                 let is_short = class == "Short" && value.parse::<i32>().is_ok();
@@ -163,28 +165,28 @@ impl Argument {
     }
 }
 
-/// Arguments of which only one may be given.
+/// A group of mutually exclusive arguments.
 #[derive(Clone, Debug)]
 pub(super) struct Group {
     pub(super) is_required: bool,
-    /// Text above its arguments, which then form their own block in the help.
+    /// If not empty, the help lists the group's arguments in a separate block under this text.
     pub(super) description: &'static str,
 }
 
-/// A command, or a subcommand of one.
+/// A command or subcommand.
 #[derive(Clone, Debug)]
 pub struct Command {
-    /// The program for a command, the subcommand's name for a subcommand.
+    /// The name of the program or subcommand.
     pub(super) name: &'static str,
     pub(super) description: String,
     pub(super) help: String,
     pub(super) arguments: Vec<Argument>,
     pub(super) groups: Vec<Group>,
     pub(super) subcommands: Vec<Command>,
-    /// The title of the subcommands in the help, and what stands for them in the usage.
+    /// The heading of the subcommand list in the help, and its placeholder in the usage line.
     pub(super) subcommands_titled: Option<(&'static str, &'static str)>,
     pub(super) shows_defaults: bool,
-    /// Titles and descriptions of arguments that the help shows apart.
+    /// The title and description of each additional help section.
     pub(super) sections: Vec<(&'static str, &'static str)>,
     help_code: u8,
     refusal: Option<fn(&str) -> Stop>,
@@ -192,7 +194,7 @@ pub struct Command {
 }
 
 impl Command {
-    /// A command that knows `-h` and `--help`.
+    /// Creates a command that accepts `-h` and `--help`.
     pub fn new(name: &'static str) -> Self {
         let mut help = Argument::new(&["-h", "--help"], "show this help message and exit");
         help.action = Action::Help;
@@ -236,7 +238,8 @@ impl Command {
         self
     }
 
-    /// Formats the message of a refusal; by default it stands below the usage.
+    /// Sets a custom formatter for usage errors. By default, the message is printed below the usage
+    /// line.
     pub fn refusal(mut self, format: fn(&str) -> Stop) -> Self {
         self.refusal = Some(format);
         self
@@ -262,7 +265,7 @@ impl Command {
         self
     }
 
-    /// Adds flags of which only one may be given.
+    /// Adds a group of mutually exclusive flags.
     pub fn exclusive(
         mut self,
         is_required: bool,
@@ -275,7 +278,8 @@ impl Command {
         self
     }
 
-    /// Lists the subcommands at the end of the help, under a title; `placeholder` stands for them in the usage.
+    /// Lists the subcommands under `title` at the end of the help. `placeholder` represents them in
+    /// the usage line.
     pub fn titled(mut self, title: &'static str, placeholder: &'static str) -> Self {
         self.subcommands_titled = Some((title, placeholder));
         self

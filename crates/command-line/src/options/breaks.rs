@@ -1,10 +1,11 @@
-//! Positions at which a line of text may be broken, by the rules of Java's `BreakIterator.getLineInstance()`.
+//! Finds line break opportunities by the rules of Java's `BreakIterator.getLineInstance()`.
+//! Performs no I/O.
 //!
-//! Pure. A piece is an optional run of opening marks, a core (letters, or a number with its points),
-//! a run of dashes or of closing marks, and the blanks behind. The longest piece wins, so all ways to
-//! read a piece are followed at the same time. Only ASCII characters have classes of their own.
+//! An unbreakable piece consists of optional opening punctuation, a core (letters, or a number with
+//! its separators), a run of dashes or closing punctuation, and trailing spaces. The longest match
+//! wins, so all possible parses are tracked at once. Only ASCII characters have special classes.
 
-/// Class of a character in the rules.
+/// A character class of the line breaking rules.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Class {
     /// Ends a piece: tab, line feed, form feed.
@@ -12,19 +13,19 @@ enum Class {
     Return,
     Space,
     Dash,
-    /// Opening marks, and currency.
+    /// Opening punctuation and currency symbols.
     Before,
-    /// The opening parenthesis, which also may follow a piece as part of `()`.
+    /// The opening parenthesis, which may also follow a piece as part of `()`.
     Open,
-    /// Closing marks and the ends of sentences.
+    /// Closing and sentence-ending punctuation.
     After,
     Close,
-    /// Closing marks that may stand within a number.
+    /// Closing punctuation that may also appear inside a number.
     Point,
     Digit,
-    /// Dollar and apostrophe join two words; both may also open one.
+    /// The dollar sign and the apostrophe, which can join two words or start a word.
     Joint,
-    /// The quotation mark opens and closes.
+    /// The quotation mark, which is both opening and closing punctuation.
     Quote,
     Other,
 }
@@ -74,7 +75,7 @@ fn closes(class: Class) -> bool {
     matches!(class, Class::After | Class::Close | Class::Point | Class::Quote)
 }
 
-/// States that may follow a word.
+/// Returns the next states when a character of this class follows a word.
 fn behind(class: Class) -> u16 {
     match class {
         Class::Space => BLANKS,
@@ -116,7 +117,7 @@ fn step(state: u16, class: Class) -> u16 {
     }
 }
 
-/// The text cut wherever a line may end.
+/// Splits `text` at every line break opportunity.
 pub(super) fn pieces(text: &str) -> Vec<&str> {
     let mut pieces = Vec::new();
     let mut rest = text;
@@ -128,7 +129,7 @@ pub(super) fn pieces(text: &str) -> Vec<&str> {
     pieces
 }
 
-/// Length of the first piece in bytes; at least one character.
+/// Returns the length in bytes of the first piece, which has at least one character.
 fn longest(text: &str) -> usize {
     let mut states = WORD_START;
     let mut end = text.chars().next().map_or(0, char::len_utf8);

@@ -1,12 +1,12 @@
-//! Address of the brokers for a command line without `--bootstrap-server`.
+//! The default broker address when `--bootstrap-server` is omitted.
 
 use crate::files;
 
 const LOCAL: &str = "localhost:9092";
 const SETTING: &str = "bootstrap.servers";
 
-/// The setting `bootstrap.servers` among the arguments or in the file that a `...config` option names; otherwise
-/// localhost:9092.
+/// Returns the `bootstrap.servers` setting from the arguments or from the file given to a
+/// `...config` option. Falls back to localhost:9092.
 pub fn default_server(arguments: &[String]) -> String {
     let among_arguments = arguments.iter().find_map(|argument| {
         let (_, value) = argument.split_once(SETTING)?;

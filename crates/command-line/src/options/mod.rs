@@ -1,17 +1,17 @@
-//! Command lines as Apache's tools read them, and help laid out as they print it.
+//! Parses command lines and formats help exactly as the Apache tools do.
 //!
-//! Apache's tools use two libraries: joptsimple (`--name value`, `--name=value`) and argparse4j
-//! (subcommands, short flags, abbreviations). Each has its counterpart here.
+//! The Apache tools use two libraries: joptsimple (`--name value`, `--name=value`) and argparse4j
+//! (subcommands, short flags, abbreviations). Each has a counterpart here.
 //!
 //! # Layout
-//! - `parser`: declaring options, and reading a command line (joptsimple)
-//! - `parsed`: values of a command line, and the checks of Kafka's tools on them
-//! - `table`: help of joptsimple, in two columns
+//! - `parser`: declaring and parsing options (joptsimple)
+//! - `parsed`: parsed values, and the checks that the Apache tools apply to them
+//! - `table`: joptsimple's two-column help
 //! - `arguments`, `usage`: commands with subcommands, and their help (argparse4j)
-//! - `default_server`: brokers of a command line that names none
-//! - `breaks`: line breaks
-//! - `similar`: suggestions for misspelt names
-//! - `stop`: early end of a tool
+//! - `default_server`: the default bootstrap server
+//! - `breaks`: line breaking
+//! - `similar`: suggestions for misspelled names
+//! - `stop`: exiting a tool early
 
 mod arguments;
 mod breaks;

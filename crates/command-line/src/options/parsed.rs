@@ -1,4 +1,4 @@
-//! Values of a command line, and the checks that Kafka's tools make on them.
+//! Parsed option values, and the checks that the Apache tools apply to them.
 
 use std::str::FromStr;
 
@@ -6,18 +6,18 @@ use super::parser::{OptionSpec, Parser, Takes};
 use super::stop::Stop;
 use crate::mode::Mode;
 
-/// The options of one command line. Names are those that the parser declares; another name is a
-/// mistake in the tool and panics.
+/// The parsed options of a command line. Looking up a name that the parser did not declare is a bug
+/// in the tool and panics.
 #[derive(Clone, Debug)]
 pub struct Options<'a> {
     parser: &'a Parser,
-    /// Values of each declared option, `None` where the command line lacks it.
+    /// The values of each declared option, or `None` if the option was not given.
     given: Vec<Option<Vec<String>>>,
     /// Options in the order given, each with its value.
     sequence: Vec<(usize, Option<String>)>,
-    /// Arguments that are no options.
+    /// Non-option arguments.
     pub others: Vec<String>,
-    /// The command line has no arguments.
+    /// Whether the command line has no arguments.
     pub is_empty: bool,
 }
 
@@ -47,13 +47,13 @@ impl<'a> Options<'a> {
         }
     }
 
-    /// Adds an option that the command line lacks. An empty command line no longer counts as one.
+    /// Adds an option that was not given. The command line is then no longer considered empty.
     pub(super) fn add_default(&mut self, name: &str, value: &str) {
         self.add(self.index(name), Some(value));
         self.is_empty = false;
     }
 
-    /// Checks required options, and those that need another option.
+    /// Checks required options and options that depend on another option.
     pub(super) fn check(&self) -> Result<(), Stop> {
         if self.has("help") || self.has("version") {
             return Ok(());
@@ -89,25 +89,25 @@ impl<'a> Options<'a> {
         &self.parser.specs[self.index(name)]
     }
 
-    /// True if the command line has this option.
+    /// Returns true if the option was given.
     pub fn has(&self, name: &str) -> bool {
         self.given[self.index(name)].is_some()
     }
 
-    /// Given options among `names` with their values, in the order of the command line.
+    /// Returns every occurrence of the options in `names` with its value, in command-line order.
     pub fn in_order(&self, names: &[&str]) -> Vec<(&'static str, Option<&str>)> {
         let wanted: Vec<usize> = names.iter().map(|name| self.index(name)).collect();
         let given = self.sequence.iter().filter(|(at, _)| wanted.contains(at));
         given.map(|(at, value)| (self.parser.specs[*at].name, value.as_deref())).collect()
     }
 
-    /// All values of an option, in order; its defaults if the command line does not have it.
+    /// Returns all values of an option in order, or its defaults if it was not given.
     pub fn texts(&self, name: &str) -> &[String] {
         let at = self.index(name);
         self.given[at].as_deref().unwrap_or(&self.parser.specs[at].defaults)
     }
 
-    /// The value of an option, or its default. Two values are refused.
+    /// Returns the value of an option, or its default. Fails if there are multiple values.
     pub fn text(&self, name: &str) -> Result<Option<&str>, Stop> {
         match self.texts(name) {
             [] => Ok(None),
@@ -119,7 +119,7 @@ impl<'a> Options<'a> {
         }
     }
 
-    /// The value of an option as a number, or its default.
+    /// Returns the value of an option, or its default, as a number.
     pub fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, Stop> {
         let Some(text) = self.text(name)? else { return Ok(None) };
         let parsed = text.strip_prefix('+').unwrap_or(text).parse();
@@ -129,30 +129,30 @@ impl<'a> Options<'a> {
         })
     }
 
-    /// Refuses the command line with a message and the help.
+    /// Rejects the command line with a message and the help.
     pub fn usage(&self, message: &str) -> Stop {
         let is_option = |word: &&String| self.parser.specs.iter().any(|spec| spec.name == *word);
         match self.others.iter().find(is_option).filter(|_| self.parser.mode == Mode::Ottla) {
             Some(word) => {
-                self.parser.usage(&format!("{word} is no option, did you mean --{word}?"))
+                self.parser.usage(&format!("{word} is not an option, did you mean --{word}?"))
             }
             None => self.parser.usage(message),
         }
     }
 
-    /// Ends the tool for `--help`, `--version` and an empty command line.
+    /// Stops the tool on `--help`, `--version` or an empty command line.
     pub fn help_or_version(&self, description: &str) -> Result<(), Stop> {
         if self.has("help") {
             return Err(self.parser.help_asked_for(description));
         }
         if self.is_empty {
             let is_apache = self.parser.mode == Mode::Apache;
-            return Err(self.usage(if is_apache { description } else { "no option is given" }));
+            return Err(self.usage(if is_apache { description } else { "no options were given" }));
         }
         if self.has("version") { Err(Stop::version()) } else { Ok(()) }
     }
 
-    /// All of these must be given.
+    /// Fails unless all of these options were given.
     pub fn require(&self, names: &[&str]) -> Result<(), Stop> {
         match names.iter().find(|name| !self.has(name)) {
             None => Ok(()),
@@ -163,7 +163,7 @@ impl<'a> Options<'a> {
         }
     }
 
-    /// When `used` is given, none of the others may be.
+    /// Fails if `used` was given together with any of `others`.
     pub fn forbid_with(&self, used: &str, others: &[&str]) -> Result<(), Stop> {
         if !self.has(used) {
             return Ok(());
@@ -177,7 +177,7 @@ impl<'a> Options<'a> {
         }
     }
 
-    /// True if an option with an optional value has one.
+    /// Returns true if an option whose value is optional was given with a value.
     pub fn has_value(&self, name: &str) -> bool {
         let at = self.index(name);
         self.parser.specs[at].takes != Takes::Nothing

@@ -1,8 +1,9 @@
-//! Declaring options, and reading a command line as joptsimple 5 does for Kafka's tools.
+//! Declares and parses options as joptsimple 5 does for the Apache tools.
 //!
-//! Names are never cut short, and may follow one dash or two; `=` may join name and value. The value
-//! of `--name=` is taken from the next argument. Other arguments are kept apart. Values are converted
-//! only when they are read, so a bad number in an unused option is no error.
+//! Names cannot be abbreviated and may have one or two leading dashes. A name and its value may be
+//! joined by `=`; the value of `--name=` is taken from the next argument. Non-option arguments are
+//! collected separately. Values are converted only when they are read, so an invalid number in an
+//! unused option is not an error.
 
 use super::default_server::default_server;
 use super::parsed::Options;
@@ -16,7 +17,7 @@ use crate::mode::Mode;
 pub(super) enum Takes {
     Nothing,
     Value,
-    /// Taken from the next argument unless that looks like an option.
+    /// An optional value, taken from the next argument unless that looks like an option.
     PerhapsValue,
 }
 
@@ -41,7 +42,7 @@ impl OptionSpec {
         self
     }
 
-    /// The Java class of the value, as the help names it: `Integer`, `Long`. Otherwise `String`.
+    /// Sets the Java type shown in the help, such as `Integer` or `Long`. The default is `String`.
     pub fn of_type(&mut self, name: &'static str) -> &mut Self {
         self.value_type = name;
         self
@@ -59,19 +60,19 @@ impl OptionSpec {
         self
     }
 
-    /// Refuses a command line without it, unless that has `--help` or `--version`.
+    /// Makes the option required, except with `--help` or `--version`.
     pub fn required(&mut self) -> &mut Self {
         self.is_required = true;
         self
     }
 
-    /// Allows it only together with one of these.
+    /// Allows the option only together with one of `names`.
     pub fn available_if(&mut self, names: &[&'static str]) -> &mut Self {
         self.available_with.extend_from_slice(names);
         self
     }
 
-    /// True if this argument is the value of an option that may go without one.
+    /// Returns true if `argument` should be consumed as this option's optional value.
     fn takes_optionally(&self, argument: &str) -> bool {
         match self.value_type {
             "Integer" | "Long" => argument.parse::<i64>().is_ok(),
@@ -79,13 +80,13 @@ impl OptionSpec {
         }
     }
 
-    /// `[topic]`: how joptsimple shows an option in some of its messages.
+    /// Formats the option as `[topic]`, as joptsimple does in some messages.
     pub(super) fn in_brackets(&self) -> String {
         format!("[{}]", self.name)
     }
 }
 
-/// Options of one tool. `--help` and `--version` are always among them.
+/// The options of a tool, which always include `--help` and `--version`.
 ///
 /// ```
 /// # use ottla_command_line::options::{Parser, Stop};
@@ -113,7 +114,7 @@ impl Default for Parser {
 }
 
 impl Parser {
-    /// A parser that knows `--help` and `--version`.
+    /// Creates a parser that accepts `--help` and `--version`.
     pub fn new() -> Self {
         let mut parser = Self { specs: Vec::new(), mode: Mode::current() };
         parser.flag("help", "Print usage information.");
@@ -161,12 +162,13 @@ impl Parser {
         &mut self.specs[at]
     }
 
-    /// The help, as joptsimple prints it.
+    /// Returns the help as joptsimple prints it.
     pub fn help(&self) -> String {
         table::render(&self.specs)
     }
 
-    /// Refuses a command line with a message and the help, or a pointer to it, on standard error; exit code 1.
+    /// Returns a usage error with exit code 1. Standard error gets the message and either the help
+    /// or a pointer to `--help`.
     pub fn usage(&self, message: &str) -> Stop {
         match self.mode {
             Mode::Apache => {
@@ -177,12 +179,12 @@ impl Parser {
         }
     }
 
-    /// Refuses a command line for which joptsimple prints no help.
+    /// Returns a usage error for which joptsimple prints no help.
     pub(super) fn refusal(&self, message: &str) -> Stop {
         if self.mode == Mode::Ottla { self.usage(message) } else { Stop::refused(message) }
     }
 
-    /// A message with `--topic` in the place of joptsimple's `"[topic]"`.
+    /// Replaces joptsimple's `"[topic]"` with `--topic` in a message.
     fn with_dashes(&self, message: &str) -> String {
         let mut message = message.to_owned();
         for spec in &self.specs {
@@ -194,7 +196,7 @@ impl Parser {
         message
     }
 
-    /// Ends the tool for `--help`.
+    /// Returns the output and exit code for `--help`.
     pub(super) fn help_asked_for(&self, description: &str) -> Stop {
         match self.mode {
             Mode::Ottla => Stop::printed(format!("{description}\n{}", self.help())),
@@ -202,17 +204,17 @@ impl Parser {
         }
     }
 
-    /// Names of all options, one per line.
+    /// Lists the names of all options, one per line.
     fn completions(&self) -> Stop {
         Stop::printed(
             self.specs.iter().map(|spec| format!("--{}\n", spec.name)).collect::<String>(),
         )
     }
 
-    /// Reads a command line.
+    /// Parses a command line.
     pub fn parse(&self, arguments: &[String]) -> Result<Options<'_>, Stop> {
         if self.mode == Mode::Complete {
-            // Every tool ends after this, whatever else the command line has.
+            // Every tool exits on `--help`, regardless of the other arguments.
             return self.parse_as_help();
         }
         let mut options = Options::new(self, arguments.is_empty());
@@ -249,13 +251,13 @@ impl Parser {
         Ok(options)
     }
 
-    /// The option of this name.
+    /// Returns the index of the option with this name.
     fn find(&self, name: &str) -> Option<usize> {
         let find = |name: &str| self.specs.iter().position(|spec| spec.name == name);
         find(name).or_else(|| find("help").filter(|_| name == "h" && self.mode == Mode::Ottla))
     }
 
-    /// True if the tool connects to brokers and the command line names none.
+    /// Returns true if the tool connects to brokers but none were given.
     fn lacks_server(&self, options: &Options<'_>) -> bool {
         let is_given = |name: &str| self.find(name).is_some() && options.has(name);
         self.find("bootstrap-server").is_some()
@@ -303,7 +305,7 @@ impl Parser {
         Ok(())
     }
 
-    /// One-letter options that share a dash: `-ab`, or `-afile`.
+    /// Parses single-letter options that share a dash, such as `-ab` or `-afile`.
     fn cluster(
         &self,
         letters: &str,

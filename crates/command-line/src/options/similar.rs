@@ -1,6 +1,6 @@
-//! Suggestions for a misspelt name, as argparse4j makes them.
+//! Suggests corrections for a misspelled name, as argparse4j does.
 //!
-//! Pure. The costs, and the distance from which on two names are not similar, are git's.
+//! The edit costs and the similarity threshold are the same as git's. This module performs no I/O.
 
 const SWAP: usize = 0;
 const SUBSTITUTION: usize = 2;
@@ -8,7 +8,8 @@ const ADDITION: usize = 1;
 const DELETION: usize = 4;
 const UNLIKE: usize = 7;
 
-/// `Did you mean:` and the names most similar to `word`; empty when none is.
+/// Returns `Did you mean:` followed by the names most similar to `word`, or an empty string if none
+/// is similar.
 pub(super) fn suggestion<'a>(word: &str, names: impl Iterator<Item = &'a str>) -> String {
     let similar = similar(word, names);
     if similar.is_empty() {
@@ -18,12 +19,13 @@ pub(super) fn suggestion<'a>(word: &str, names: impl Iterator<Item = &'a str>) -
     format!("\nDid you mean:\n{listed}")
 }
 
-/// The name most similar to `word`, if any is similar.
+/// Returns the name most similar to `word`, if any is similar enough.
 pub fn most_similar<'a>(word: &str, names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     similar(word, names).into_iter().next()
 }
 
-/// All names that have the least distance from `word`, in order; none if that is too large.
+/// Returns the names with the smallest edit distance to `word`, sorted, or nothing if that distance
+/// is too large.
 fn similar<'a>(word: &str, names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
     let bare = |name: &'a str| name.trim_start_matches('-');
     let mut known: Vec<(usize, &str)> = names

@@ -1,4 +1,4 @@
-//! Early end of a tool: help, version or a refusal.
+//! Early exit from a tool, for help, the version or an error.
 
 use std::io::Write as _;
 use std::process::ExitCode;
@@ -6,27 +6,27 @@ use std::process::ExitCode;
 use crate::mode::{self, Mode};
 use crate::output;
 
-/// The Kafka whose tools these are.
+/// The Kafka version that these tools emulate.
 pub const KAFKA_VERSION: &str = "4.4.0";
 
-/// Last output and exit code of a tool that ends early.
+/// The final output and exit code of a tool that exits early.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stop {
-    /// For standard output.
+    /// Text for standard output.
     pub out: String,
-    /// For standard error.
+    /// Text for standard error.
     pub err: String,
     /// The exit code.
     pub code: u8,
 }
 
 impl Stop {
-    /// A message for standard error, exit code 1.
+    /// Creates an error that prints `message` to standard error and exits with code 1.
     pub fn refused(message: impl std::fmt::Display) -> Self {
         Self { out: String::new(), err: format!("{message}\n"), code: 1 }
     }
 
-    /// The refusal of a command line by `ottla VERB`, which points to the help.
+    /// Creates a usage error for an `ottla` subcommand, with a hint that points to `--help`.
     pub fn misused(message: impl std::fmt::Display) -> Self {
         Self::refused(format_args!(
             "{message}\n  hint: `{} --help` lists the options",
@@ -34,7 +34,8 @@ impl Stop {
         ))
     }
 
-    /// [`Self::misused`] for a verb whose help is a text, which the scripts in `bin` print before the error.
+    /// Like [`Self::misused`], for a subcommand with a fixed usage text. The scripts in `bin` print
+    /// that text before the error.
     pub fn with_usage(usage: &str, message: impl std::fmt::Display) -> Self {
         match Mode::current() {
             Mode::Ottla => Self::misused(message),
@@ -42,12 +43,12 @@ impl Stop {
         }
     }
 
-    /// Text for standard output, exit code 0.
+    /// Creates a successful exit that prints `text` to standard output.
     pub fn printed(text: impl Into<String>) -> Self {
         Self { out: text.into(), err: String::new(), code: 0 }
     }
 
-    /// The answer to `--version`.
+    /// Returns the output of `--version`.
     pub fn version() -> Self {
         Self::printed(format!("{KAFKA_VERSION}\n"))
     }
@@ -60,8 +61,8 @@ impl From<std::io::Error> for Stop {
     }
 }
 
-/// Prints the last output and returns the exit code of the process. `ottla VERB` prints an error as one line and a hint
-/// on standard error, and fails if it has printed one before.
+/// Prints the final output and returns the process exit code. An `ottla` subcommand prints an error
+/// as one line plus a hint on standard error, and also fails if it printed an error earlier.
 pub fn end(outcome: Result<(), Stop>) -> ExitCode {
     let Err(mut stop) = outcome else { return ExitCode::from(u8::from(output::has_failed())) };
     let is_failure = Mode::current() == Mode::Ottla && stop.code != 0;

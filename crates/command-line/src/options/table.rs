@@ -1,7 +1,9 @@
-//! Help of joptsimple: names on the left, descriptions on the right, in 80 columns.
+//! Formats help as joptsimple does: names on the left and descriptions on the right, in 80 columns.
+//! Performs no I/O.
 //!
-//! Pure. Each column is as wide as its widest entry, the left one at most 39; a piece that does not
-//! fit begins a new line, two blanks in. Every line is filled with blanks to its full width.
+//! Each column is as wide as its widest entry, up to 39 characters for the left column. Text that
+//! does not fit continues on a new line, indented by two spaces. Every line is padded with spaces
+//! to the full width.
 
 use super::breaks::pieces;
 use super::parser::{OptionSpec, Takes};
@@ -72,10 +74,11 @@ fn right(spec: &OptionSpec) -> String {
     format!("{} (default: {default})", spec.description).trim().to_owned()
 }
 
-/// Breaks a text into lines of this width.
+/// Wraps `text` to lines of the given width.
 fn fit(text: &str, width: usize) -> Vec<String> {
     let mut lines = Vec::new();
-    // As Java's `trim` and `split`: blanks at the ends go, and so do empty lines at the end.
+    // As with Java's `trim` and `split`, surrounding whitespace and trailing empty lines are
+    // dropped.
     for line in text.trim_matches(|character| character <= ' ').split('\n') {
         let mut current = String::new();
         for piece in pieces(line) {

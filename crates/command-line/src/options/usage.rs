@@ -1,6 +1,6 @@
-//! Usage and help of argparse4j: 75 columns, with running text stretched to fill them.
+//! Formats usage and help as argparse4j does: 75 columns wide, with justified text.
 //!
-//! `ottla VERB` has its own name in the usage, and does not stretch.
+//! An `ottla` subcommand shows its own name in the usage line and does not justify text.
 
 use super::arguments::{Action, Argument, Command};
 use super::breaks::pieces;
@@ -9,10 +9,10 @@ use crate::mode::{self, Mode};
 const WIDTH: usize = 75;
 /// Column at which the description of a flag begins.
 const HELP_AT: usize = 25;
-/// A longer program name has its usage begin on a line of its own.
+/// After a longer program name, the arguments start on a new line.
 const PROGRAM_WIDTH_MAX: usize = 30;
 
-/// The usage of a command; `above` are the commands that lead to it.
+/// Returns the usage line of a command. `above` holds its parent commands.
 pub(super) fn usage(above: &[&Command], command: &Command) -> String {
     let program = match command.mode {
         Mode::Ottla => mode::command(),
@@ -59,7 +59,7 @@ pub(super) fn usage(above: &[&Command], command: &Command) -> String {
     text
 }
 
-/// Usage, description, arguments.
+/// Returns the full help: usage line, description and arguments.
 pub(super) fn help(above: &[&Command], command: &Command) -> String {
     let mut text = usage(above, command);
     if !command.description.is_empty() {
@@ -190,7 +190,7 @@ fn choice(command: &Command) -> String {
     format!("{{{}}}", names.join(","))
 }
 
-/// Breaks a text into lines; argparse4j stretches all but the last of a paragraph to the full width.
+/// Wraps `text` into lines. argparse4j justifies every line of a paragraph except the last.
 pub(super) fn wrap(text: &str, offset: usize, indent: usize, mode: Mode) -> String {
     let goal = if mode == Mode::Ottla { 0 } else { WIDTH };
     let indent = " ".repeat(indent);
@@ -218,7 +218,8 @@ pub(super) fn wrap(text: &str, offset: usize, indent: usize, mode: Mode) -> Stri
     wrapped
 }
 
-/// Widens the gaps between words until the line ends at `goal`; what is left over goes to the middle.
+/// Widens the gaps between words until the line ends at column `goal`. Leftover spaces go to the
+/// middle gaps.
 fn stretch(line: &str, goal: usize, width: usize) -> String {
     let trimmed = line.trim_matches(' ');
     let width = width - (line.chars().count() - trimmed.chars().count());

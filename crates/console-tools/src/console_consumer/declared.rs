@@ -1,4 +1,4 @@
-//! The options of `kafka-console-consumer.sh`, and the properties that follow from them.
+//! The options of `kafka-console-consumer.sh` and the properties derived from them.
 
 use std::time::Duration;
 
@@ -10,7 +10,8 @@ use ottla_command_line::output;
 use super::formatter::{DEFAULT_FORMATTER, Formatter};
 use crate::key_values;
 
-/// The help on the formatter's properties, before and after `print.delivery`, which only share consumers name.
+/// The help text for formatter properties, split around `print.delivery`, which only the share
+/// consumer lists.
 const FORMATTER_PROPERTIES: [&str; 2] = [
     " Default properties include: \n print.timestamp=true|false\n print.key=true|false\n \
      print.offset=true|false\n",
@@ -26,7 +27,7 @@ const FORMATTER_PROPERTIES: [&str; 2] = [
 /// The former name of `--command-config`.
 const OLD_FILE: &str = "consumer.config";
 
-/// First position to read from.
+/// The position at which to start consuming.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Start {
     Earliest,
@@ -51,19 +52,19 @@ pub(super) struct Declared {
     pub(super) printing: Printing,
 }
 
-/// The options that say what is printed, and for how long.
+/// The options that control what is printed and when to stop.
 #[derive(Debug)]
 pub(super) struct Printing {
     pub(super) formatter: Formatter,
-    /// No more records than these.
+    /// The maximum number of records to print.
     pub(super) messages_max: Option<u64>,
-    /// Longest wait for a record.
+    /// The maximum time to wait for a record.
     pub(super) timeout: Option<Duration>,
     pub(super) skip_on_error: bool,
     pub(super) tells_events: bool,
 }
 
-/// Puts `--include` in the place of `--whitelist`, which Kafka 4 no longer knows.
+/// Replaces `--whitelist`, which was removed in Kafka 4, with `--include`.
 pub(super) fn translate(arguments: &[String]) -> Vec<String> {
     let has_include =
         arguments.iter().any(|word| word == "--include" || word.starts_with("--include="));
@@ -164,7 +165,8 @@ pub(super) fn configuring(parser: &mut Parser, old_file: &'static str) {
         .described_as("server to connect to");
 }
 
-/// Declares the formatter's options, with the tool's spelling of `kafka` and its `further` properties.
+/// Declares the formatter options. `kafka` is the tool's capitalization of that word, and `further`
+/// lists additional properties.
 pub(super) fn formatting(parser: &mut Parser, kafka: &str, further: &str) {
     parser
         .value(
@@ -202,7 +204,8 @@ pub(super) fn formatting(parser: &mut Parser, kafka: &str, further: &str) {
     }
 }
 
-/// Declares the options that end a tool; `timeout_type` is the Java class of `--timeout-ms`.
+/// Declares the options that control when the tool exits. `timeout_type` is the Java type of
+/// `--timeout-ms`.
 pub(super) fn ending(parser: &mut Parser, consumer: &str, timeout_type: &'static str) {
     parser
         .value(
@@ -243,13 +246,14 @@ impl Declared {
 }
 
 impl Printing {
-    /// Reads the options; `on_error` is the flag with which a tool goes on after a record that it can't write.
+    /// Reads the options. `on_error` names the flag that lets the tool continue after a record
+    /// fails to format.
     pub(super) fn read(options: &Options<'_>, on_error: &str) -> Result<Self, Stop> {
         let timeout = options.number::<i64>("timeout-ms")?.unwrap_or(-1);
         let messages_max = options.number::<i32>("max-messages")?.unwrap_or(-1);
         Ok(Self {
             formatter: formatter(options)?,
-            // -1 alone is no limit; other negative numbers read none.
+            // Only -1 means unlimited; other negative numbers mean zero records.
             messages_max: (messages_max != -1).then_some(u64::try_from(messages_max).unwrap_or(0)),
             timeout: u64::try_from(timeout).ok().map(Duration::from_millis),
             skip_on_error: options.has(on_error),
@@ -282,7 +286,8 @@ fn check(options: &Options<'_>) -> Result<(), Stop> {
     options.require(&["bootstrap-server"])
 }
 
-/// The options that name a file of properties and single ones, each by its old or its new name.
+/// Returns the option names, deprecated or current, that were used for the properties file and for
+/// individual properties.
 pub(super) fn property_options(
     options: &Options<'_>,
     old_file: &'static str,
@@ -310,7 +315,7 @@ fn deprecated(options: &Options<'_>, old: &str, new: &str) -> Result<(), Stop> {
     ))
 }
 
-/// The group, which may be named in several places, but only by one name.
+/// Returns the group ID. It may be specified in several places, but the values must agree.
 pub(super) fn group(
     options: &Options<'_>,
     (file, single): (&str, &str),
@@ -364,7 +369,7 @@ fn consumer_properties(
     key_values::merge(&mut properties, "isolation.level", options, "isolation-level")?;
     let group = match group {
         Some(group) => group,
-        // Offsets of a random group are of no use.
+        // There is no point in committing offsets for a randomly named group.
         None => {
             let never = properties.entry("enable.auto.commit".to_owned());
             never.or_insert_with(|| "false".to_owned());

@@ -1,13 +1,14 @@
-//! `ottla console-consumer`: what `kafka-console-consumer.sh` does.
+//! `ottla console-consumer`: the equivalent of `kafka-console-consumer.sh`.
 //!
-//! Failures while records are read are logged and end the tool with exit code 0, as in Apache's tool; earlier ones, and
-//! those of writing a record, with 1. `ottla console-consumer` ends with 1 after each; `--timeout-ms` is none there.
+//! As in the Apache tool, an error while consuming is logged and the tool exits with status 0,
+//! whereas startup and formatting errors exit with status 1. When run as `ottla console-consumer`,
+//! every error exits with status 1, and reaching `--timeout-ms` is not an error.
 //!
 //! # Layout
-//! - `declared`: the options, and the properties that follow from them
-//! - `reading`: records out of the cluster
-//! - `printer`: records onto standard output, and the end of the tool
-//! - `formatter`: a record into bytes
+//! - `declared`: the options and the properties derived from them
+//! - `reading`: consuming records
+//! - `printer`: writing records to standard output, and shutdown
+//! - `formatter`: formatting a record
 //! - [`share`]: the same tool for share groups
 
 mod declared;
@@ -27,7 +28,7 @@ use crate::key_values;
 
 const LOGGER: &str = "org.apache.kafka.tools.consumer.ConsoleConsumer";
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     end(execute(&declared::translate(&old_options::translate(arguments))))
 }

@@ -1,4 +1,4 @@
-//! Records onto standard output, and the end of a console consumer.
+//! Writes records to standard output and shuts the console consumer down.
 
 use std::io::{self, Write as _};
 use std::mem;
@@ -15,14 +15,14 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use super::declared::Printing;
 use super::formatter::Unwritable;
 
-/// Formatted bytes that are written at once; fewer are written when no record is at hand.
+/// The output buffer size. The buffer is also flushed whenever no record is immediately available.
 const OUTPUT_BYTES: usize = 64 * 1024;
-/// A poll ends after this long, only to begin another.
+/// The poll timeout without `--timeout-ms`. The tool simply polls again when it expires.
 const POLL: Duration = Duration::from_secs(60);
-/// As Java's `close()`.
+/// The default timeout of Java's `close()`.
 pub(super) const CLOSE: Duration = Duration::from_secs(30);
 
-/// Reason to end reading.
+/// The reason consumption stopped.
 pub(super) enum End {
     Enough,
     Failed(Error),
@@ -36,13 +36,14 @@ pub(super) enum End {
 /// Formats and counts records.
 pub(super) struct Printer {
     printing: Printing,
-    /// The class of Apache's tool, which log lines name.
+    /// The Apache tool's class name, used in log lines.
     logger: &'static str,
-    /// The log's word for what becomes of a record that can't be written.
+    /// How the log describes the handling of a record that fails to format, such as "skipping".
     passing: &'static str,
     count: u64,
     out: Vec<u8>,
-    /// Write that is under way, which returns its buffer. It outlasts a flush that a signal has ended.
+    /// The write in progress, which returns its buffer. It keeps running if a signal cancels the
+    /// flush.
     writing: Option<JoinHandle<io::Result<Vec<u8>>>>,
 }
 
@@ -62,12 +63,13 @@ impl Printer {
         self.printing.messages_max.is_some_and(|most| self.count >= most)
     }
 
-    /// The time for the next poll, if the last record came at `heard_at`; zero once `--timeout-ms` has passed.
+    /// Returns the timeout for the next poll, given that the last record arrived at `heard_at`.
+    /// Returns zero once `--timeout-ms` has elapsed.
     pub(super) fn patience(&self, heard_at: Instant) -> Duration {
         self.printing.timeout.map_or(POLL, |all| all.saturating_sub(heard_at.elapsed()))
     }
 
-    /// Formats a record. Returns false if that failed and the tool goes on.
+    /// Formats a record. Returns false if formatting failed but the tool should continue.
     pub(super) async fn print(
         &mut self,
         record: &ConsumerRecord,
@@ -90,7 +92,8 @@ impl Printer {
         Ok(is_written)
     }
 
-    /// Writes on another thread: a pipe may be full for long, and this one sends the heartbeats.
+    /// Writes on another thread, because a full pipe can block for a long time and this thread must
+    /// send heartbeats.
     pub(super) async fn flush(&mut self) -> Result<(), End> {
         if self.writing.is_none() && !self.out.is_empty() {
             let bytes = mem::take(&mut self.out);
@@ -107,7 +110,7 @@ impl Printer {
         Ok(())
     }
 
-    /// Says why the tool ends, and closes its consumer; gives the exit code.
+    /// Reports why the tool is stopping, closes the consumer and returns the exit code.
     pub(super) async fn finish(
         mut self,
         end: End,
@@ -145,7 +148,7 @@ impl Printer {
     }
 }
 
-/// Logs what Apache's tool calls an unknown error, and ends with exit code 1.
+/// Logs what the Apache tool calls an unknown error, and returns exit code 1.
 pub(super) fn unknown_error(exception: &str, logger: &str) -> Stop {
     output::log_error("Unknown error when running consumer: ", logger);
     output::error(exception);

@@ -1,4 +1,4 @@
-//! Records out of the cluster, to the printer.
+//! Consumes records and passes them to the printer.
 
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
@@ -14,7 +14,7 @@ use super::declared::{Declared, Source, Start};
 use super::printer::{CLOSE, End, Printer, unknown_error};
 use crate::interrupt::Interrupt;
 
-/// Reads until it is enough; gives the exit code.
+/// Consumes until a stop condition is met, and returns the exit code.
 pub(super) async fn read_records(config: ConsumerConfig, declared: Declared) -> Result<u8, Stop> {
     let told = |error: Error| unknown_error(&Failure::from(error).exception, LOGGER);
     let mut interrupt = Interrupt::new()?;
@@ -81,7 +81,8 @@ async fn run(printer: &mut Printer, consumer: &mut Consumer, interrupt: &mut Int
     End::Enough
 }
 
-/// Records that are at hand, or those that come while what was formatted is shown.
+/// Returns the records that are already available. If there are none, flushes the output and waits
+/// for more.
 async fn poll(
     printer: &mut Printer,
     consumer: &mut Consumer,
@@ -95,7 +96,8 @@ async fn poll(
     consumer.poll(patience).await.map_err(End::Failed)
 }
 
-/// Moves back to the first of these records in each partition, so that none is committed unread.
+/// Seeks back to the first of these records in each partition, so that unprinted records are not
+/// committed.
 fn give_back(consumer: &mut Consumer, records: &[ConsumerRecord]) {
     let mut seen = HashSet::new();
     for record in records {

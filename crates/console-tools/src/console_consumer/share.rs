@@ -1,6 +1,7 @@
-//! `ottla console-share-consumer`: what `kafka-console-share-consumer.sh` does.
+//! `ottla console-share-consumer`: the equivalent of `kafka-console-share-consumer.sh`.
 //!
-//! A record is acknowledged only once it has left for standard output. Closing releases those that have not.
+//! A record is acknowledged only after it has been written to standard output. Closing the consumer
+//! releases any remaining records.
 
 use std::process::ExitCode;
 use std::time::Instant;
@@ -22,7 +23,7 @@ const NAME: &str = "console-share-consumer";
 /// The former name of `--command-config`.
 const OLD_FILE: &str = "consumer-config";
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     end(execute(arguments))
 }
@@ -65,7 +66,7 @@ fn parser() -> Parser {
     parser
 }
 
-/// Checks the command line; gives the decision on printed records.
+/// Validates the command line and returns the acknowledgment type for printed records.
 fn check(options: &Options<'_>) -> Result<AcknowledgeType, Stop> {
     options.help_or_version(
         "This tool helps to read data from Kafka topics using share groups and outputs it to standard \
@@ -123,7 +124,7 @@ async fn read_records(
     Ok(())
 }
 
-/// Prints records until it is enough, and acknowledges those.
+/// Prints records up to the message limit and acknowledges them.
 async fn print(
     consumer: &mut ShareConsumer,
     printer: &mut Printer,

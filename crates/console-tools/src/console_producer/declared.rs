@@ -1,4 +1,4 @@
-//! The options of `kafka-console-producer.sh`, and the properties that follow from them.
+//! The options of `kafka-console-producer.sh` and the properties derived from them.
 
 use ottla_command_line::connect::Properties;
 use ottla_command_line::options::{Options, Parser, Stop};
@@ -23,7 +23,7 @@ pub(super) struct Declared {
     pub(super) is_sync: bool,
     pub(super) producer: Properties,
     pub(super) reader: Properties,
-    /// Format of keys and values with a schema.
+    /// The schema format of keys and values, if any.
     pub(super) schema_format: Option<SchemaType>,
 }
 
@@ -216,14 +216,15 @@ fn configuring(parser: &mut Parser) {
     parser.value("command-config", file).described_as("config file");
 }
 
-/// Old options and their successors.
+/// Deprecated options and their replacements.
 const SUCCESSORS: [(&str, &str); 3] = [
     ("producer-property", "command-property"),
     ("producer.config", "command-config"),
     ("property", "reader-property"),
 ];
 
-/// The older of two options, if the command line has it; both together were refused before.
+/// Returns the deprecated name of `new` if that was used, and `new` otherwise. Using both has
+/// already been rejected.
 fn either<'a>(options: &Options<'_>, new: &'a str) -> &'a str {
     let old = SUCCESSORS.iter().find(|(_, successor)| *successor == new);
     old.filter(|(old, _)| options.has(old)).map_or(new, |(old, _)| old)
@@ -262,7 +263,7 @@ fn check(options: &Options<'_>) -> Result<(), Stop> {
     check_servers(servers).map_err(|message| options.usage(message))
 }
 
-/// Each server needs a port; the texts end with an empty line, as Kafka's do.
+/// Checks that each server has a port. As in Kafka, the error messages end with an empty line.
 fn check_servers(servers: &str) -> Result<(), &'static str> {
     if servers.trim().is_empty() {
         return Err("Error while validating the bootstrap address\n");

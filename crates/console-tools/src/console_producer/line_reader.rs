@@ -1,4 +1,4 @@
-//! A line into key, value and headers, by the properties of Kafka's `LineMessageReader`. Pure.
+//! Parses a line into a key, value and headers, like Kafka's `LineMessageReader`. Performs no I/O.
 
 use bytes::Bytes;
 use ottla_client::producer::ProducerRecord;
@@ -16,14 +16,14 @@ pub(super) struct LineReader {
     ignore_error: bool,
     key_separator: String,
     headers_delimiter: String,
-    /// A regular expression, as Java's `split` takes one.
+    /// A regular expression, because Kafka passes it to Java's `split`.
     headers_separator: Regex,
     headers_key_separator: String,
     null_marker: Option<String>,
     line_number: u64,
 }
 
-/// A line that can't be read, in Kafka's words.
+/// A parse error, with Kafka's message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Unreadable(pub(super) String);
 
@@ -60,7 +60,7 @@ impl LineReader {
         })
     }
 
-    /// The record that a line means.
+    /// Parses a line into a record.
     pub(super) fn record(&mut self, line: &Bytes) -> Result<ProducerRecord, Unreadable> {
         self.line_number += 1;
         let mut rest = line.clone();
@@ -88,7 +88,8 @@ impl LineReader {
         })
     }
 
-    /// Cuts what stands before `separator` off `rest`; nothing where there is none and errors are ignored.
+    /// Splits off the part of `rest` before `separator`. Returns `None` if the separator is missing
+    /// and errors are ignored.
     fn cut(
         &self,
         line: &Bytes,
@@ -111,7 +112,7 @@ impl LineReader {
 
     fn headers(&self, text: &Bytes) -> Result<Vec<RecordHeader>, Unreadable> {
         let mut pairs: Vec<&[u8]> = self.headers_separator.split(text).collect();
-        // Java's `split` leaves out empty strings at the end, but not an empty text.
+        // Java's `split` drops trailing empty strings, unless the input itself is empty.
         while pairs.len() > 1 && pairs.last().is_some_and(|pair| pair.is_empty()) {
             pairs.pop();
         }
@@ -145,7 +146,7 @@ impl LineReader {
     }
 }
 
-/// Refuses separators that are equal.
+/// Rejects conflicting separators.
 fn check(separators: &[(&str, String); 4], null_marker: Option<&str>) -> Result<(), Stop> {
     let mut pairs = Vec::new();
     for (left, right) in [(1, 2), (1, 3), (2, 3)] {
@@ -164,7 +165,7 @@ fn check(separators: &[(&str, String); 4], null_marker: Option<&str>) -> Result<
     }
 }
 
-/// Position at which `wanted` begins; an empty one is found at once, as in Java.
+/// Returns the position of `wanted` in `text`. As in Java, an empty string is found at position 0.
 fn find(text: &[u8], wanted: &str) -> Option<usize> {
     let wanted = wanted.as_bytes();
     match wanted {
@@ -183,7 +184,7 @@ mod tests {
         entries.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
     }
 
-    /// A record as `headers|key|value`, with `~` for null.
+    /// Formats a record as `headers|key|value`, with `~` for null.
     fn shown(record: &ProducerRecord) -> String {
         let text = |field: &Option<Bytes>| {
             field
@@ -199,7 +200,7 @@ mod tests {
 
     #[test]
     fn lines_become_records() {
-        // Properties, line, what Kafka's reader makes of it.
+        // Properties, input line, and the result from Kafka's reader.
         let cases = [
             ("", "k\tv", Ok("|~|k\tv")),
             ("parse.key=true", "k\tv\tw", Ok("|k|v\tw")),

@@ -1,15 +1,16 @@
-//! Blocks of bytes into lines, which end as in Java's `readLine`: `\n`, `\r`, or both. Pure.
+//! Splits blocks of bytes into lines. As in Java's `readLine`, a line ends with `\n`, `\r` or
+//! `\r\n`. Performs no I/O.
 
 use bytes::{Bytes, BytesMut};
 
-/// A line that is longer is refused: Java could not hold it either.
+/// Longer lines are rejected; Java could not hold them either.
 const LINE_BYTES_MAX: usize = i32::MAX as usize;
 
 /// A line that is too long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct TooLong;
 
-/// Bytes that were read and are no lines yet.
+/// Input that has not been split into lines yet.
 #[derive(Debug, Default)]
 pub(super) struct Lines {
     block: Bytes,
@@ -20,7 +21,7 @@ pub(super) struct Lines {
 }
 
 impl Lines {
-    /// Takes the next block; the one before must have been used up.
+    /// Accepts the next block. The previous block must have been fully consumed.
     pub(super) fn feed(&mut self, block: Bytes) -> Result<(), TooLong> {
         if self.begun.len() + block.len() > LINE_BYTES_MAX {
             return Err(TooLong);
@@ -29,7 +30,7 @@ impl Lines {
         Ok(())
     }
 
-    /// The next line whose end is known, without its end.
+    /// Returns the next complete line without its terminator.
     pub(super) fn next(&mut self) -> Option<Bytes> {
         if self.after_return && !self.block.is_empty() {
             self.after_return = false;
@@ -52,7 +53,7 @@ impl Lines {
         Some(self.begun.split().freeze())
     }
 
-    /// Bytes after the last end of a line, at the end of the input.
+    /// Returns the final, unterminated line at the end of the input.
     pub(super) fn rest(&mut self) -> Option<Bytes> {
         Some(self.begun.split().freeze()).filter(|rest| !rest.is_empty())
     }

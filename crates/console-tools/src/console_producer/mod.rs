@@ -1,14 +1,14 @@
-//! `ottla console-producer`: what `kafka-console-producer.sh` does.
+//! `ottla console-producer`: the equivalent of `kafka-console-producer.sh`.
 //!
-//! Standard input is read in blocks on a thread of its own; each line becomes a record. Lines are sent byte for
-//! byte: what is no UTF-8 is not replaced, as it is in Java.
+//! A separate thread reads standard input in blocks, and each line becomes a record. Lines are sent
+//! byte for byte: unlike in Java, invalid UTF-8 is not replaced.
 //!
 //! # Layout
-//! - `declared`: the options, and the properties that follow from them
-//! - `lines`: blocks into lines
-//! - `line_reader`: a line into key, value and headers
-//! - `schema_fields`: keys and values as data of a schema
-//! - `sending`: lines into the cluster
+//! - `declared`: the options and the properties derived from them
+//! - `lines`: splitting blocks into lines
+//! - `line_reader`: parsing a line into a key, value and headers
+//! - `schema_fields`: serializing keys and values with a schema
+//! - `sending`: producing the records
 
 mod declared;
 mod line_reader;
@@ -22,7 +22,7 @@ use ottla_client::producer::ProducerConfig;
 use ottla_command_line::options::{Stop, end};
 use ottla_command_line::{connect, java_options, local_broker, old_options, output};
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     end(execute(&old_options::translate(arguments)))
 }

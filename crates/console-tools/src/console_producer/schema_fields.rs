@@ -1,4 +1,4 @@
-//! Keys and values of lines as data of a schema, by the properties of Confluent's readers.
+//! Serializes keys and values with a schema, configured like Confluent's message readers.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub(super) struct SchemaFields {
 #[derive(Debug)]
 enum KeyField {
     Schema(Box<Serializer>),
-    /// `key.serializer`: the text, or a number of as many bytes.
+    /// Selected by `key.serializer`: a string, or a number with the given size in bytes.
     Text,
     Number(usize),
 }
@@ -57,7 +57,7 @@ impl SchemaFields {
         Ok(Self { key, value: serializer(&registry, Field::Value, format, properties).await? })
     }
 
-    /// The record with its key and value serialized. Null stays null.
+    /// Serializes the record's key and value. Nulls remain null.
     pub(super) async fn serialize(
         &self,
         record: ProducerRecord,
@@ -115,16 +115,17 @@ async fn json(
     })
 }
 
-/// Characters of a line that a message repeats.
+/// The maximum number of input characters quoted in an error message.
 const SHOWN_MAX: usize = 100;
 
-/// Why a line is no JSON; `None` if it is, and only its data does not fit.
+/// Explains why a line is not valid JSON. Returns `None` if the JSON is valid and merely does not
+/// match the schema.
 fn not_json(text: &str) -> Option<String> {
     let error = serde_json::from_str::<serde_json::Value>(text).err()?;
     let shown: String = text.chars().take(SHOWN_MAX).collect();
     let dots = if shown.len() < text.len() { "…" } else { "" };
     let is_bare = !text.trim_start().starts_with(['{', '[', '"']);
-    let advice = if is_bare { "a text needs quotes".to_owned() } else { error.to_string() };
+    let advice = if is_bare { "a JSON string needs quotes".to_owned() } else { error.to_string() };
     Some(format!("not JSON: {shown}{dots}; {advice}"))
 }
 
@@ -140,7 +141,7 @@ async fn serializer(
     Ok(Serializer::with_settings(Arc::clone(registry), schema, settings))
 }
 
-/// The schema that the properties name by its id, its text or a file.
+/// Loads the schema that the properties specify by ID, inline or as a file.
 async fn schema(
     registry: &RegistryClient,
     field: Field,

@@ -1,4 +1,4 @@
-//! Lines from standard input into the cluster.
+//! Produces lines from standard input to the cluster.
 
 use std::io::{self, IsTerminal as _, Read as _, Write as _};
 use std::thread;
@@ -21,16 +21,17 @@ use super::schema_fields::SchemaFields;
 use crate::interrupt::Interrupt;
 
 const BLOCK_BYTES: usize = 64 * 1024;
-/// Blocks that were read and wait to be sent.
+/// The maximum number of blocks to read ahead.
 const BLOCKS_MAX: usize = 4;
-/// Records whose fate is not known yet; the reading waits when there are more.
+/// The maximum number of records in flight before reading pauses.
 const DELIVERIES_MAX: usize = 100_000;
-/// As long as Java's `close()` waits: until `delivery.timeout.ms` settles every record.
+/// Like Java's `close()`, wait indefinitely. `delivery.timeout.ms` eventually completes every
+/// record.
 const FOREVER: Duration = Duration::from_hours(24 * 365);
 
 const LOGGER: &str = "org.apache.kafka.clients.producer.internals.ErrorLoggingCallback";
 
-/// A record that is under way, and what to say of it if it fails.
+/// An in-flight record, with the details to log if it fails.
 struct Sent {
     delivery: Result<Delivery, Error>,
     topic: String,
@@ -38,7 +39,7 @@ struct Sent {
     value_size: Option<usize>,
 }
 
-/// Sends every line of standard input; gives the exit code.
+/// Sends every line of standard input and returns the exit code.
 pub(super) async fn send_lines(
     config: ProducerConfig,
     mut reader: LineReader,
@@ -110,17 +111,17 @@ pub(super) async fn send_lines(
     };
     drop(sent);
     let farewell = async {
-        // Failures of single records are reported one by one.
+        // Failed records are reported individually.
         let _ = producer.close(FOREVER).await;
         watcher.await.unwrap_or(false)
     };
-    // Apache's tool ends with 0 whatever became of the records.
+    // The Apache tool exits with status 0 even if records failed.
     let are_written = interrupt.or_at_once(farewell).await;
     let is_failure = are_written.is_none_or(|all| !all && Mode::current() != Mode::Apache);
     Ok(if is_failure { code.max(1) } else { code })
 }
 
-/// Reports every record that was not written, as Kafka's tool logs it. True if there was none.
+/// Logs each failed record as the Apache tool does. Returns true if all records were written.
 async fn tell_failures(mut fates: mpsc::Receiver<Sent>) -> bool {
     let mut are_written = true;
     while let Some(sent) = fates.recv().await {
@@ -168,7 +169,7 @@ fn unreadable(Unreadable(words): Unreadable) -> Failure {
     Failure::new("org.apache.kafka.common.KafkaException", words)
 }
 
-/// Standard input, read by a thread of its own because a terminal may keep it waiting forever.
+/// Standard input, read on a separate thread because a terminal may block indefinitely.
 struct Input {
     blocks: mpsc::Receiver<io::Result<Bytes>>,
     lines: Lines,
@@ -181,12 +182,12 @@ impl Input {
     fn open() -> Self {
         let (sender, blocks) = mpsc::channel(BLOCKS_MAX);
         thread::spawn(move || read_blocks(&sender));
-        // As Java has a console: both ends are a terminal.
+        // Java has a console only if both standard input and standard output are terminals.
         let prompts = io::stdin().is_terminal() && io::stdout().is_terminal();
         Self { blocks, lines: Lines::default(), is_over: false, prompts, prompted: false }
     }
 
-    /// The next line; none at the end. Nothing is lost when this is dropped.
+    /// Returns the next line, or `None` at the end of the input. This method is cancel safe.
     async fn line(&mut self) -> Result<Option<Bytes>, Failure> {
         self.prompt();
         loop {
@@ -216,7 +217,7 @@ impl Input {
         if self.prompts && !self.prompted {
             self.prompted = true;
             let mut out = io::stdout().lock();
-            // A terminal that is gone ends the input as well.
+            // Ignore errors: if the terminal is gone, the input ends too.
             let _ = out.write_all(b">").and_then(|()| out.flush());
         }
     }

@@ -1,4 +1,4 @@
-//! The options of `kafka-consumer-perf-test.sh`, and what follows from them.
+//! The options of `kafka-consumer-perf-test.sh` and the settings derived from them.
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ pub(super) struct Declared {
     pub(super) consumer: Properties,
 }
 
-/// The options that say how long a measurement lasts, and how it is shown.
+/// The options that control the length of the test and its output.
 #[derive(Debug)]
 pub(super) struct Reporting {
     pub(super) record_count: u64,
@@ -71,7 +71,8 @@ pub(super) fn parser() -> Parser {
     parser
 }
 
-/// Declares the options for the client's properties, whose help names it within and at the start of a sentence.
+/// Declares the options for client properties. The help uses `client` within a sentence and
+/// `capitalized` at its start.
 pub(super) fn configuring(parser: &mut Parser, client: &str, capitalized: &str) {
     parser
         .value(
@@ -225,7 +226,7 @@ impl Reporting {
     }
 }
 
-/// The client's properties; `--fetch-size` sets `fetch_size_key`.
+/// Builds the client properties. `--fetch-size` sets the property named by `fetch_size_key`.
 pub(super) fn properties(
     options: &Options<'_>,
     fetch_size_key: &str,

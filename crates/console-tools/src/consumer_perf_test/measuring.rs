@@ -1,4 +1,4 @@
-//! Reading, and saying how fast.
+//! Consumes records and reports the throughput.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,10 +13,10 @@ use parking_lot::Mutex;
 use super::declared::{Declared, Topics};
 use super::report::Report;
 
-/// As Kafka's tool polls.
+/// The Apache tool's poll timeout.
 pub(super) const POLL: Duration = Duration::from_millis(100);
 
-/// Time that the group took to share out partitions.
+/// Time spent in rebalances.
 struct Joining {
     since: Instant,
     total: Duration,

@@ -1,9 +1,9 @@
-//! `ottla consumer-perf-test`: what `kafka-consumer-perf-test.sh` does.
+//! `ottla consumer-perf-test`: the equivalent of `kafka-consumer-perf-test.sh`.
 //!
 //! # Layout
-//! - `declared`: the options, and what follows from them
-//! - `measuring`: reading, and saying how fast
-//! - `report`: numbers into lines
+//! - `declared`: the options and the settings derived from them
+//! - `measuring`: the consume loop
+//! - `report`: formatting the results
 //! - [`share`]: the same tool for share groups
 
 mod declared;
@@ -25,10 +25,10 @@ use ottla_command_line::{connect, java_options, old_options};
 
 use crate::key_values;
 
-/// As Java's `close()`.
+/// The default timeout of Java's `close()`.
 const CLOSE: Duration = Duration::from_secs(30);
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     end(execute(&old_options::translate(arguments)))
 }

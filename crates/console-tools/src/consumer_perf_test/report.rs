@@ -1,4 +1,4 @@
-//! Numbers into the lines that Kafka's tool prints.
+//! Formats the results as the Apache tool does.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -7,7 +7,7 @@ use ottla_java::date_pattern::{Pattern, ZonedTime};
 
 pub(super) const MEGABYTE: f64 = 1024.0 * 1024.0;
 
-/// Records and bytes read since some moment.
+/// Records and bytes consumed since `started`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Progress {
     pub(super) started: Instant,
@@ -27,7 +27,7 @@ impl Progress {
     }
 }
 
-/// Totals, and the amount since the last line.
+/// Totals for the whole run and for the current reporting interval.
 #[derive(Debug)]
 pub(super) struct Report {
     format: Pattern,
@@ -58,12 +58,12 @@ impl Report {
         self.recent.count(record);
     }
 
-    /// Time since the last line of progress.
+    /// Returns the time since the last progress line.
     pub(super) fn period_age(&self) -> Duration {
         self.recent.started.elapsed()
     }
 
-    /// A line of progress, and a new period.
+    /// Returns a progress line and starts a new reporting interval.
     pub(super) fn period(&mut self, joining: Duration) -> String {
         let recent = std::mem::replace(&mut self.recent, Progress::new());
         let rates = rates(&recent, recent.started.elapsed(), joining);
@@ -81,7 +81,7 @@ impl Report {
         )
     }
 
-    /// The line at the end.
+    /// Returns the final summary line.
     pub(super) fn total(&self, joining: Duration) -> String {
         let rates = rates(&self.whole, self.whole.started.elapsed(), joining);
         format!(
@@ -100,7 +100,7 @@ impl Report {
     }
 }
 
-/// Rates, with and without the time that joining took.
+/// Rates including and excluding rebalance time.
 struct Rates {
     megabytes: f64,
     records: f64,
@@ -122,12 +122,12 @@ fn rates(progress: &Progress, elapsed: Duration, joining: Duration) -> Rates {
     }
 }
 
-/// The amount a second.
+/// Returns `amount` per second.
 pub(super) fn per(amount: f64, time: Duration) -> f64 {
     if time.is_zero() { 0.0 } else { amount / time.as_secs_f64() }
 }
 
-/// Text of a time, which is UTC.
+/// Formats a time in UTC.
 pub(super) fn shown(format: &Pattern, at: SystemTime) -> String {
     let since = at.duration_since(UNIX_EPOCH).unwrap_or_default();
     format.format(&ZonedTime::utc(i64::try_from(since.as_millis()).unwrap_or(i64::MAX)))

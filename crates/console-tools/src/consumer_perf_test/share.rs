@@ -1,4 +1,4 @@
-//! `ottla share-consumer-perf-test`: what `kafka-share-consumer-perf-test.sh` does.
+//! `ottla share-consumer-perf-test`: the equivalent of `kafka-share-consumer-perf-test.sh`.
 
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,7 +19,7 @@ use crate::key_values;
 const HEADER: &str = "start.time, end.time, data.consumed.in.MB, MB.sec, nMsg.sec, \
                       data.consumed.in.nMsg, fetch.time.ms";
 
-/// One run, which all its share consumers add to.
+/// The state of a run, shared by all of its consumers.
 struct Measurement<'a> {
     topic: &'a str,
     reporting: Reporting,
@@ -27,7 +27,7 @@ struct Measurement<'a> {
     record_count: AtomicU64,
 }
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     end(execute(arguments))
 }
@@ -94,7 +94,7 @@ fn parser() -> Parser {
 }
 
 impl Measurement<'_> {
-    /// Reads with a thread for each configuration, and prints the totals.
+    /// Runs one consumer thread per configuration, and prints the totals.
     fn run(&self, configs: &[ShareConsumerConfig], shows_consumers: bool) -> Result<(), Stop> {
         let read: Vec<(Progress, Instant)> = thread::scope(|scope| {
             let threads = (1..).zip(configs).map(|(number, config)| {
@@ -123,7 +123,8 @@ impl Measurement<'_> {
         output::line(self.line(&all, &all, ended))
     }
 
-    /// Reads until all consumers together have enough; gives what this one has read, and when it stopped.
+    /// Consumes until the combined record count reaches the target. Returns this consumer's totals
+    /// and its end time.
     async fn read(
         &self,
         number: usize,
@@ -162,7 +163,7 @@ impl Measurement<'_> {
         Ok((whole, ended))
     }
 
-    /// The columns of the header: amounts of `whole`, times and rates of `period`.
+    /// Formats a result line, with the totals of `whole` and the times and rates of `period`.
     fn line(&self, whole: &Progress, period: &Progress, ended: Instant) -> String {
         let time = |at: Instant| {
             shown(&self.reporting.date_format, self.started.1 + at.duration_since(self.started.0))

@@ -1,4 +1,4 @@
-//! The options of `kafka-producer-perf-test.sh`, and what follows from them.
+//! The options of `kafka-producer-perf-test.sh` and the settings derived from them.
 
 use std::time::Duration;
 
@@ -13,11 +13,11 @@ const ONE_OF: &str = "Note that you must provide exactly one of --record-size, -
 /// Source of the payloads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Payload {
-    /// Random letters, this many.
+    /// The given number of random letters.
     Random(usize),
-    /// Pieces of a file, cut at the delimiter.
+    /// The contents of a file, split at the delimiter.
     File { path: String, delimiter: String },
-    /// The number of the record.
+    /// The record's sequence number.
     Monotonic,
 }
 
@@ -26,9 +26,9 @@ pub(super) enum Payload {
 pub(super) enum Keys {
     /// No record has a key.
     Absent,
-    /// Numbers below this, one after the other.
+    /// Numbers below this bound, round-robin.
     InTurn(u64),
-    /// Numbers below this, drawn by chance.
+    /// Random numbers below this bound.
     Random(u64),
 }
 
@@ -42,7 +42,7 @@ pub(super) struct Declared {
     pub(super) keys: Keys,
     /// Seed of random payloads and keys.
     pub(super) seed: i64,
-    /// Records a second; no limit at zero and below.
+    /// The target rate in records per second. Zero or less means unlimited.
     pub(super) throughput: f64,
     pub(super) reporting_interval: Duration,
     /// Time after which a transaction is committed; `None` without transactions.
@@ -50,7 +50,7 @@ pub(super) struct Declared {
     pub(super) producer: Properties,
 }
 
-/// Duration of transactions without `--transaction-duration-ms`.
+/// The default of `--transaction-duration-ms`.
 const TRANSACTION_DURATION_MS: i64 = 3000;
 
 fn command() -> Command {
@@ -97,7 +97,7 @@ fn command() -> Command {
     transactions_and_payloads(configuration(command))
 }
 
-/// Properties of the producer.
+/// Declares the options for producer properties.
 fn configuration(command: Command) -> Command {
     let pairs = "PROP-NAME=PROP-VALUE";
     let example = "Example: --command-property linger.ms=10 batch.size=32768";
@@ -140,7 +140,7 @@ fn configuration(command: Command) -> Command {
         )
 }
 
-/// Transactions, reports, payloads.
+/// Declares the options for transactions, reporting and payloads.
 fn transactions_and_payloads(command: Command) -> Command {
     command
         .argument(
@@ -384,7 +384,8 @@ fn properties(parsed: &Arguments) -> Result<Properties, Stop> {
     Ok(properties)
 }
 
-/// Chooses a transactional id if any option asks for transactions; returns their duration.
+/// If any option enables transactions, sets a transactional ID and returns the transaction
+/// duration.
 fn transactions(parsed: &Arguments, producer: &mut Properties) -> Option<Duration> {
     const ID: &str = "transactional.id";
     let duration = parsed.number::<i64>("transaction-duration-ms");
@@ -456,7 +457,7 @@ mod tests {
 
     #[test]
     fn transactions_are_enabled_by_id_or_duration() {
-        // options, beginning of the id, duration
+        // Options, expected ID prefix, expected duration.
         let cases = [
             ("", None, None),
             ("--transactional-id a", Some("a"), Some(3000)),

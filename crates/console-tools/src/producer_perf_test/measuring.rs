@@ -1,4 +1,4 @@
-//! Writing, and saying how fast.
+//! Produces records and reports throughput and latency.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -17,9 +17,9 @@ use super::statistics::Statistics;
 use super::transactions::{Transactions, uncaught};
 use crate::under_way::UnderWay;
 
-/// As long as Java's `close()` waits.
+/// Like Java's `close()`, wait indefinitely.
 const FOREVER: Duration = Duration::from_hours(24 * 365);
-/// Being ahead of the wanted pace by less than this is no reason to sleep.
+/// The throttle sleeps only when the producer is at least this far ahead of schedule.
 const PAUSE_MIN: Duration = Duration::from_millis(2);
 
 /// A record that was sent.
@@ -29,7 +29,7 @@ struct Sent {
     is_steady: bool,
 }
 
-/// Results of all records, and of those after the warmup.
+/// Statistics for all records, and for the records after the warmup.
 struct Results {
     whole: Mutex<Statistics>,
     steady: OnceLock<Mutex<Statistics>>,
@@ -44,7 +44,7 @@ impl Results {
         let steady = self.steady.get().filter(|_| sent.is_steady);
         for statistics in std::iter::once(&self.whole).chain(steady) {
             if let Some(line) = statistics.lock().record(latency, sent.size) {
-                // Standard output was closed: the totals at the end report it.
+                // If standard output is closed, printing the final totals reports the error.
                 let _ = output::line(line);
             }
         }
@@ -108,12 +108,12 @@ pub(super) async fn measure(
     if let Some(steady) = results.steady.get() {
         output::line(steady.lock().total())?;
     }
-    // Failures of single records have been reported one by one.
+    // Failed records have already been reported individually.
     let _ = producer.close(FOREVER).await;
     Ok(())
 }
 
-/// Sleeps while more was sent than `--throughput` allows; without a limit only lets others work.
+/// Sleeps if more was sent than `--throughput` allows. Without a limit, only yields to other tasks.
 async fn keep_pace(declared: &Declared, sent: u64, started: Instant) {
     if declared.throughput <= 0.0 {
         tokio::task::coop::consume_budget().await;

@@ -1,11 +1,11 @@
-//! `ottla producer-perf-test`: what `kafka-producer-perf-test.sh` does.
+//! `ottla producer-perf-test`: the equivalent of `kafka-producer-perf-test.sh`.
 //!
 //! # Layout
-//! - `declared`: the options, and what follows from them
-//! - `measuring`: writing, and saying how fast
-//! - `payloads`: what is sent
-//! - `transactions`: ending transactions in time
-//! - `statistics`: latencies, and the lines that tell of them
+//! - `declared`: the options and the settings derived from them
+//! - `measuring`: the produce loop
+//! - `payloads`: generating keys and values
+//! - `transactions`: committing transactions periodically
+//! - `statistics`: collecting and formatting latencies
 
 mod declared;
 mod measuring;
@@ -23,7 +23,7 @@ use ottla_command_line::options::{Stop, end};
 use ottla_command_line::{connect, java_options, output};
 use payloads::Payloads;
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     end(execute(arguments))
 }

@@ -1,4 +1,5 @@
-//! Payloads: random letters, pieces of a file, or the number of the record; and keys.
+//! Generates keys and payloads. A payload is random letters, a part of a file, or the record's
+//! sequence number.
 
 use bytes::Bytes;
 use ottla_command_line::options::Stop;
@@ -6,7 +7,7 @@ use ottla_command_line::output;
 
 use super::declared::{Declared, Keys, Payload};
 
-/// Gives one payload after the other.
+/// A payload generator.
 pub(super) enum Payloads {
     Random { letters: Vec<u8>, dice: Dice },
     Pieces { pieces: Vec<Vec<u8>>, dice: Dice },
@@ -44,7 +45,8 @@ impl Payloads {
     pub(super) fn next(&mut self, number: u64) -> &[u8] {
         match self {
             Self::Random { letters, dice } => {
-                // A die of 26 sides costs more than a letter may: five bits, with six letters twice as likely.
+                // A uniform choice among 26 letters is too slow. Use five bits per letter, which
+                // makes six letters twice as likely.
                 for dozen in letters.chunks_mut(12) {
                     let mut bits = dice.roll();
                     for letter in dozen {
@@ -66,7 +68,7 @@ impl Payloads {
     }
 }
 
-/// Gives the key of each record.
+/// A key generator.
 pub(super) struct KeySource {
     keys: Keys,
     dice: Dice,
@@ -74,7 +76,7 @@ pub(super) struct KeySource {
 
 impl KeySource {
     pub(super) fn new(declared: &Declared) -> Self {
-        // Not the payloads' numbers, or each key would tell the letters beside it.
+        // Use a different seed from the payloads, so that keys and values are not correlated.
         Self { keys: declared.keys, dice: Dice::new(declared.seed.wrapping_add(1)) }
     }
 
@@ -88,12 +90,12 @@ impl KeySource {
     }
 }
 
-/// The same numbers in every run with the same seed (xorshift64*).
+/// A deterministic, seeded random number generator (xorshift64*).
 pub(super) struct Dice(u64);
 
 impl Dice {
     fn new(seed: i64) -> Self {
-        // Neighbouring seeds begin far apart, and none with zero, which would stay zero.
+        // Spread adjacent seeds apart, and avoid a zero state, which would stay zero.
         Self(seed.cast_unsigned().wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15).max(1))
     }
 

@@ -1,19 +1,19 @@
-//! Latencies, and the lines that tell of them.
+//! Collects and formats latency and throughput statistics.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Latencies that are kept for the percentiles; with more records only each nth is.
+/// The maximum number of latency samples for percentiles. Larger runs sample every nth record.
 const SAMPLES_MAX: u64 = 500_000;
 
 const MEGABYTE: f64 = 1024.0 * 1024.0;
 
-/// Results of the records of a test, or of its part after the warmup.
+/// Statistics for a whole test, or for the part after the warmup.
 #[derive(Debug)]
 pub(super) struct Statistics {
     started: Instant,
-    /// Every how many records a latency is kept.
+    /// The sampling interval, in records.
     sampling: u64,
     samples: Vec<u64>,
     count: u64,
@@ -27,7 +27,7 @@ pub(super) struct Statistics {
     pub(super) is_silent: bool,
 }
 
-/// Since the last line of progress.
+/// Statistics since the last progress line.
 #[derive(Debug)]
 struct Window {
     started: Instant,
@@ -62,7 +62,7 @@ impl Statistics {
         }
     }
 
-    /// Counts a record that was written; gives a line of progress when one is due.
+    /// Records a successful send, and returns a progress line if one is due.
     pub(super) fn record(&mut self, latency: Duration, bytes: usize) -> Option<String> {
         let latency = u64::try_from(latency.as_millis()).unwrap_or(u64::MAX);
         if self.count.is_multiple_of(self.sampling) {
@@ -93,7 +93,7 @@ impl Statistics {
         Some(line).filter(|_| !self.is_silent)
     }
 
-    /// The line at the end.
+    /// Returns the final summary line.
     pub(super) fn total(&mut self) -> String {
         self.total_after(self.started.elapsed())
     }

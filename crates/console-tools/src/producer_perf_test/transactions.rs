@@ -1,4 +1,4 @@
-//! Transactions that end after `--transaction-duration-ms`.
+//! Commits a transaction every `--transaction-duration-ms`.
 
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ impl<'a> Transactions<'a> {
         Ok(())
     }
 
-    /// Commits the transaction if the record was sent after its duration.
+    /// Commits the transaction if its duration had elapsed when the record was sent.
     pub(super) async fn after_record(&mut self, sent_at: Instant) -> Result<(), Stop> {
         let age = self.began_at.map(|began_at| sent_at.saturating_duration_since(began_at));
         if age.is_some() && age >= self.duration { self.commit().await } else { Ok(()) }
@@ -50,7 +50,7 @@ impl<'a> Transactions<'a> {
     }
 }
 
-/// An exception that ends Apache's tool.
+/// Reports an error that is an uncaught exception in the Apache tool.
 pub(super) fn uncaught(error: Error) -> Stop {
     Stop::refused(Failure::from(error).exception)
 }

@@ -10,18 +10,18 @@ use ottla_command_line::options::{Parser, Stop};
 use ottla_serializers::RegistryClientConfig;
 
 const ABOUT: &str = "Usage: ottla tail TOPIC [OPTIONS]\n\n\
-                     Prints the records of a topic as they come: time, partition, offset, key, value.\n\n\
-                     A condition:  --where \"value.total > 200 and value.country = 'AT'\"\n\
-                     A time:       --from 2026-03-01T14:00\n\
-                     The registry: --registry, or schema.registry.url in --command-config.\n              \
-                     For a broker at localhost:9092 it is http://localhost:8081.\n";
+     Prints the records of a topic as they arrive: time, partition, offset, key, value.\n\n\
+     Filter:       --where \"value.total > 200 and value.country = 'AT'\"\n\
+     Start time:   --from 2026-03-01T14:00\n\
+     Registry:     --registry, or schema.registry.url in --command-config.\n              Defaults \
+     to http://localhost:8081 for a broker at localhost:9092.\n";
 const REGISTRY_URL: &str = "schema.registry.url";
-/// Broker and registry of a node that runs without a configuration.
+/// The broker and registry addresses of a node that runs without a configuration file.
 const LOCAL: (&str, &str) = ("localhost:9092", "http://localhost:8081");
-/// Beginnings of the keys in `--command-config` that are for the registry.
+/// Prefixes of the `--command-config` settings that apply to the schema registry.
 const OF_REGISTRY: [&str; 3] = ["schema.registry.", "basic.auth.", "bearer.auth."];
 
-/// A command line that was read.
+/// Parsed command line.
 pub(super) struct Declared {
     pub(super) topic: String,
     pub(super) servers: Option<String>,
@@ -45,7 +45,7 @@ impl Declared {
         let text = |name: &str| options.text(name).map(|text| text.map(str::to_owned));
         let topic = match (options.texts("topic"), &options.others[..]) {
             ([topic], []) | ([], [topic]) => topic.clone(),
-            _ => return Err(Stop::misused("name one topic: ottla tail TOPIC")),
+            _ => return Err(Stop::misused("specify exactly one topic: ottla tail TOPIC")),
         };
         let servers = text("bootstrap-server")?;
         let all = connect::command_config(options.text("command-config")?)?;
@@ -77,17 +77,19 @@ impl Declared {
             format: Format::parse(options.text("format")?.unwrap_or_default())
                 .map_err(Stop::misused)?,
         };
-        // Mistakes are told before any broker is asked.
+        // Report invalid options before contacting a broker.
         declared.search(0)?;
         Ok(declared)
     }
 
-    /// The start and the selector, which depend on the time.
+    /// Returns the start position and the record selector, both of which depend on the current
+    /// time.
     pub(super) fn search(&self, now_ms: i64) -> Result<(Start, Selector), Stop> {
         let start = Start::parse(&self.from, now_ms)
             .map_err(|reason| Stop::misused(format!("--from {}", visible(&reason))))?;
         let filter = Filter::parse(&self.filter, now_ms).map_err(|reason| {
-            let hint = "a condition reads like value.total > 200 and value.country = 'AT'; words go in double quotes";
+            let hint = "a condition looks like value.total > 200 and value.country = 'AT'; put search \
+                 terms in double quotes";
             Stop::refused(format!("error: {}\n  hint: {hint}", visible(&reason)))
         })?;
         Ok((
@@ -110,15 +112,16 @@ fn parser() -> Parser {
         (
             "command-config",
             "file",
-            "Settings of the client, and address and login of the schema registry.",
+            "Client settings, and the URL and credentials of the schema registry.",
         ),
         ("registry", "url", "Address of the schema registry."),
-        ("topic", "name", "The topic, in place of the first argument."),
-        ("where", "filter", "Words to find in key, value or headers, or a condition."),
+        ("topic", "name", "The topic, as an alternative to the first argument."),
+        ("where", "filter", "A condition, or words to search for in the key, value and headers."),
         (
             "from",
             "start",
-            "oldest, an age (10m), a time in UTC or an offset. Without it only new records come.",
+            "oldest, an age (10m), a time in UTC or an offset. By default, only new records \
+             are printed.",
         ),
         (
             "key",
@@ -126,7 +129,7 @@ fn parser() -> Parser {
             "Only records with this key, from the partition that Java's producer chooses for it.",
         ),
         ("partition", "number", "Only this partition."),
-        ("count", "number", "End after so many records."),
+        ("count", "number", "Exit after this many records."),
         ("format", "name", "Show values as auto, text, json or hex."),
     ] {
         parser.value(name, description).described_as(value);

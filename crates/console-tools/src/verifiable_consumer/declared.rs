@@ -1,4 +1,4 @@
-//! The options of `kafka-verifiable-consumer.sh`, and what follows from them.
+//! The options of `kafka-verifiable-consumer.sh` and the settings derived from them.
 
 use std::time::Duration;
 
@@ -13,13 +13,13 @@ const RANGE: &str = "org.apache.kafka.clients.consumer.RangeAssignor";
 #[derive(Debug)]
 pub(super) struct Declared {
     pub(super) topic: String,
-    /// Without end if there is none.
+    /// The maximum number of messages, or `None` for no limit.
     pub(super) message_count: Option<u64>,
-    /// Reports each record.
+    /// Whether to report each record.
     pub(super) is_verbose: bool,
-    /// The consumer commits by itself.
+    /// Whether auto-commit is enabled.
     pub(super) commits_itself: bool,
-    /// Limit for closing the consumer.
+    /// The timeout for closing the consumer.
     pub(super) close_timeout: Duration,
     pub(super) consumer: Properties,
 }
@@ -80,7 +80,7 @@ fn command() -> Command {
     behaviour_and_servers(command)
 }
 
-/// Behaviour and source of the consumer.
+/// Declares the options for the consumer's behavior and connection.
 fn behaviour_and_servers(command: Command) -> Command {
     let command = command
         .argument(Argument::new(&["--verbose"], "Enable to log individual consumed records").flag())
@@ -125,7 +125,7 @@ fn behaviour_and_servers(command: Command) -> Command {
     connecting(command)
 }
 
-/// Adds what reaches the brokers.
+/// Declares the connection options.
 pub(super) fn connecting(command: Command) -> Command {
     let servers = "The server(s) to connect to. Comma-separated list of Kafka brokers in the form \
                    HOST1:PORT1,HOST2:PORT2,...";
@@ -152,7 +152,7 @@ impl Declared {
     }
 }
 
-/// Properties that the options add to those of the file.
+/// Adds the properties derived from the options to the properties from the file.
 fn properties(parsed: &Arguments, mut properties: Properties) -> Properties {
     let commits_itself = parsed.has("enable-autocommit").to_string();
     let is_classic = parsed

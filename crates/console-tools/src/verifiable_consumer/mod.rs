@@ -1,10 +1,10 @@
-//! `ottla verifiable-consumer`: what `kafka-verifiable-consumer.sh` does.
+//! `ottla verifiable-consumer`: the equivalent of `kafka-verifiable-consumer.sh`.
 //!
-//! Reads a topic as a member of a group, and reports rebalances, records and commits.
+//! Consumes a topic as a member of a group, and reports rebalances, records and commits.
 //!
 //! # Layout
-//! - `declared`: the options, and the properties that follow from them
-//! - `reading`: records out of the cluster, and all that happens on the way
+//! - `declared`: the options and the properties derived from them
+//! - `reading`: the consume loop and its events
 //! - [`share`]: the same tool for share groups
 
 mod declared;
@@ -23,7 +23,7 @@ use reading::read_records;
 use crate::interrupt::exit_with;
 use crate::key_values;
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     end(execute(arguments))
 }

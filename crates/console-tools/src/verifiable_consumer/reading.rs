@@ -1,4 +1,4 @@
-//! Records out of the cluster, and all that happens on the way.
+//! Consumes records and reports each event.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,14 +15,14 @@ use super::declared::Declared;
 use crate::interrupt::Interrupt;
 use crate::verifiable_events::{event, fields, partitions, text};
 
-/// A poll ends after this long, only to begin another.
+/// The poll timeout. The tool simply polls again when it expires.
 const POLL: Duration = Duration::from_secs(60);
 
 struct Teller;
 
 impl RebalanceListener for Teller {
     fn assigned(&mut self, keys: &[TopicPartition]) -> Vec<(TopicPartition, i64)> {
-        // Who closed the output does not want to know.
+        // If the output is closed, nobody is reading the events.
         let _ = event("partitions_assigned", &format!(",\"partitions\":{}", partitions(keys)));
         Vec::new()
     }
@@ -33,7 +33,7 @@ impl RebalanceListener for Teller {
     }
 }
 
-/// Reads what is declared; gives the exit code.
+/// Consumes the requested records and returns the exit code.
 pub(super) async fn read_records(config: ConsumerConfig, declared: Declared) -> Result<u8, Stop> {
     let told = |error: Error| Stop::refused(Failure::from(error).exception);
     let mut interrupt = Interrupt::new()?;
@@ -72,7 +72,8 @@ pub(super) async fn read_records(config: ConsumerConfig, declared: Declared) -> 
     shut_down(code, interrupt.or_at_once(consumer.close(declared.close_timeout))).await
 }
 
-/// Closes a consumer and reports it as Apache's tools do; `code` is 0 unless a signal ends the tool.
+/// Closes a consumer and reports the shutdown as the Apache tools do. `code` is 0 unless a signal
+/// stopped the tool.
 pub(super) async fn shut_down(
     code: u8,
     closing: impl Future<Output = Option<Result<(), Error>>>,

@@ -1,10 +1,10 @@
-//! `ottla verifiable-share-consumer`: what `kafka-verifiable-share-consumer.sh` does.
+//! `ottla verifiable-share-consumer`: the equivalent of `kafka-verifiable-share-consumer.sh`.
 //!
-//! Reads a topic as a member of a share group, and reports records and acknowledgements.
+//! Consumes a topic as a member of a share group, and reports records and acknowledgments.
 //!
 //! # Layout
-//! - `declared`: the options, and the properties that follow from them
-//! - `reading`: records out of the cluster, and the decisions on them
+//! - `declared`: the options and the properties derived from them
+//! - `reading`: consuming and acknowledging records
 
 mod declared;
 mod reading;
@@ -18,7 +18,7 @@ use ottla_command_line::{connect, java_options};
 use crate::interrupt::exit_with;
 use crate::key_values;
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     end(execute(arguments))
 }

@@ -1,4 +1,4 @@
-//! The options of `kafka-verifiable-producer.sh`, and what follows from them.
+//! The options of `kafka-verifiable-producer.sh` and the settings derived from them.
 
 use std::time::Duration;
 
@@ -15,11 +15,11 @@ const PAUSE_MIN: Duration = Duration::from_millis(2);
 #[derive(Debug)]
 pub(super) struct Declared {
     pub(super) topic: String,
-    /// Without end if there is none.
+    /// The maximum number of messages, or `None` for no limit.
     pub(super) message_count: Option<u64>,
-    /// Messages a second; no limit below zero.
+    /// The target rate in messages per second. A negative value means unlimited.
     pub(super) throughput: i64,
-    /// The time of the first message, in milliseconds.
+    /// The timestamp of the first message, in milliseconds.
     created_at: Option<i64>,
     prefix: Option<i32>,
     repeating_keys: Option<u64>,
@@ -75,7 +75,7 @@ fn command() -> Command {
     records_and_servers(command)
 }
 
-/// Shape and destination of the records.
+/// Declares the options for the record contents and the connection.
 fn records_and_servers(command: Command) -> Command {
     let command = command
         .argument(
@@ -115,7 +115,7 @@ impl Declared {
     pub(super) fn read(arguments: &[String]) -> Result<Self, Stop> {
         let (parsed, mut producer) =
             verifiable_options::read(&command(), arguments, "producer.config")?;
-        // The file goes before the options, as in Kafka.
+        // As in Kafka, the file takes precedence over the options.
         for (key, value) in [
             // No retries: every failed send must be reported.
             ("retries", "0"),
@@ -138,7 +138,7 @@ impl Declared {
         })
     }
 
-    /// The record with this number, this long after the start.
+    /// Builds the record with this sequence number. `elapsed` is the time since the start.
     pub(super) fn record(&self, number: u64, elapsed: Duration) -> ProducerRecord {
         let value = match self.prefix {
             Some(prefix) => format!("{prefix}.{number}"),
@@ -152,11 +152,11 @@ impl Declared {
         }
     }
 
-    /// Pause after which no more than `--throughput` have been sent.
+    /// Returns how long to sleep to stay within `--throughput`.
     pub(super) fn ahead(&self, sent: u64, elapsed: Duration) -> Option<Duration> {
         let pace = u64::try_from(self.throughput).ok()?;
         if pace == 0 {
-            // None at all are wanted.
+            // A throughput of zero means that nothing more should be sent.
             return Some(Duration::from_hours(1));
         }
         let due = Duration::from_millis(sent.saturating_mul(1000) / pace);

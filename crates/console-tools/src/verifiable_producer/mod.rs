@@ -1,10 +1,10 @@
-//! `ottla verifiable-producer`: what `kafka-verifiable-producer.sh` does.
+//! `ottla verifiable-producer`: the equivalent of `kafka-verifiable-producer.sh`.
 //!
-//! Sends increasing numbers, and reports for each whether it was acknowledged.
+//! Sends increasing numbers, and reports whether each was acknowledged.
 //!
 //! # Layout
-//! - `declared`: the options, and the properties that follow from them
-//! - `sending`: numbers into the cluster, and what became of each
+//! - `declared`: the options and the properties derived from them
+//! - `sending`: the produce loop and its events
 
 mod declared;
 mod sending;
@@ -18,7 +18,7 @@ use ottla_command_line::options::{Stop, end};
 use ottla_command_line::{connect, java_options, output};
 use sending::send_numbers;
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     end(execute(arguments))
 }

@@ -1,4 +1,4 @@
-//! Numbers into the cluster, and what became of each.
+//! Produces the numbers and reports the result of each send.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,10 +18,10 @@ use crate::interrupt::Interrupt;
 use crate::under_way::UnderWay;
 use crate::verifiable_events::{event, text};
 
-/// As long as Java's `close()` waits.
+/// Like Java's `close()`, wait indefinitely.
 const FOREVER: Duration = Duration::from_hours(24 * 365);
 
-/// Sends what is declared; gives the exit code.
+/// Sends the requested records and returns the exit code.
 pub(super) async fn send_numbers(config: ProducerConfig, declared: Declared) -> Result<u8, Stop> {
     let producer = Producer::new(config).map_err(|error| {
         Stop::refused(format!("org.apache.kafka.common.KafkaException: {error}"))
@@ -59,7 +59,7 @@ pub(super) async fn send_numbers(config: ProducerConfig, declared: Declared) -> 
         }
     }
     let farewell = async {
-        // Failures of single records are reported one by one.
+        // Failed records are reported individually.
         let _ = producer.close(FOREVER).await;
         under_way.finish().await;
     };

@@ -1,4 +1,4 @@
-//! The options of `kafka-acls.sh`, and which go together.
+//! The options of `kafka-acls.sh` and their valid combinations.
 
 use ottla_client::admin::AclOperation;
 use ottla_cluster_view::permissions::title;
@@ -6,7 +6,7 @@ use ottla_command_line::options::{Options, Parser, Stop};
 
 const ABOUT: &str = "This tool helps to manage acls on kafka.";
 
-/// All options.
+/// Declares all options.
 pub(super) fn parser() -> Parser {
     let mut parser = Parser::new();
     connection(&mut parser);
@@ -164,7 +164,7 @@ fn shortcuts(parser: &mut Parser) {
     );
 }
 
-/// Refuses options that do not go together.
+/// Rejects invalid combinations of options.
 pub(super) fn check(options: &Options<'_>) -> Result<(), Stop> {
     options.help_or_version(ABOUT)?;
     let has = |name| options.has(name);

@@ -1,12 +1,13 @@
-//! `ottla acls`: permissions, as `kafka-acls.sh` adds, removes and lists them.
+//! `ottla acls`: adds, removes and lists ACLs, like `kafka-acls.sh`.
 //!
-//! A wrong command line is refused with the help, a failure of the work is printed on standard output, as in Apache's tool.
+//! As in the Apache tool, a usage error is printed with the help, and a runtime error goes to
+//! standard output.
 //!
 //! # Layout
 //! - `verb`: adding, removing and listing
-//! - `declared`: the options, and which go together
-//! - `named`: resources and entries that a command line names
-//! - `shown`: resources and entries as the tool prints them
+//! - `declared`: the options and their valid combinations
+//! - `named`: the resources and ACLs specified on the command line
+//! - `shown`: formatting of resources and ACLs
 
 mod declared;
 mod named;

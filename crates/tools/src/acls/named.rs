@@ -1,4 +1,4 @@
-//! Resources and entries that a command line names.
+//! The resources and ACLs specified on the command line.
 
 use ottla_client::admin::{
     Acl, AclOperation, AclPermission, PatternFilter, PatternType, Principal, ResourceType,
@@ -8,15 +8,15 @@ use ottla_command_line::options::{Options, Stop};
 
 use super::shown::{Resource, pattern_name};
 
-/// The only resource of type cluster.
+/// The name of the only cluster resource.
 const CLUSTER: &str = "kafka-cluster";
 
-/// Reason why a command line names nothing that can be done.
+/// An error in the resources or ACLs on the command line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Mistake {
-    /// Told with the help.
+    /// Reported together with the help.
     Usage(String),
-    /// Told as a failure of the work.
+    /// Reported as a runtime error.
     Work(String),
 }
 
@@ -26,7 +26,7 @@ impl From<Stop> for Mistake {
     }
 }
 
-/// Permission of a principal, without the resource.
+/// An access control entry without its resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Grant {
     principal: String,
@@ -35,10 +35,10 @@ struct Grant {
     permission: AclPermission,
 }
 
-/// A resource with the entries that are named for it.
+/// A resource and the ACLs specified for it.
 type Named = (Resource, Vec<Acl>);
 
-/// Entries to add, by resource.
+/// Returns the ACLs to add, grouped by resource.
 pub(super) fn to_add(options: &Options<'_>) -> Result<Vec<Named>, Mistake> {
     let pattern = pattern(options)?;
     if !matches!(pattern, PatternFilter::Exactly(_)) {
@@ -57,7 +57,7 @@ pub(super) fn to_add(options: &Options<'_>) -> Result<Vec<Named>, Mistake> {
     Ok(named)
 }
 
-/// Entries to remove, by resource; none stands for all of the resource.
+/// Returns the ACLs to remove, grouped by resource. An empty list means all ACLs of the resource.
 pub(super) fn to_remove(options: &Options<'_>) -> Result<Vec<Named>, Mistake> {
     use AclOperation::{Create, Describe, IdempotentWrite, Read, Write};
     let (produces, consumes) = (options.has("producer"), options.has("consumer"));
@@ -97,11 +97,11 @@ pub(super) fn to_remove(options: &Options<'_>) -> Result<Vec<Named>, Mistake> {
     Ok(named)
 }
 
-/// Adds entries for a resource to those that it has.
+/// Adds ACLs to a resource's list, skipping duplicates.
 fn add(named: &mut Vec<Named>, resource: Resource, grants: &[Grant]) {
     let pattern = match resource.pattern {
         PatternFilter::Exactly(pattern) => pattern,
-        // Only filters have these, and filters show no pattern type of entries.
+        // These occur only in filters, where the pattern type of an entry is never shown.
         PatternFilter::Any | PatternFilter::Match => PatternType::Literal,
     };
     let acl = |grant: &Grant| Acl {
@@ -126,7 +126,7 @@ fn add(named: &mut Vec<Named>, resource: Resource, grants: &[Grant]) {
     }
 }
 
-/// Refuses operations that there are not on such a resource.
+/// Rejects operations that the resource type does not support.
 fn check_operations(resource: &Resource, grants: &[Grant], is_wrong: bool) -> Result<(), Mistake> {
     let mut known = resource.kind.operations().to_vec();
     known.push(AclOperation::All);
@@ -139,7 +139,7 @@ fn check_operations(resource: &Resource, grants: &[Grant], is_wrong: bool) -> Re
     Err(Mistake::Usage(format!("ResourceType {kind} only supports operations [{names}]")))
 }
 
-/// The operations of the command line; `None` for an unknown one.
+/// Returns the `--operation` values, with `None` for each unknown operation.
 fn operations(options: &Options<'_>) -> Vec<Option<AclOperation>> {
     let named = options.texts("operation").iter().map(|name| {
         let mut known = AclOperation::ALL.iter().copied();
@@ -173,12 +173,12 @@ fn grants(options: &Options<'_>, operations: &[AclOperation]) -> Result<Vec<Gran
     Ok(grants)
 }
 
-/// Principals that are to be allowed or denied something.
+/// Returns the principals of `--allow-principal` and `--deny-principal`.
 fn principals(options: &Options<'_>) -> Result<Vec<Principal>, Mistake> {
     Ok([parsed(options, "allow-principal")?, parsed(options, "deny-principal")?].concat())
 }
 
-/// The principals of an option.
+/// Parses the values of an option as principals.
 pub(super) fn parsed(options: &Options<'_>, name: &str) -> Result<Vec<Principal>, Mistake> {
     let texts = options.texts(name).iter();
     let parsed = texts.map(|text| text.trim().parse::<Principal>());
@@ -197,7 +197,7 @@ fn some_resources(options: &Options<'_>) -> Result<Vec<Resource>, Mistake> {
     Ok(resources)
 }
 
-/// All resources that the command line names.
+/// Returns all resources specified on the command line.
 pub(super) fn resources(options: &Options<'_>) -> Result<Vec<Resource>, Mistake> {
     let pattern = pattern(options)?;
     let mut resources: Vec<Resource> = Vec::new();
@@ -256,7 +256,7 @@ mod tests {
         Ok(named.iter().map(|(resource, acls)| (resource.name.clone(), entries(acls))).collect())
     }
 
-    /// The operations that each resource gets, in the order of their names.
+    /// Returns the operations granted on each resource, sorted by name.
     fn operations_of(line: &str) -> Vec<(String, Vec<String>)> {
         let operation = |entry: &str| {
             let (_, rest) = entry.split_once("operation=").expect("an entry");

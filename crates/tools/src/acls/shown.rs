@@ -1,10 +1,10 @@
-//! Resources and entries as Apache's tool prints them.
+//! Formats resources and ACLs as the Apache tool does.
 
 use std::fmt;
 
 use ottla_client::admin::{Acl, AclFilter, PatternFilter, PatternType, ResourceType};
 
-/// A resource, or a filter for some.
+/// A resource pattern or a resource pattern filter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Resource {
     pub(super) kind: ResourceType,
@@ -13,13 +13,13 @@ pub(super) struct Resource {
 }
 
 impl Resource {
-    /// The resource of an entry.
+    /// Returns the resource of an ACL.
     pub(super) fn of(acl: &Acl) -> Self {
         let pattern = PatternFilter::Exactly(acl.pattern);
         Self { kind: acl.resource, name: acl.name.to_string(), pattern }
     }
 
-    /// The filter for all entries of the resource.
+    /// Returns a filter that matches all ACLs of the resource.
     pub(super) fn filter(&self) -> AclFilter {
         AclFilter {
             resource: Some(self.kind),
@@ -41,7 +41,7 @@ impl fmt::Display for Resource {
     }
 }
 
-/// The name of a pattern type.
+/// Returns the name of a pattern type.
 pub(super) fn pattern_name(pattern: PatternFilter) -> &'static str {
     match pattern {
         PatternFilter::Any => "ANY",
@@ -51,7 +51,7 @@ pub(super) fn pattern_name(pattern: PatternFilter) -> &'static str {
     }
 }
 
-/// An entry without its resource.
+/// Formats an ACL without its resource.
 pub(super) fn entry(acl: &Acl) -> String {
     let Acl { principal, host, operation, permission, .. } = acl;
     format!(
@@ -59,14 +59,14 @@ pub(super) fn entry(acl: &Acl) -> String {
     )
 }
 
-/// Entries without their resource, one a line, in the order of their texts.
+/// Formats ACLs without their resource, one per line, sorted alphabetically.
 pub(super) fn entries<'a>(acls: impl IntoIterator<Item = &'a Acl>) -> String {
     let mut lines: Vec<String> = acls.into_iter().map(|acl| format!("\t{}", entry(acl))).collect();
     lines.sort();
     lines.join("\n")
 }
 
-/// Groups entries by resource, in the order in which resources come first.
+/// Groups ACLs by resource, in order of each resource's first appearance.
 pub(super) fn by_resource(acls: Vec<Acl>) -> Vec<(Resource, Vec<Acl>)> {
     let mut grouped: Vec<(Resource, Vec<Acl>)> = Vec::new();
     for acl in acls {

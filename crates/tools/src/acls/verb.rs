@@ -1,4 +1,4 @@
-//! The verb: adding, removing and listing.
+//! The subcommand's entry point and its actions: add, remove and list.
 
 use std::io;
 use std::process::ExitCode;
@@ -14,16 +14,16 @@ use super::declared;
 use super::named::{self, Mistake};
 use super::shown::{Resource, by_resource, entries, entry};
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     end(acls(&old_options::translate(arguments)))
 }
 
-/// Reason why an action ended early.
+/// The reason an action stopped early.
 enum Trouble {
-    /// The work failed, in Java's words.
+    /// A runtime error, with Java's message.
     Failed(String),
-    /// A wrong command line, or a closed standard output.
+    /// A usage error, or standard output was closed.
     Stopped(Stop),
 }
 
@@ -151,7 +151,7 @@ fn is_confirmed(question: &str) -> Result<bool, Stop> {
     Ok(io::stdin().read_line(&mut answer).is_ok() && answer.trim_end().eq_ignore_ascii_case("y"))
 }
 
-/// Entries of these resources, or all.
+/// Returns the ACLs of `resources`, or all ACLs if the list is empty.
 async fn find(admin: &Admin, resources: &[Resource]) -> Result<Vec<Acl>, Error> {
     if resources.is_empty() {
         return admin.describe_acls(&AclFilter::ANY).await;

@@ -1,4 +1,5 @@
-//! `ottla broker-api-versions`: which requests each broker takes, as `kafka-broker-api-versions.sh` prints it.
+//! `ottla broker-api-versions`: prints the API versions that each broker supports, like
+//! `kafka-broker-api-versions.sh`.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -13,10 +14,10 @@ use ottla_command_line::output;
 use ottla_wire::ApiKey;
 use ottla_wire::api::ListenerScope;
 
-/// The last API that the tool of Kafka 4.4.0 knows: where a broker lacks a later one, that is no news.
+/// The highest API key known to the Kafka 4.4.0 tool. Higher keys are not listed as unsupported.
 const LAST_EXPECTED_API: i16 = 94;
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     end(broker_api_versions(arguments))
 }
@@ -33,7 +34,7 @@ fn broker_api_versions(arguments: &[String]) -> Result<(), Stop> {
     options.help_or_version("This tool helps to retrieve broker version information.")?;
     options.require(&["bootstrap-server"])?;
     let mut properties = connect::command_config(options.text("command-config")?)?;
-    // The tool does not wait for brokers as long as other clients do.
+    // This tool has shorter default timeouts than other clients.
     for timeout in ["request.timeout.ms", "default.api.timeout.ms"] {
         properties.entry(timeout.to_owned()).or_insert_with(|| "5000".to_owned());
     }
@@ -58,7 +59,7 @@ async fn print(admin: &Admin, servers: &str) -> Result<(), Stop> {
     print_versions(brokers)
 }
 
-/// Prints the table of each broker, or why there is none.
+/// Prints each broker's API versions, or the error for that broker.
 pub(super) fn print_versions(
     brokers: Vec<(Node, Result<BrokerApiVersions, Error>)>,
 ) -> Result<(), Stop> {
@@ -75,7 +76,7 @@ pub(super) fn print_versions(
     Ok(())
 }
 
-/// The APIs of a broker by key, those included that it lacks.
+/// Formats a broker's APIs sorted by key, including unsupported APIs.
 fn table(versions: &[ApiVersionRange]) -> String {
     let mut rows: BTreeMap<i16, String> = BTreeMap::new();
     for api in ApiKey::ALL.iter().copied() {

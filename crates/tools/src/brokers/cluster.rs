@@ -1,6 +1,7 @@
-//! `ottla cluster`: the cluster's id and brokers, as `kafka-cluster.sh` shows them, and forgetting a broker.
+//! `ottla cluster`: shows the cluster ID and the brokers, and unregisters nodes, like
+//! `kafka-cluster.sh`.
 //!
-//! `drain`, which empties a broker, is Ottla's own.
+//! `drain`, which moves all replicas off a broker, is an Ottla extension.
 
 mod drain;
 
@@ -16,7 +17,7 @@ use ottla_command_line::output;
 
 use super::broker_api_versions;
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     end(cluster(arguments))
 }
@@ -170,7 +171,7 @@ async fn unregister_controller(admin: &Admin, id: i32) -> Result<(), Failure> {
     }
 }
 
-/// Logs a refused request as Kafka's admin client does.
+/// Logs a rejected request as Kafka's admin client does.
 fn log_refusal(request: &str, error: &Error) {
     if let Error::Api(refusal) = error
         && error.kind() != ErrorKind::Authentication

@@ -1,4 +1,4 @@
-//! `ottla features`: feature levels of a cluster, as `kafka-features.sh` shows and moves them.
+//! `ottla features`: shows and changes a cluster's feature levels, like `kafka-features.sh`.
 
 pub mod levels;
 
@@ -14,7 +14,7 @@ use ottla_metadata::version::{METADATA_VERSION, SHARE_VERSION, STREAMS_VERSION};
 
 use levels::{levels_of_release, print_dependencies, print_mapping};
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     end(features(arguments))
 }
@@ -150,7 +150,7 @@ fn connection() -> Command {
         ))
 }
 
-/// A level as the tool shows it: `metadata.version` by its name.
+/// Formats a feature level. Levels of `metadata.version` are shown by name.
 fn shown(feature: &str, level: i16) -> String {
     if feature != METADATA_VERSION {
         return level.to_string();
@@ -179,7 +179,7 @@ async fn describe(admin: &Admin, arguments: &Arguments) -> Result<(), Stop> {
     Ok(())
 }
 
-/// The levels that the command line asks for, by name.
+/// Returns the levels requested on the command line, sorted by feature name.
 fn wanted(operation: &str, arguments: &Arguments) -> Result<Vec<(String, i16)>, Stop> {
     let (metadata, given) = (arguments.text("metadata"), arguments.texts("feature"));
     let mut levels: Vec<(String, i16)> = Vec::new();
@@ -224,11 +224,12 @@ fn name_and_level(setting: &str) -> Result<(&str, i16), Stop> {
     Ok((name, level.parse().map_err(wrong)?))
 }
 
-/// Features that some clusters support without serving them, each with an API that is there where they are served:
-/// ShareGroupHeartbeat and StreamsGroupHeartbeat.
+/// Features that some clusters advertise but do not implement, each with the API key that indicates
+/// an implementation: ShareGroupHeartbeat and StreamsGroupHeartbeat.
 const OPTIONAL_FEATURES: [(&str, i16); 2] = [(SHARE_VERSION, 76), (STREAMS_VERSION, 88)];
 
-/// True if a release moves a feature. One that is not served is moved only where it was switched on by its name.
+/// Returns true if `--release-version` changes a feature. An unimplemented feature is changed only
+/// if it was enabled explicitly.
 fn is_moved(operation: &str, is_served: bool, (current, target): (i16, i16)) -> bool {
     is_served
         || match operation {
@@ -237,7 +238,7 @@ fn is_moved(operation: &str, is_served: bool, (current, target): (i16, i16)) -> 
         }
 }
 
-/// Leaves out what the release does not move.
+/// Removes the features that `--release-version` must not change.
 async fn retain_moved(
     admin: &Admin,
     operation: &str,
@@ -262,7 +263,8 @@ async fn retain_moved(
             levels.push((feature, target));
         } else if current != target {
             output::line(format!(
-                "{feature} stays at {current}: not all brokers serve it. --feature {feature}={target} sets it."
+                "{feature} stays at {current}: not all brokers support it. Use --feature \
+                 {feature}={target} to set it anyway."
             ))?;
         }
     }

@@ -1,4 +1,5 @@
-//! `ottla metadata-quorum`: state of the controllers' quorum, as `kafka-metadata-quorum.sh` prints it.
+//! `ottla metadata-quorum`: describes and changes the controller quorum, like
+//! `kafka-metadata-quorum.sh`.
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -17,7 +18,7 @@ use ottla_wire::{ErrorCode, Uuid};
 
 use crate::table::table;
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     end(metadata_quorum(arguments))
 }
@@ -34,7 +35,8 @@ fn metadata_quorum(arguments: &[String]) -> Result<(), Stop> {
     connect::block_on(async {
         let mut of_client = properties.clone();
         if arguments.subcommand == Some("add-controller") {
-            // The file is the controller's own. Of its settings, clients have those of connections in common.
+            // The file is the controller's own configuration, so only its connection settings apply
+            // to the client.
             of_client.retain(|key, _| is_shared_with_clients(key));
         }
         let (brokers, controllers) = ("bootstrap-server", "bootstrap-controller");
@@ -48,7 +50,7 @@ fn metadata_quorum(arguments: &[String]) -> Result<(), Stop> {
     })
 }
 
-/// True for settings of TLS and logins that mean the same to a client as to a controller.
+/// Returns true for TLS and SASL settings that have the same meaning for clients and controllers.
 fn is_shared_with_clients(key: &str) -> bool {
     const OF_SERVERS: [&str; 9] = [
         "ssl.client.auth",
@@ -227,7 +229,7 @@ fn address(endpoint: &QuorumEndpoint) -> String {
     }
 }
 
-/// The table of replicas; times as they are, or as they lie before `now_ms`.
+/// Formats the replication table. Timestamps are shown relative to `now_ms` if it is given.
 fn replication(quorum: &QuorumInfo, now_ms: Option<i64>) -> Result<String, String> {
     let leader = leader(quorum)?;
     let time = |at: Option<i64>, what: &str| match (at, now_ms) {
@@ -306,7 +308,7 @@ fn controller_id(file: &Properties) -> Result<i32, String> {
     Ok(id)
 }
 
-/// The id of the directory that holds the metadata log, from its `meta.properties`.
+/// Reads the ID of the metadata log directory from its `meta.properties`.
 fn directory_id(file: &Properties) -> Result<Uuid, String> {
     let listed = file.get("log.dirs").and_then(|list| list.trim().split(',').next());
     let directory = file.get("metadata.log.dir").map(String::as_str).or(listed);
@@ -320,7 +322,7 @@ fn directory_id(file: &Properties) -> Result<Uuid, String> {
     id.value.trim().parse().map_err(|_| format!("No directory id found in {directory}"))
 }
 
-/// Addresses of the controller's listeners.
+/// Returns the endpoints of the controller's listeners.
 fn endpoints(file: &Properties) -> Result<Vec<QuorumEndpoint>, String> {
     let names = file.get("controller.listener.names").ok_or(
         "controller.listener.names was not found. Is this a valid controller configuration file?",
@@ -384,7 +386,7 @@ async fn remove_voter(
     is_unregistered: bool,
 ) -> Result<(), Stop> {
     let Err(error) = admin.remove_raft_voter(id, directory_id).await else { return Ok(()) };
-    // A controller that is no voter may still be registered.
+    // A controller that is not a voter may still be registered.
     let is_no_voter = matches!(error, Error::UnsupportedVersion { .. })
         || matches!(error.code(), Some(ErrorCode::UnsupportedVersion | ErrorCode::VoterNotFound));
     Err(match is_unregistered && is_no_voter {
@@ -393,7 +395,8 @@ async fn remove_voter(
     })
 }
 
-/// The refusal after which the controller is still registered, with the command that mends it.
+/// Returns the error for a controller that remains registered, including the command to unregister
+/// it.
 fn left_registered(id: i32, failed: &str, error: Error) -> Stop {
     let reason = Failure::from(error).message;
     Stop::refused(format!(
@@ -402,7 +405,7 @@ fn left_registered(id: i32, failed: &str, error: Error) -> Stop {
     ))
 }
 
-/// Reason why Java takes a text for no UUID.
+/// Returns Java's error message for an invalid UUID.
 fn no_uuid(text: &str) -> String {
     let prefix: String = text.chars().take(24).collect();
     match text.len() {

@@ -1,4 +1,4 @@
-//! Tools that look after brokers and the controllers behind them: one file a verb.
+//! Tools that manage brokers and controllers, one file per subcommand.
 
 pub mod broker_api_versions;
 pub mod cluster;

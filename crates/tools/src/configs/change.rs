@@ -1,4 +1,4 @@
-//! `--alter`: setting keys and taking them away.
+//! `--alter`: adds and deletes settings.
 
 use std::collections::BTreeMap;
 
@@ -86,7 +86,7 @@ fn to_be_added(options: &Options<'_>) -> Result<BTreeMap<String, String>, Troubl
     }
 }
 
-/// `k1=v1,k2=[v1,v2]`: commas and equals signs within brackets belong to the value.
+/// Parses `k1=v1,k2=[v1,v2]`. Commas and equals signs inside brackets are part of the value.
 fn pairs(text: &str) -> Result<Vec<(String, String)>, Trouble> {
     let mut parts = split_outside_brackets(text, ',');
     while parts.len() > 1 && parts.last().is_some_and(|part| part.is_empty()) {
@@ -111,7 +111,8 @@ fn split_outside_brackets(text: &str, separator: char) -> Vec<&str> {
     let mut parts = Vec::new();
     let mut begun = 0;
     for (at, letter) in text.char_indices() {
-        // As Apache's expression has it: outside is where no `]` follows before the next `[`.
+        // As in the Apache tool's regex, a position is outside brackets if no `]` follows before
+        // the next `[`.
         let rest = &text[at + letter.len_utf8()..];
         let is_inside = match (rest.find(']'), rest.find('[')) {
             (Some(close), Some(open)) => close < open,

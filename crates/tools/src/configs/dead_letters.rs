@@ -1,4 +1,5 @@
-//! A warning for a share group's dead-letter topic that cannot work. Brokers accept any name, as Kafka's do.
+//! Warns when a share group's dead-letter topic is unusable. As in Kafka, the brokers accept any
+//! name.
 
 use std::time::Duration;
 
@@ -11,25 +12,26 @@ use super::describe::entries;
 use super::entity::Kind;
 use super::trouble::Trouble;
 
-/// The group's setting.
+/// The group setting that names the dead-letter topic.
 pub(super) const TOPIC_NAME: &str = "errors.deadletterqueue.topic.name";
 const PREFIX: &str = "errors.deadletterqueue.topic.name.prefix";
 const AUTO_CREATE: &str = "errors.deadletterqueue.auto.create.topics.enable";
 const ENABLE: &str = "errors.deadletterqueue.group.enable";
 
-/// The level of `share.version` that has dead-letter topics.
+/// The `share.version` level that introduced dead-letter topics.
 const LEVEL: i16 = 2;
 
-/// Time for a broker to learn of a topic that was just created.
+/// How long to wait for a broker to learn about a newly created topic.
 const CREATION_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Prints a warning if the topic would get no dead-letter records.
+/// Prints a warning if the topic cannot receive dead-letter records.
 pub(super) async fn warn_if_unusable(admin: &Admin, group: &str, topic: &str) {
-    // The setting is stored, so a user who may not see these facts still succeeds. The brokers log the same warning.
+    // The setting is already stored, so the command succeeds even if the user is not authorized to
+    // run these checks. The brokers log the same warning.
     if let Ok(Some(problem)) = problem(admin, topic).await {
         output::warn(format_args!(
-            "share group {group} cannot use {topic} as its dead-letter topic, and drops the records that it gives \
-             up: {problem}"
+            "share group {group} cannot use {topic} as its dead-letter topic and will drop \
+             undeliverable records: {problem}"
         ));
     }
 }
@@ -41,7 +43,7 @@ async fn problem(admin: &Admin, topic: &str) -> Result<Option<String>, Trouble> 
             "dead-letter topics need {SHARE_VERSION}={LEVEL}\nhint: ottla features upgrade --feature {SHARE_VERSION}={LEVEL}"
         )));
     }
-    // Brokers learn of a new topic one after the other.
+    // A new topic does not reach all brokers at the same time.
     let image = admin.cluster().metadata_once_known(&[topic], CREATION_TIMEOUT).await?;
     let Some(broker_id) = image.nodes.keys().next() else { return Ok(None) };
     let broker = entries(admin, Kind::Brokers, &broker_id.to_string(), true).await?;

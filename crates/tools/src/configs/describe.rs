@@ -1,4 +1,4 @@
-//! `--describe`: configuration and where each value comes from.
+//! `--describe`: prints settings and the source of each value.
 
 use ottla_client::admin::{
     Admin, ConfigEntry, ConfigResource, ConfigResourceKind, ConfigSource, DescribeClusterOptions,
@@ -40,7 +40,8 @@ pub(super) async fn describe(admin: &Admin, entities: &Entities, all: bool) -> R
     Ok(())
 }
 
-/// The configuration of one entity, by key; only what was set on it unless `all` is wanted.
+/// Returns the settings of an entity, sorted by name. Unless `all` is true, only the entity's own
+/// overrides are included.
 pub(super) async fn entries(
     admin: &Admin,
     kind: Kind,
@@ -88,7 +89,8 @@ async fn exists(admin: &Admin, kind: Kind, name: &str) -> Result<bool, Trouble> 
     Ok(is_default || all_of(admin, kind).await?.iter().any(|known| known == name))
 }
 
-/// The names of all entities of a type; brokers end with the empty name of their defaults.
+/// Returns the names of all entities of a type. For brokers, the list ends with an empty name that
+/// represents the cluster-wide defaults.
 async fn all_of(admin: &Admin, kind: Kind) -> Result<Vec<String>, Trouble> {
     let names = match kind {
         Kind::Topics => {
@@ -112,7 +114,7 @@ async fn all_of(admin: &Admin, kind: Kind) -> Result<Vec<String>, Trouble> {
                 listings.into_iter().map(|listing| listing.group_id).collect();
             match configured(admin, ConfigResourceKind::Group).await {
                 Ok(configured) => names.extend(configured),
-                // A broker before Kafka 4.1 lists no groups' configuration.
+                // Brokers older than Kafka 4.1 cannot list group config resources.
                 Err(Trouble::Refusal(failure))
                     if failure.exception.contains("UnsupportedVersion") => {}
                 Err(trouble) => return Err(trouble),

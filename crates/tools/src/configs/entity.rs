@@ -1,11 +1,11 @@
-//! Configured entities: types and names as the command line gives them, and the checks of Apache's tool.
+//! Entity types and names from the command line, validated as in the Apache tool.
 
 use std::net::ToSocketAddrs as _;
 
 use ottla_client::admin::{ConfigResourceKind, ConfigSource};
 use ottla_command_line::options::{Options, Stop};
 
-/// Options that name a type and an entity of it.
+/// Options that select both a type and an entity.
 const NAMED: [(&str, Kind); 8] = [
     ("topic", Kind::Topics),
     ("client", Kind::Clients),
@@ -17,7 +17,7 @@ const NAMED: [(&str, Kind); 8] = [
     ("group", Kind::Groups),
 ];
 
-/// Options that name a type and mean its defaults.
+/// Options that select the default entity of a type.
 const DEFAULTS: [(&str, Kind); 4] = [
     ("client-defaults", Kind::Clients),
     ("user-defaults", Kind::Users),
@@ -50,7 +50,7 @@ impl Kind {
         Self::BrokerLoggers,
     ];
 
-    /// As `--entity-type` has it.
+    /// Returns the name used with `--entity-type`.
     pub(super) const fn name(self) -> &'static str {
         match self {
             Self::Topics => "topics",
@@ -64,13 +64,14 @@ impl Kind {
         }
     }
 
-    /// One entity of the type: the name without its last letter.
+    /// Returns the singular form of the name by dropping its last letter.
     pub(super) fn singular(self) -> &'static str {
         let name = self.name();
         &name[..name.len() - 1]
     }
 
-    /// The resource, for types whose configuration is one, and the source of what was set on it.
+    /// Returns the config resource type and the config source of its overrides, or `None` for quota
+    /// entities.
     pub(super) const fn resource(self) -> Option<(ConfigResourceKind, Option<ConfigSource>)> {
         Some(match self {
             Self::Topics => (ConfigResourceKind::Topic, Some(ConfigSource::DynamicTopic)),
@@ -84,13 +85,13 @@ impl Kind {
         })
     }
 
-    /// Whether there are defaults for all entities of the type.
+    /// Returns true if the type has a default entity.
     const fn has_defaults(self) -> bool {
         matches!(self, Self::Users | Self::Clients | Self::Brokers | Self::Ips)
     }
 }
 
-/// The entities that a command line is about. An empty name means the defaults of the type.
+/// The entities selected on the command line. An empty name means the default entity of the type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Entities {
     pub(super) kinds: Vec<Kind>,
@@ -98,7 +99,7 @@ pub(super) struct Entities {
 }
 
 impl Entities {
-    /// Reads and checks them.
+    /// Reads and validates the entities.
     pub(super) fn of(options: &Options<'_>) -> Result<Self, Stop> {
         if options.has("alter") == options.has("describe") {
             let message = "Command must include exactly one action: --describe, --alter";
@@ -151,7 +152,7 @@ impl Entities {
         Ok(entities)
     }
 
-    /// The types for a message.
+    /// Lists the entity types for an error message.
     fn listed(&self) -> String {
         let names: Vec<&str> = self.kinds.iter().map(|kind| kind.name()).collect();
         names.join(",")
@@ -230,7 +231,7 @@ impl Entities {
     }
 }
 
-/// True for an address, and for a name that has one.
+/// Returns true for an IP address or a resolvable host name.
 fn resolves(host: &str) -> bool {
     (host, 0).to_socket_addrs().is_ok_and(|mut addresses| addresses.next().is_some())
 }
@@ -267,7 +268,7 @@ fn repeated(types: &[String]) -> Vec<&str> {
 
 fn kind(name: &str) -> Result<Kind, Stop> {
     Kind::ALL.into_iter().find(|kind| kind.name() == name).ok_or_else(|| {
-        // Kafka's order: that of a hash table in Java.
+        // Match Kafka's order, which comes from a Java hash table.
         let mut known: Vec<&str> = Kind::ALL.iter().map(|kind| kind.name()).collect();
         known.rotate_right(1);
         Stop::refused(format!(

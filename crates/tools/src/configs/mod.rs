@@ -1,15 +1,16 @@
-//! `ottla configs`: what `kafka-configs.sh` does.
+//! `ottla configs`: the equivalent of `kafka-configs.sh`.
 //!
-//! A wrong command line gets a message of one line, a refusal of a broker one with the exception's class, as in
-//! Apache's tool.
+//! As in the Apache tool, a usage error is a single line, and a broker error includes the exception
+//! class.
 //!
 //! # Layout
-//! - `verb`, `trouble`: actions, and the words of failures
-//! - `declared`, `quota_names`: the options and the keys that their help lists
-//! - `entity`: what is configured, and which command lines make sense
-//! - `describe`, `change`: topics, brokers, loggers, client metrics, groups
-//! - `dead_letters`: a warning for a share group's dead-letter topic that cannot work
-//! - `quotas`: users, clients and addresses; `scram`: credentials of users
+//! - `verb`, `trouble`: the entry point and error reporting
+//! - `declared`, `quota_names`: the options, and the settings listed in their help
+//! - `entity`: selecting and validating entities
+//! - `describe`, `change`: topics, brokers, loggers, client metrics and groups
+//! - `dead_letters`: the warning about an unusable dead-letter topic
+//! - `quotas`: quotas for users, clients and IP addresses
+//! - `scram`: user credentials
 
 mod change;
 mod dead_letters;

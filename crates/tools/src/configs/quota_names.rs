@@ -1,6 +1,6 @@
-//! Quotas and credentials, as the help of `kafka-configs.sh` lists them.
+//! The quota and credential names listed in the help of `kafka-configs.sh`.
 
-/// Of users.
+/// Settings for users.
 pub(super) const USER: [&str; 6] = [
     "SCRAM-SHA-256",
     "SCRAM-SHA-512",
@@ -10,9 +10,9 @@ pub(super) const USER: [&str; 6] = [
     "request_percentage",
 ];
 
-/// Of clients.
+/// Settings for clients.
 pub(super) const CLIENT: [&str; 4] =
     ["consumer_byte_rate", "controller_mutation_rate", "producer_byte_rate", "request_percentage"];
 
-/// Of addresses.
+/// Settings for IP addresses.
 pub(super) const IP: [&str; 1] = ["connection_creation_rate"];

@@ -1,4 +1,4 @@
-//! Quotas of users, clients and addresses.
+//! Quotas for users, clients and IP addresses.
 
 use std::collections::BTreeMap;
 
@@ -14,10 +14,11 @@ use super::quota_names::{CLIENT, IP};
 use super::scram;
 use super::trouble::Trouble;
 
-/// `--describe` of users, clients or addresses.
+/// Runs `--describe` for users, clients or IP addresses.
 pub(super) async fn describe(admin: &Admin, entities: &Entities) -> Result<(), Trouble> {
     for mut quotas in quotas(admin, entities).await? {
-        // One map of the broker's, then one of the client's.
+        // In Kafka, the values pass through a hash map in the broker and then another in the
+        // client.
         sort_as_hash_map(&mut quotas.values, |(key, _)| key);
         let count = quotas.values.len();
         sort_as_sized_hash_map(&mut quotas.values, count, |(key, _)| key);
@@ -70,7 +71,7 @@ fn shown(entity: &QuotaEntity) -> String {
     named.collect::<Vec<String>>().join(", ")
 }
 
-/// `--alter` of users, clients or addresses.
+/// Runs `--alter` for users, clients or IP addresses.
 pub(super) async fn alter(
     admin: &Admin,
     entities: &Entities,
@@ -112,7 +113,8 @@ pub(super) async fn alter(
     Ok(())
 }
 
-/// Refuses keys that such entities do not have. Returns false if the keys are credentials.
+/// Rejects settings that do not apply to these entities. Returns true for quotas and false for
+/// credentials.
 fn check_keys(
     entities: &Entities,
     added: &BTreeMap<String, String>,

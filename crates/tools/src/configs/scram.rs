@@ -1,4 +1,4 @@
-//! SCRAM credentials of users.
+//! Describes and alters SCRAM user credentials.
 
 use std::collections::BTreeMap;
 
@@ -10,13 +10,13 @@ use ottla_security::scram::{ITERATIONS_DEFAULT, ITERATIONS_MIN};
 
 use super::trouble::Trouble;
 
-/// `--describe` of users: the mechanisms of each, and their iterations.
+/// Prints each user's SCRAM mechanisms and iteration counts.
 pub(super) async fn describe(admin: &Admin, users: &[String]) -> Result<(), Trouble> {
     let mut results = admin.describe_user_scram_credentials(users).await?;
     sort_as_hash_map(&mut results, |(user, _)| user);
     for (user, outcome) in results {
         let told = match outcome {
-            // A user without credentials is no user of SCRAM.
+            // Skip users without SCRAM credentials.
             Err(refusal) if refusal.code == ErrorCode::ResourceNotFound => continue,
             Err(refusal) => {
                 let class = refusal.code.simple_exception_name();
@@ -38,7 +38,8 @@ pub(super) async fn describe(admin: &Admin, users: &[String]) -> Result<(), Trou
     Ok(())
 }
 
-/// `--alter` of a user's credentials: new passwords, and mechanisms whose credentials go.
+/// Sets a user's passwords for the `added` mechanisms and removes the credentials of the `deleted`
+/// mechanisms.
 pub(super) async fn alter(
     admin: &Admin,
     user: &str,
@@ -67,7 +68,7 @@ pub(super) async fn alter(
     Ok(())
 }
 
-/// `iterations=8192,password=secret`, the first part of which may be left out.
+/// Parses `iterations=8192,password=secret`, where the iteration count is optional.
 fn credential(mechanism: ScramMechanism, text: &str) -> Result<(i32, &str), String> {
     let name = mechanism.name();
     let malformed = || {

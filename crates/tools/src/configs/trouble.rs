@@ -1,14 +1,14 @@
-//! Reasons to stop.
+//! The error type of `ottla configs`.
 
 use ottla_client::{ApiError, Error};
 use ottla_command_line::failure::Failure;
 use ottla_command_line::options::Stop;
 
-/// A mistake of the caller, in one line, or a refusal of the cluster.
+/// A one-line usage error, or an error returned by the cluster.
 pub(super) enum Trouble {
     Mistake(String),
     Refusal(Failure),
-    /// An exception of the tool itself: its class and message.
+    /// The class and message of an exception raised by the tool itself.
     Fault(String),
     /// Standard output is closed.
     Stop(Stop),

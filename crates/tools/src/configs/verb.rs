@@ -1,4 +1,4 @@
-//! The verb: its actions, and the words of failures.
+//! The subcommand's entry point and error reporting.
 
 use std::process::ExitCode;
 
@@ -10,7 +10,7 @@ use super::entity::Entities;
 use super::trouble::Trouble;
 use super::{change, declared, describe};
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     end(execute(&old_options::translate(arguments)))
 }
@@ -58,7 +58,8 @@ fn execute(arguments: &[String]) -> Result<(), Stop> {
     })
 }
 
-/// An argument without the values of passwords and keys, which may hold spaces, and in brackets commas.
+/// Redacts passwords and secret keys in an argument. Their values may contain spaces and, inside
+/// brackets, commas.
 fn without_secrets(argument: &str) -> String {
     let credentials = r"(\[(?:iterations=[^,\]]*,)?password=)[^\]]*";
     let settings =

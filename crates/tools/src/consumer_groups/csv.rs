@@ -1,24 +1,25 @@
-//! Offsets as CSV: `topic,partition,offset`, with the group in front where there are several. Pure.
+//! Parses and formats offsets as CSV: `topic,partition,offset`, with a leading group column if
+//! there are several groups. Performs no I/O.
 
 use ottla_client::TopicPartition;
 use ottla_command_line::files::Mistake;
 
-/// Text that is longer is quoted, whatever it holds.
+/// Longer fields are always quoted.
 const UNQUOTED_MAX: usize = 24;
 
-/// One line of a file of offsets.
+/// One line of an offsets file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Line {
-    /// The group, where the line names one.
+    /// The group, if the line has a group column.
     pub group: Option<String>,
     /// The partition.
     pub partition: TopicPartition,
-    /// The offset it shall have.
+    /// The target offset.
     pub offset: i64,
 }
 
 impl Line {
-    /// The line, with its end.
+    /// Formats the line, including the trailing newline.
     pub(super) fn text(&self) -> String {
         let group = self.group.as_deref().map(|group| format!("{},", quoted(group)));
         format!(
@@ -32,7 +33,8 @@ impl Line {
 }
 
 fn quoted(text: &str) -> String {
-    // Everything up to the comma makes the writer of Kafka's tools quote.
+    // The Apache tool's CSV writer quotes fields that contain a comma or any character with a lower
+    // code point.
     let is_long = text.encode_utf16().count() > UNQUOTED_MAX;
     if is_long || text.chars().any(|character| character <= ',') {
         format!("\"{}\"", text.replace('"', "\"\""))
@@ -41,8 +43,8 @@ fn quoted(text: &str) -> String {
     }
 }
 
-/// Reads a file. Lines name their group unless the first one does not and `single_group` is true. Empty lines are
-/// skipped, with the commas that spreadsheets leave in them.
+/// Parses a file. Lines start with a group column, unless `single_group` is true and the first line
+/// has none. Empty lines are skipped, including the comma-only lines that spreadsheets export.
 pub(super) fn read(text: &str, single_group: bool) -> Result<Vec<Line>, Mistake> {
     let rows: Vec<Row<'_>> = text
         .split('\n')
@@ -56,12 +58,12 @@ pub(super) fn read(text: &str, single_group: bool) -> Result<Vec<Line>, Mistake>
     let names_group = !(single_group && first.fields().is_ok_and(|fields| fields.len() == 3));
     let lines: Result<Vec<Line>, Mistake> = rows.iter().map(|row| line(row, names_group)).collect();
     lines.map_err(|mistake| match first.is_title() && mistake.line == first.number {
-        true => first.mistake(first.text, "remove the title row"),
+        true => first.mistake(first.text, "remove the header row"),
         false => mistake,
     })
 }
 
-/// A line of the file, counted from 1.
+/// A line of the file with its 1-based line number.
 #[derive(Clone, Copy)]
 struct Row<'a> {
     number: usize,
@@ -69,19 +71,19 @@ struct Row<'a> {
 }
 
 impl<'a> Row<'a> {
-    /// A mistake at the beginning of `rest`, the end of the line.
+    /// Creates an error located at the start of `rest`, which is a suffix of the line.
     fn mistake(&self, rest: &str, cause: impl Into<String>) -> Mistake {
         let before = &self.text[..self.text.len() - rest.len()];
         Mistake { line: self.number, column: before.chars().count() + 1, cause: cause.into() }
     }
 
-    /// True if no field is a number.
+    /// Returns true if the line looks like a header, meaning that no field is a number.
     fn is_title(&self) -> bool {
         let mut fields = self.text.split([',', ';', '\t']);
         !fields.any(|field| is_number(field.trim_matches([' ', '"'])))
     }
 
-    /// Values, each with the end of the line that begins with it.
+    /// Returns each field together with the suffix of the line that starts at that field.
     fn fields(&self) -> Result<Vec<(String, &'a str)>, Mistake> {
         let mut fields = Vec::new();
         let mut rest = self.text;
@@ -104,7 +106,7 @@ impl<'a> Row<'a> {
     }
 }
 
-/// True for a number in any notation that a spreadsheet exports, such as `1.0` or `1E+06`.
+/// Returns true for a number in any notation that a spreadsheet exports, such as `1.0` or `1E+06`.
 fn is_number(text: &str) -> bool {
     text.parse::<f64>().is_ok_and(f64::is_finite)
 }
@@ -143,7 +145,8 @@ fn columns_expected(row: &str, names_group: bool) -> String {
     }
 }
 
-/// A field after its opening quote, and the text after the closing one; `None` if that is missing.
+/// Parses a field that follows an opening quote. Returns the field and the text after the closing
+/// quote, or `None` if the quote is not closed.
 fn quoted_field(text: &str) -> Option<(String, &str)> {
     let mut field = String::new();
     let mut rest = text;
@@ -171,7 +174,7 @@ mod tests {
 
     #[test]
     fn lines_are_quoted_where_kafka_quotes() {
-        // As `kafka-consumer-groups.sh --export` of Apache Kafka 4.3.1 gave them.
+        // The expected values come from `kafka-consumer-groups.sh --export` in Apache Kafka 4.3.1.
         for (group, expected) in [
             ("x", "x"),
             ("a b", "\"a b\""),

@@ -12,7 +12,7 @@ use ottla_wire::ErrorCode;
 use super::failure::{Failure, named, tell, tell_undeleted};
 use super::{list, partitions};
 
-/// Partitions that a broker may describe at once.
+/// The maximum number of partitions per describe response.
 const PAGE: i32 = 2_000;
 
 /// Deletes groups.
@@ -47,7 +47,7 @@ pub(super) async fn delete_groups(admin: &Admin, options: &Options<'_>) -> Resul
     Ok(())
 }
 
-/// Outcome for each partition; -1 stands for a topic whose partitions are not known.
+/// The result for each partition. Partition -1 represents a topic whose partitions are unknown.
 pub(crate) type Results = Vec<(TopicPartition, Result<(), ApiError>)>;
 
 /// Deletes offsets of a group.
@@ -57,7 +57,8 @@ pub(super) async fn delete_offsets(admin: &Admin, options: &Options<'_>) -> Resu
     delete_offsets_of(admin, &group, keys, unknown).await
 }
 
-/// Deletes offsets, and prints the outcome for each partition. `results` are those of partitions that are not known.
+/// Deletes offsets and prints the result for each partition. `results` holds the errors for unknown
+/// partitions.
 pub(crate) async fn delete_offsets_of(
     admin: &Admin,
     group: &str,
@@ -65,7 +66,7 @@ pub(crate) async fn delete_offsets_of(
     mut results: Results,
 ) -> Result<(), Failure> {
     let deleted = match admin.delete_group_offsets(group, &keys).await {
-        // The coordinator is not to be found out, or the login is refused.
+        // The coordinator lookup or authentication failed.
         Err(Error::Api(refusal)) => Err(refusal),
         outcome => outcome.map_err(Failure::wrapped)?,
     };
@@ -86,7 +87,7 @@ pub(crate) async fn delete_offsets_of(
     Ok(())
 }
 
-/// Partitions of the command line, and topics that do not exist.
+/// Returns the partitions specified on the command line, and errors for topics that do not exist.
 pub(crate) async fn named_partitions(
     admin: &Admin,
     arguments: &[String],

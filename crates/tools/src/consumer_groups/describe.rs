@@ -77,7 +77,7 @@ fn print(table: &str) -> Result<(), Stop> {
     Ok(std::io::stdout().lock().write_all(table.as_bytes())?)
 }
 
-/// Says what is special about a group's state, and whether its `rows` are worth a table.
+/// Prints a notice if the group is not stable. Returns true if the table should be printed.
 fn tell_state(group: &GroupDescription, rows: usize) -> Result<bool, Failure> {
     let id = &group.group_id;
     let warn = |text: String| {
@@ -128,7 +128,8 @@ fn state_row(group: &GroupDescription) -> StateRow {
     }
 }
 
-/// Partitions that members read, those of the busiest member first, then partitions without a member.
+/// Returns the rows for assigned partitions, starting with the member that has the most, followed
+/// by unassigned partitions.
 async fn offset_rows(admin: &Admin, group: &GroupDescription) -> Result<Vec<OffsetRow>, Failure> {
     let committed = partitions::committed(admin, &group.group_id).await?;
     let mut readers: Vec<&GroupMember> =
@@ -164,7 +165,7 @@ async fn offset_rows(admin: &Admin, group: &GroupDescription) -> Result<Vec<Offs
     Ok(keys.into_iter().map(row).collect())
 }
 
-/// Ends of logs; partitions without a leader have no answer.
+/// Returns log end offsets, omitting partitions without a leader.
 async fn ends(
     admin: &Admin,
     keys: impl Iterator<Item = &TopicPartition> + Clone,

@@ -1,4 +1,5 @@
-//! Tables of `--rebalances`, `--expiry` and `--rates`, from answers of Ottla's brokers beyond Kafka's protocol. Pure.
+//! Formats the tables for `--rebalances`, `--expiry` and `--rates`, whose data comes from Ottla's
+//! extension of the Kafka protocol. Performs no I/O.
 
 use std::collections::HashMap;
 use std::fmt::Write as _;
@@ -10,15 +11,16 @@ use ottla_wire::group_explanation::{Cause, ExplainedOffset, Rebalance};
 use super::tables::{NOTHING, width};
 use crate::moment::datetime;
 
-/// Text for a group whose coordinator has no such answer.
+/// Returns the message for a group whose coordinator does not support the extension.
 pub(super) fn untold(group: &str) -> String {
     format!(
-        "The coordinator of consumer group '{group}' does not tell why it rebalances, when its offsets expire or how \
-         fast they are consumed: Kafka's protocol has no way to, and only brokers of Ottla do."
+        "The coordinator of consumer group '{group}' does not report rebalance causes, offset \
+         expiry or consumption rates. These are not part of the Kafka protocol, and only Ottla \
+         brokers provide them."
     )
 }
 
-/// Details of each offset.
+/// Returns the details of each committed offset by partition.
 pub(super) fn offsets(explanation: &GroupExplanation) -> HashMap<TopicPartition, ExplainedOffset> {
     let topics = explanation.topics.iter();
     let all = topics.flat_map(|topic| {
@@ -29,12 +31,12 @@ pub(super) fn offsets(explanation: &GroupExplanation) -> HashMap<TopicPartition,
     all.collect()
 }
 
-/// Records a second.
+/// Formats a rate, given in thousandths, as records per second.
 pub(super) fn rate(millis: i64) -> String {
     format!("{:.1}", millis as f64 / 1e3)
 }
 
-/// When an offset may be removed.
+/// Formats the expiry time of an offset.
 pub(super) fn expiry(offset: &ExplainedOffset) -> String {
     match offset.expires_at_ms {
         ..0 => "in use".to_owned(),
@@ -42,7 +44,7 @@ pub(super) fn expiry(offset: &ExplainedOffset) -> String {
     }
 }
 
-/// Lag and rate of the whole group, as far as they are known.
+/// Returns the group's total lag and rate, ignoring unknown values.
 pub(super) fn totals(explanation: &GroupExplanation) -> (String, String) {
     let offsets = || explanation.topics.iter().flat_map(|topic| &topic.offsets);
     let lags = offsets().map(|offset| offset.lag).filter(|lag| *lag >= 0);
@@ -51,7 +53,7 @@ pub(super) fn totals(explanation: &GroupExplanation) -> (String, String) {
     (lag.to_string(), rate(millis))
 }
 
-/// Lines that say why a group has rebalanced, one for each cause.
+/// Formats a group's rebalance history, with one line per cause.
 pub(super) fn rebalances(group: &str, explanation: &GroupExplanation) -> String {
     let since = datetime(explanation.known_since_ms);
     if explanation.rebalances.is_empty() {
@@ -68,7 +70,9 @@ pub(super) fn rebalances(group: &str, explanation: &GroupExplanation) -> String 
     };
     let widths: Vec<usize> = (0..TITLES.len()).map(widest).collect();
     let mut table = format!(
-        "\nRebalances of consumer group '{group}' since {since}, when its coordinator was loaded, the latest last:\n"
+        "\n\
+         Rebalances of consumer group '{group}' since {since}, when its coordinator was \
+         loaded, oldest first:\n"
     );
     for row in std::iter::once(&titles).chain(&rows) {
         let mut line = String::new();
@@ -132,7 +136,8 @@ fn lines(group: &str, rebalance: &Rebalance) -> Vec<[String; 10]> {
     lines
 }
 
-/// Cause, member, client and reason. Clients say what they like: no control character goes to the terminal.
+/// Returns the cause, member, client and reason columns. Clients control this text, so control
+/// characters are replaced before it reaches the terminal.
 fn told(cause: &Cause) -> [String; 4] {
     let shown = |text: &str| {
         let clean: String =

@@ -1,17 +1,18 @@
-//! Failures of this tool, each with its way to be reported.
+//! The errors of this tool and how each is reported.
 
 use ottla_client::{ApiError, Error};
 use ottla_command_line::options::Stop;
 use ottla_command_line::{connect, output};
 
-/// Reason why an action ended early.
+/// The reason an action stopped early.
 #[derive(Debug)]
 pub(crate) enum Failure {
-    /// A wrong command line: printed together with the help.
+    /// A usage error, printed together with the help.
     Usage(String),
-    /// The work failed, in Java's words. Kafka's tool prints this on standard output and exits with 0.
+    /// A runtime error with Java's message. The Apache tool prints it to standard output and exits
+    /// with status 0.
     Work(String),
-    /// The tool has said what there is to say.
+    /// An early exit that needs no further message.
     Stop(Stop),
 }
 
@@ -22,34 +23,35 @@ impl From<Stop> for Failure {
 }
 
 impl Failure {
-    /// Only the message of an error.
+    /// Reports only the error message.
     pub(crate) fn plain(error: impl Into<Error>) -> Self {
         Self::Work(connect::message(&error.into()))
     }
 
-    /// The name and the message of an error.
+    /// Reports the exception class and message.
     pub(crate) fn named(error: impl Into<Error>) -> Self {
         Self::Work(connect::exception(&error.into()))
     }
 
-    /// The same behind the name of the exception that Kafka's tool wraps it in.
+    /// Reports the exception class and message wrapped in an `ExecutionException`, as the Apache
+    /// tool does.
     pub(crate) fn wrapped(error: impl Into<Error>) -> Self {
         let cause = connect::exception(&error.into());
         Self::Work(format!("java.util.concurrent.ExecutionException: {cause}"))
     }
 }
 
-/// The name and the message of a refusal.
+/// Formats the exception class and message of an API error for a table cell.
 pub(crate) fn named(refusal: &ApiError) -> String {
     output::error_cell(&connect::exception(&Error::Api(refusal.clone())))
 }
 
-/// An error as the tool prints it: `Error:` after an empty line.
+/// Prints an empty line, followed by `Error:` and the message.
 pub(crate) fn tell(message: &str) -> Result<(), Stop> {
     output::error_line(format!("\nError: {message}"))
 }
 
-/// [`tell`] for a remark that is no failure.
+/// Like [`tell`], for a notice that does not fail the tool.
 pub(crate) fn remark(message: &str) -> Result<(), Stop> {
     output::tolerated_error_line(format!("\nError: {message}"))
 }

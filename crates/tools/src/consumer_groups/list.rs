@@ -1,4 +1,4 @@
-//! `--list`: which groups there are, and their types and states.
+//! `--list`: lists consumer groups with their types and states.
 
 use ottla_client::admin::{Admin, GroupListing, GroupsFilter};
 use ottla_command_line::options::Options;
@@ -17,10 +17,10 @@ const STATES: [&str; 7] = [
     "Stable",
     "Dead",
 ];
-/// Types of groups that this tool is about.
+/// The group types that this tool handles.
 const TYPES: [&str; 2] = ["Consumer", "Classic"];
 
-/// Consumer groups, in the order of Kafka's tool.
+/// Returns the consumer groups in the same order as the Apache tool.
 pub(super) async fn groups(
     admin: &Admin,
     states: Vec<String>,
@@ -37,7 +37,7 @@ pub(super) async fn groups(
     Ok(groups)
 }
 
-/// Ids of all consumer groups, or of those that `--group` names.
+/// Returns the group IDs selected by `--group` or `--all-groups`.
 pub(super) async fn chosen(admin: &Admin, options: &Options<'_>) -> Result<Vec<String>, Failure> {
     if options.has("all-groups") {
         let groups = groups(admin, Vec::new(), Vec::new()).await?;
@@ -83,12 +83,12 @@ pub(super) async fn list(admin: &Admin, options: &Options<'_>) -> Result<(), Fai
     Ok(())
 }
 
-/// A name in Kafka's spelling; brokers write some of them small.
+/// Returns the name with Kafka's capitalization; brokers send some names in lowercase.
 fn spelled<'a>(names: &[&'a str], name: &str) -> &'a str {
     names.iter().find(|known| known.eq_ignore_ascii_case(name)).copied().unwrap_or("Unknown")
 }
 
-/// Names in the value of an option, in Kafka's spelling.
+/// Parses an option's comma-separated names and normalizes their capitalization.
 fn filter(
     options: &Options<'_>,
     option: &str,

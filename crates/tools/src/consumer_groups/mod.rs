@@ -1,12 +1,14 @@
-//! `ottla consumer-groups`: consumer groups and their offsets, as `kafka-consumer-groups.sh` shows and changes them.
+//! `ottla consumer-groups`: manages consumer groups and their offsets, like
+//! `kafka-consumer-groups.sh`.
 //!
 //! # Layout
-//! - `verb`: from the command line to an action
-//! - `options`: the options, and which of them go together
+//! - `verb`: the entry point, which dispatches to an action
+//! - `options`: the options and their valid combinations
 //! - `list`, `describe`, `reset`, `delete`: the actions
-//! - `tables`, `explained`: what `describe` prints, of Kafka's and of our own
-//! - `csv`: offsets in files
-//! - `failure`: what goes wrong, in the words of Kafka's tool
+//! - `tables`, `explained`: the output of `describe`, for Kafka's options and for Ottla's
+//!   extensions
+//! - `csv`: offset files
+//! - `failure`: errors, worded as in the Apache tool
 
 mod csv;
 pub(crate) mod delete;

@@ -1,11 +1,11 @@
-//! The options of `consumer-groups`, and which of them go together.
+//! The options of `consumer-groups` and their valid combinations.
 
 use ottla_command_line::options::{Options, Parser, Stop};
 
 const ABOUT: &str =
     "This tool helps to list, describe, delete and manage the offsets of consumer groups.";
 
-/// Actions of the tool; a command line has exactly one.
+/// The tool's actions. Exactly one must be given.
 pub(super) const ACTIONS: [&str; 6] =
     ["list", "describe", "delete", "reset-offsets", "delete-offsets", "validate-regex"];
 
@@ -21,7 +21,7 @@ const SCENARIOS: [&str; 8] = [
     "from-file",
 ];
 
-/// All options.
+/// Declares all options.
 pub(super) fn parser() -> Parser {
     let mut parser = Parser::new();
     parser
@@ -151,22 +151,28 @@ fn describe_options(parser: &mut Parser) {
     parser
         .flag(
             "rebalances",
-            "Describe why the group has rebalanced lately: when each rebalance began and how long it took, who caused it and the reason that was given. Brokers of Ottla tell this; it is forgotten when the group's coordinator moves or starts anew.\n\
+            "Describe the group's recent rebalances: when each began, how long it took, which \
+             member triggered it, and why. Requires Ottla brokers. The history is lost when \
+             the group's coordinator moves or restarts.\n\
              Example: --bootstrap-server localhost:9092 --describe --group group1 --rebalances",
         )
         .available_if(&["describe"]);
     parser
         .flag(
             "expiry",
-            "Adds to the described offsets when each of them will be removed unless it is used again. Brokers of Ottla tell this.\n\
-             Example: --bootstrap-server localhost:9092 --describe --group group1 --offsets --expiry",
+            "Also show when each offset will expire unless it is used again. Requires Ottla \
+             brokers.\n\
+             Example: --bootstrap-server localhost:9092 --describe --group group1 --offsets \
+             --expiry",
         )
         .available_if(&["describe"]);
     parser
         .flag(
             "rates",
-            "Adds to the described offsets how many records a second were consumed in the last minute, or to the described state that of the whole group and its lag. Brokers of Ottla tell this.\n\
-             Example: --bootstrap-server localhost:9092 --describe --group group1 --state --rates",
+            "Also show the records consumed per second over the last minute. With --state, \
+             show the group's total rate and lag. Requires Ottla brokers.\n\
+             Example: --bootstrap-server localhost:9092 --describe --group group1 --state \
+             --rates",
         )
         .available_if(&["describe"]);
     parser
@@ -189,7 +195,7 @@ fn describe_options(parser: &mut Parser) {
         .available_if(&["list"]);
 }
 
-/// Refuses options that do not go together.
+/// Rejects invalid combinations of options.
 pub(super) fn check(options: &Options<'_>) -> Result<(), Stop> {
     options.help_or_version(ABOUT)?;
     if !options.has("validate-regex") {
@@ -270,7 +276,7 @@ fn check_reset(options: &Options<'_>) -> Result<(), Stop> {
     }
 }
 
-/// The refusal of `--reset-offsets` without a destination.
+/// Returns the error for `--reset-offsets` without a reset scenario.
 pub(super) fn lacks_scenario(options: &Options<'_>) -> Stop {
     let scenarios = SCENARIOS.map(|name| format!("[{name}]")).join(", ");
     options.usage(&format!(

@@ -1,4 +1,4 @@
-//! Partitions, their ends and what a group committed for them.
+//! Looks up partitions, their log offsets and a group's committed offsets.
 
 use std::collections::HashMap;
 
@@ -9,10 +9,10 @@ use ottla_client::admin::{
 
 use super::failure::Failure;
 
-/// Partitions that a broker may describe at once.
+/// The maximum number of partitions per describe response.
 const PAGE: i32 = 2_000;
 
-/// The topics that partitions belong to, each with its partitions. A topic that does not exist is an error, told by
+/// Returns the partitions of each topic. Errors, including an unknown topic, are converted with
 /// `fail`.
 pub(crate) async fn describe(
     admin: &Admin,
@@ -30,7 +30,7 @@ pub(crate) async fn describe(
     Ok(described)
 }
 
-/// Offsets of partitions; any that can't be had is an error.
+/// Lists the offsets of partitions. Fails if any of them cannot be retrieved.
 pub(crate) async fn offsets(
     admin: &Admin,
     partitions: &[TopicPartition],
@@ -48,7 +48,7 @@ pub(crate) async fn offsets(
     Ok(offsets)
 }
 
-/// Committed offsets of a group, by partition.
+/// Returns a group's committed offsets by partition.
 pub(crate) async fn committed(
     admin: &Admin,
     group: &str,
@@ -63,7 +63,7 @@ pub(crate) async fn committed(
     Ok(committed)
 }
 
-/// Reads `topic:0,1,2`.
+/// Parses `topic:0,1,2`.
 pub(crate) fn parse(argument: &str) -> Result<Vec<TopicPartition>, Failure> {
     let parts: Vec<&str> = argument.trim_end_matches(':').split(':').collect();
     let [topic, partitions] = parts[..] else {

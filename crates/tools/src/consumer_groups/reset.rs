@@ -1,4 +1,4 @@
-//! `--reset-offsets`: plans where a group shall go on reading, and commits that with `--execute`.
+//! `--reset-offsets`: computes a group's new offsets, and commits them with `--execute`.
 
 use std::collections::{BTreeSet, HashMap};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -57,7 +57,7 @@ async fn reset_inactive(
     plan_and_commit(admin, options, group, scope).await
 }
 
-/// New offsets for partitions, which are committed with `--execute`.
+/// Computes the new offsets for `scope`, and commits them if `--execute` is given.
 pub(crate) async fn plan_and_commit(
     admin: &Admin,
     options: &Options<'_>,
@@ -83,7 +83,7 @@ pub(crate) async fn plan_and_commit(
     Ok(plan)
 }
 
-/// The partitions that the command line names.
+/// Returns the partitions selected on the command line.
 async fn scope(
     admin: &Admin,
     options: &Options<'_>,
@@ -103,7 +103,7 @@ async fn scope(
     named(admin, options.texts("topic")).await
 }
 
-/// The partitions of `topic` or `topic:0,1` arguments. What is named twice is reset once.
+/// Expands `topic` and `topic:0,1` arguments to partitions, without duplicates.
 pub(crate) async fn named(
     admin: &Admin,
     arguments: &[String],
@@ -118,7 +118,7 @@ pub(crate) async fn named(
     Ok(keys.into_iter().collect())
 }
 
-/// All partitions of topics.
+/// Returns all partitions of the given topics.
 pub(crate) async fn whole_topics(
     admin: &Admin,
     topics: &[&String],
@@ -132,7 +132,7 @@ pub(crate) async fn whole_topics(
     Ok(keys)
 }
 
-/// Partitions must exist and have a leader.
+/// Checks that the partitions exist and have a leader.
 pub(crate) async fn check(admin: &Admin, scope: &[TopicPartition]) -> Result<(), Failure> {
     let topics = scope.iter().map(|key| &*key.topic);
     let mut known = HashMap::new();
@@ -156,7 +156,7 @@ pub(crate) async fn check(admin: &Admin, scope: &[TopicPartition]) -> Result<(),
     Ok(())
 }
 
-/// New offsets for the partitions in `scope`.
+/// Computes the new offsets for the partitions in `scope`.
 async fn plan(
     admin: &Admin,
     options: &Options<'_>,
@@ -216,7 +216,8 @@ fn shifted(
     shifted.collect()
 }
 
-/// Offsets before the start or behind the end of a log become its start or end, with a warning.
+/// Clamps offsets to the range from the log start offset to the log end offset, and warns about
+/// each change.
 pub(crate) async fn in_range(admin: &Admin, wanted: Plan) -> Result<Plan, Failure> {
     let keys: Vec<TopicPartition> = wanted.iter().map(|(key, _)| key.clone()).collect();
     let starts = partitions::offsets(admin, &keys, OffsetSpec::Earliest).await?;
@@ -285,7 +286,7 @@ pub(crate) async fn from_file(
         .map_err(|mistake| Failure::Work(format!("{path}, {mistake}")))?;
     let is_mine = |line: &Line| line.group.as_deref().is_none_or(|named| named == group);
     let mut wanted: HashMap<TopicPartition, i64> = HashMap::new();
-    // The last line for a partition counts.
+    // The last line for a partition wins.
     wanted.extend(lines.into_iter().filter(is_mine).map(|line| (line.partition, line.offset)));
     if wanted.is_empty() {
         tell(&format!("No reset plan for group {group} found"))?;

@@ -1,4 +1,4 @@
-//! The tables of `--describe`. Pure.
+//! Formats the tables of `--describe`. Performs no I/O.
 
 use std::fmt::Write as _;
 
@@ -7,7 +7,7 @@ use ottla_client::TopicPartition;
 /// Text of an empty cell.
 pub(super) const NOTHING: &str = "-";
 
-/// A partition and who reads it.
+/// A partition and the member that consumes it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct OffsetRow {
     pub partition: Option<TopicPartition>,
@@ -15,12 +15,12 @@ pub(super) struct OffsetRow {
     pub offset: Option<i64>,
     pub end: Option<i64>,
     pub member: Option<(String, String, String)>,
-    /// Rate and expiry, which Kafka's protocol does not have.
+    /// The rate and expiry are Ottla extensions to the Kafka protocol.
     pub rate: Option<String>,
     pub expiry: Option<String>,
 }
 
-/// Columns that are not always shown.
+/// The optional columns to show.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Columns {
     pub leader_epoch: bool,
@@ -34,7 +34,7 @@ impl OffsetRow {
     }
 }
 
-/// A member and what it reads.
+/// A member and its assignment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct MemberRow {
     pub member_id: String,
@@ -45,11 +45,11 @@ pub(super) struct MemberRow {
     pub assignment: Vec<TopicPartition>,
     pub target_epoch: Option<i32>,
     pub target: Vec<TopicPartition>,
-    /// Whether the member speaks the newer protocol, where that is known.
+    /// Whether the member uses the new consumer protocol, if known.
     pub is_upgraded: Option<bool>,
 }
 
-/// A group as a whole.
+/// The summary of a group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct StateRow {
     pub coordinator: String,
@@ -58,7 +58,7 @@ pub(super) struct StateRow {
     pub epoch: Option<i32>,
     pub assignment_epoch: Option<i32>,
     pub members: usize,
-    /// Lag and rate of the whole group, where they are asked for and known.
+    /// The group's total lag and rate, if requested and available.
     pub totals: Option<(String, String)>,
 }
 
@@ -70,7 +70,7 @@ pub(super) fn width<'a>(least: usize, texts: impl Iterator<Item = &'a str>) -> u
     texts.map(|text| text.chars().count()).fold(least, usize::max)
 }
 
-/// The offsets of a group. Rows begin with a line feed, as Kafka's tool has it.
+/// Formats the offsets of a group. As in the Apache tool, each row starts with a newline.
 pub(super) fn offsets(group: &str, rows: &[OffsetRow], shown: Columns) -> String {
     let topic = |row: &OffsetRow| or_nothing(row.partition.as_ref().map(|key| key.topic.clone()));
     let member = |row: &OffsetRow| match &row.member {
@@ -134,7 +134,7 @@ pub(super) fn offsets(group: &str, rows: &[OffsetRow], shown: Columns) -> String
     table
 }
 
-/// Partitions as `alpha:0,1;beta:0`.
+/// Formats partitions as `alpha:0,1;beta:0`.
 fn assignment(partitions: &[TopicPartition]) -> String {
     if partitions.is_empty() {
         return NOTHING.to_owned();
@@ -163,7 +163,7 @@ const MEMBER_TITLES: [&str; 10] = [
     "UPGRADED",
 ];
 
-/// The members of a group.
+/// Formats the members of a group.
 pub(super) fn members(group: &str, rows: &[MemberRow], verbose: bool) -> String {
     let has_instances = rows.iter().any(|row| !row.instance_id.is_empty());
     let speaks = |upgraded| rows.iter().any(|row| row.is_upgraded == Some(upgraded));
@@ -222,7 +222,7 @@ pub(super) fn members(group: &str, rows: &[MemberRow], verbose: bool) -> String 
     table
 }
 
-/// The state of a group.
+/// Formats the state of a group.
 pub(super) fn state(group: &str, row: &StateRow, verbose: bool) -> String {
     let group_width = width(15, [group].into_iter());
     let coordinator_width = width(25, [row.coordinator.as_str()].into_iter());

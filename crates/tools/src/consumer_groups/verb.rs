@@ -1,4 +1,4 @@
-//! From the command line to an action.
+//! The subcommand's entry point, which dispatches to an action.
 
 use std::process::ExitCode;
 

@@ -1,11 +1,11 @@
-//! The options of `kafka-delegation-tokens.sh`, and which go together.
+//! The options of `kafka-delegation-tokens.sh` and their valid combinations.
 
 use ottla_command_line::options::{Options, Parser, Stop};
 
 const ABOUT: &str = "This tool helps to create, renew, expire, or describe delegation tokens.";
 const ACTIONS: [&str; 4] = ["create", "renew", "expire", "describe"];
 
-/// All options.
+/// Declares all options.
 pub(super) fn parser() -> Parser {
     let mut parser = Parser::new();
     parser.value("bootstrap-server", "REQUIRED: server(s) to use for bootstrapping.");
@@ -63,7 +63,7 @@ fn periods(parser: &mut Parser) {
     }
 }
 
-/// The one action that is asked for, with all that it needs and nothing that it does not take.
+/// Returns the requested action, after checking its required and forbidden options.
 pub(super) fn action(options: &Options<'_>) -> Result<&'static str, Stop> {
     options.help_or_version(ABOUT)?;
     let asked: Vec<&'static str> =

@@ -1,8 +1,9 @@
-//! `ottla delegation-tokens`: short-lived credentials, as `kafka-delegation-tokens.sh` manages them (KIP-48).
+//! `ottla delegation-tokens`: manages short-lived credentials (KIP-48), like
+//! `kafka-delegation-tokens.sh`.
 //!
 //! # Layout
-//! - `verb`: creating, renewing, expiring and describing
-//! - `declared`: the options, and which go together
+//! - `verb`: creating, renewing, expiring and describing tokens
+//! - `declared`: the options and their valid combinations
 
 mod declared;
 mod verb;

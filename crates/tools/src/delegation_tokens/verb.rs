@@ -1,4 +1,4 @@
-//! The verb: creating, renewing, expiring and describing.
+//! The subcommand's entry point and its actions: create, renew, expire and describe.
 
 use std::process::ExitCode;
 
@@ -14,7 +14,7 @@ use ottla_command_line::output;
 use super::declared;
 use crate::local_time::date;
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     end(delegation_tokens(arguments))
 }
@@ -57,7 +57,8 @@ async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
         [] => "Calling describe token operation for current user.".to_owned(),
         owners => format!("Calling describe token operation for owners: {}", listed(owners)),
     })?;
-    // Apache's tool asks for the tokens of no owner then, and never shows one.
+    // Without owners, the Apache tool sends an empty owner list and therefore never shows any
+    // tokens.
     let owners = (!owners.is_empty()).then_some(owners.as_slice());
     let tokens = admin.describe_delegation_tokens(owners).await?;
     output::text(format_args!("Total number of tokens : {}", tokens.len()))?;
@@ -85,7 +86,7 @@ async fn expire(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
 }
 
 fn completed(operation: &str, ends_ms: i64) -> Result<(), Failure> {
-    // Apache's tool does not end the line.
+    // The Apache tool prints no trailing newline.
     let end = if Mode::current() == Mode::Apache { "" } else { "\n" };
     let date = date(ends_ms);
     Ok(output::text(format_args!(
@@ -103,7 +104,7 @@ fn period(options: &Options<'_>, name: &str) -> Result<i64, Failure> {
     period.ok_or_else(|| plain(format_args!("Option {name} requires a number of milliseconds")))
 }
 
-/// The bytes of a text in base64; refusals have the words of Java.
+/// Decodes a base64 string, with Java's error messages.
 fn decoded(hmac: &str) -> Result<Vec<u8>, Failure> {
     if hmac.len() == 1 {
         return Err(plain("Input byte[] should at least have 2 bytes for base64 bytes"));
@@ -116,7 +117,7 @@ fn decoded(hmac: &str) -> Result<Vec<u8>, Failure> {
     })
 }
 
-/// A failure that is printed without the name of an exception.
+/// Creates a failure that is printed without an exception class.
 fn plain(message: impl std::fmt::Display) -> Failure {
     let message = message.to_string();
     Failure { exception: message.clone(), message }
@@ -127,7 +128,7 @@ fn listed(principals: &[Principal]) -> String {
     format!("[{}]", names.join(", "))
 }
 
-/// A line for each token, with an empty one before it.
+/// Formats one line per token, each preceded by an empty line.
 fn table(tokens: &[DelegationToken]) -> String {
     let row = |[id, hmac, owner, requester, renewers, issued, expires, max]: [&str; 8]| {
         format!(

@@ -1,4 +1,4 @@
-//! The batches of a segment file, read one after the other.
+//! Reads the batches of a segment file sequentially.
 
 use std::fs::File;
 use std::io::{Read as _, Seek as _, SeekFrom};
@@ -8,11 +8,11 @@ use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
 use ottla_wire::records::{Batch, RECORDS_BYTES_MAX, Record};
 
-/// Bytes before a batch's length field ends.
+/// The end position of the length field within a batch.
 const LENGTH_END: u64 = 12;
-/// Bytes that must be there before Kafka looks at a batch: up to its magic byte.
+/// The end position of the magic byte. Kafka does not read a batch unless these bytes are present.
 const MAGIC_END: u64 = 17;
-/// Bytes that the length field of the oldest format leaves out.
+/// The record overhead of the oldest message format, which is the smallest valid length.
 const OVERHEAD_MIN: i32 = 14;
 
 /// A segment file, or a part of it.
@@ -24,7 +24,7 @@ pub(super) struct Batches {
 }
 
 impl Batches {
-    /// The batches of `path` that lie whole in the `bytes_max` bytes from `position` on.
+    /// Opens `path` to read the batches that fit entirely within `bytes_max` bytes from `position`.
     pub(super) fn open(path: &Path, position: u64, bytes_max: u64) -> Result<Self> {
         let file = File::open(path).with_context(|| format!("cannot open {}", path.display()))?;
         let size = file.metadata()?.len();
@@ -32,22 +32,22 @@ impl Batches {
         Ok(Self { file, name: path.display().to_string(), position, end })
     }
 
-    /// Start of the next batch.
+    /// Returns the file position of the next batch.
     pub(super) fn position(&self) -> u64 {
         self.position
     }
 
-    /// End of the part to read.
+    /// Returns the file position at which reading stops.
     pub(super) fn end(&self) -> u64 {
         self.end
     }
 
-    /// Goes to another place of the same file.
+    /// Moves to another position in the file.
     pub(super) fn seek(&mut self, position: u64) {
         self.position = position;
     }
 
-    /// The next batch; `None` where no whole batch is left.
+    /// Reads the next batch, or returns `None` if no complete batch remains.
     pub(super) fn next(&mut self) -> Result<Option<Batch>> {
         if self.position + MAGIC_END >= self.end {
             return Ok(None);
@@ -76,7 +76,7 @@ impl Batches {
     }
 }
 
-/// The records of a batch, its checksum unjudged.
+/// Decodes the records of a batch without verifying its checksum.
 pub(super) fn records(batch: &Batch) -> Result<Vec<Record>> {
     Ok(batch.records(RECORDS_BYTES_MAX)?.iter().collect::<Result<_, _>>()?)
 }

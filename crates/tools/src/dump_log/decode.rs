@@ -1,4 +1,4 @@
-//! Keys and values of records as text: plain ones, and those of Kafka's internal topics as JSON.
+//! Decodes record keys and values as text, or as JSON for Kafka's internal topics.
 
 use bytes::Bytes;
 use ottla_command_line::message_json::{json, with_state_name};
@@ -15,17 +15,17 @@ use super::remote;
 /// Decoder of keys and values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Decoder {
-    /// With a decoder for keys and one for values.
+    /// Separate decoders for keys and values.
     Plain { key: PlainDecoder, value: PlainDecoder },
-    /// As records of `__consumer_offsets`.
+    /// Records of `__consumer_offsets`.
     Offsets,
-    /// As records of `__transaction_state`.
+    /// Records of `__transaction_state`.
     TransactionLog,
-    /// As records of `__cluster_metadata`.
+    /// Records of `__cluster_metadata`.
     ClusterMetadata,
-    /// As records of `__remote_log_metadata`.
+    /// Records of `__remote_log_metadata`.
     RemoteLogMetadata,
-    /// As records of `__share_group_state`.
+    /// Records of `__share_group_state`.
     ShareGroupState,
 }
 
@@ -38,11 +38,11 @@ pub(super) enum PlainDecoder {
     Bytes,
 }
 
-/// A key and a value, where there are any.
+/// A decoded key and value, either of which may be absent.
 type Decoded = (Option<String>, Option<String>);
 
 impl PlainDecoder {
-    /// The decoder of a Java class name.
+    /// Returns the decoder for a Java class name.
     pub(super) fn of_class(class: &str) -> Option<Self> {
         Some(match class.strip_prefix("org.apache.kafka.tools.api.")? {
             "StringDecoder" => Self::Text,
@@ -53,8 +53,10 @@ impl PlainDecoder {
         })
     }
 
+    /// Decodes `bytes` as text.
+    ///
     /// # Errors
-    /// Too few bytes for a number; more than enough are no error.
+    /// Fails if there are too few bytes for a number. Extra bytes are ignored.
     fn text(self, bytes: &Bytes) -> anyhow::Result<String> {
         let short = || anyhow::anyhow!("{} bytes are too few for {self:?}Decoder", bytes.len());
         Ok(match self {
@@ -69,10 +71,10 @@ impl PlainDecoder {
 }
 
 impl Decoder {
-    /// Key and value of `record`.
+    /// Decodes the key and value of `record`.
     ///
     /// # Errors
-    /// A record of a coordinator without a key, in Kafka's words.
+    /// Fails with Kafka's message if a coordinator record has no key.
     pub(super) fn decode(self, record: &Record) -> anyhow::Result<Decoded> {
         let value = record.value.as_ref();
         if let Self::Plain { key: key_decoder, value: value_decoder } = self {
@@ -105,7 +107,7 @@ impl Decoder {
     }
 }
 
-/// Kafka's message for a metadata record that it can't read.
+/// Returns Kafka's message for an unreadable metadata record.
 fn unreadable_metadata(bytes: &Bytes, error: &DecodeError) -> String {
     match error {
         DecodeError::UnknownType { family, id: 0 } if family.contains("frame") => {
@@ -130,7 +132,7 @@ fn unreadable_metadata(bytes: &Bytes, error: &DecodeError) -> String {
     }
 }
 
-/// Message of Kafka's tool for a record that its decoder can't read.
+/// Returns the Apache tool's message for a record that cannot be decoded.
 fn unreadable(offset: i64, key: &Bytes, error: DecodeError) -> String {
     let version = key.first_chunk().map_or(-1, |bytes| i16::from_be_bytes(*bytes));
     match error {
@@ -145,7 +147,7 @@ fn unreadable(offset: i64, key: &Bytes, error: DecodeError) -> String {
     }
 }
 
-/// A record of `__cluster_metadata`.
+/// Decodes a record of `__cluster_metadata`.
 fn metadata(bytes: &Bytes) -> Result<String, DecodeError> {
     let (record, version) = MetadataRecord::decode(bytes)?;
     Ok(json(&Tree::Struct(vec![
@@ -155,7 +157,7 @@ fn metadata(bytes: &Bytes) -> Result<String, DecodeError> {
     ])))
 }
 
-/// `FeatureLevelRecord` as Kafka's enum has it: `FEATURE_LEVEL_RECORD`.
+/// Converts a name such as `FeatureLevelRecord` to Kafka's enum constant, `FEATURE_LEVEL_RECORD`.
 fn record_type_name(name: &str) -> String {
     let mut constant = String::with_capacity(name.len() + 4);
     for character in name.chars() {
@@ -210,7 +212,7 @@ fn coordinator_record(record_type: i16, key: Tree, value: Option<(Tree, i16)>) -
     (Some(json(&key)), Some(value))
 }
 
-/// Shows what the members of a consumer group tell each other, instead of its bytes.
+/// Replaces the raw bytes of each consumer's subscription and assignment with their decoded form.
 fn open_protocol(group: &mut Tree) {
     let Tree::Struct(fields) = group else { return };
     let is_consumer = fields.iter().any(|(name, value)| {
@@ -238,7 +240,7 @@ fn open_protocol(group: &mut Tree) {
     }
 }
 
-/// A message after its version; bytes that are none stay bytes.
+/// Decodes a version-prefixed message, or returns `None` if the bytes are not a valid message.
 fn opened<M: Message>(bytes: &Bytes) -> Option<Tree> {
     let mut reader = Reader::new(bytes);
     let version = reader.i16().ok()?;

@@ -1,4 +1,4 @@
-//! Offset and time indexes, and whether they point at what they say.
+//! Prints offset and time indexes, and verifies their entries against the segment.
 
 use std::io::Write;
 use std::path::Path;
@@ -10,10 +10,10 @@ use super::{Findings, Settings, absolute, base_offset, beside};
 
 const OFFSET_ENTRY_BYTES: usize = 8;
 const TIME_ENTRY_BYTES: usize = 12;
-/// The end of an offset index that Kafka searches first, in entries.
+/// The number of entries at the end of an offset index that Kafka searches first.
 const WARM_ENTRIES: usize = 8192 / OFFSET_ENTRY_BYTES;
 
-/// An index file as a list of entries; a part of one at its end does not count.
+/// An index file as a list of entries. A trailing partial entry is ignored.
 struct Entries<const N: usize> {
     bytes: Vec<u8>,
     base_offset: i64,
@@ -40,7 +40,7 @@ impl<const N: usize> Entries<N> {
     }
 }
 
-/// A number at the end of an entry, or in front of it.
+/// Reads a big-endian `i32` from the start of `bytes`.
 fn number(bytes: &[u8]) -> i32 {
     i32::from_be_bytes(*bytes.first_chunk().expect("an entry holds its numbers"))
 }
@@ -51,8 +51,9 @@ impl Entries<OFFSET_ENTRY_BYTES> {
         (self.base_offset + i64::from(number(entry)), number(&entry[4..]))
     }
 
-    /// Position to look for an offset from: that of the last entry at or before it. The search is Kafka's, so that it
-    /// goes astray where Kafka's does, in files that were not closed.
+    /// Returns the file position of the last entry at or before `offset`. This uses Kafka's search
+    /// algorithm, so that it returns the same wrong results as Kafka for files that were not
+    /// closed.
     fn lookup(&self, offset: i64) -> i32 {
         let Some(last) = self.len().checked_sub(1) else { return 0 };
         let first_warm = last.saturating_sub(WARM_ENTRIES);
@@ -208,7 +209,8 @@ pub(super) fn dump_times(
     Ok(())
 }
 
-/// Compares an entry of a time index, which is followed by the timestamp before it, with the batch it points at.
+/// Compares a time index entry with the batch it points to. `previous` is the timestamp of the
+/// preceding entry.
 fn compare(
     batches: &mut Batches,
     (timestamp, offset, previous): (i64, i64, i64),

@@ -1,12 +1,12 @@
-//! `ottla dump-log`: what lies in the files of a log directory, as `kafka-dump-log.sh` prints it.
+//! `ottla dump-log`: prints the contents of the files in a log directory, like `kafka-dump-log.sh`.
 //!
 //! # Layout
-//! - `segment`: segments and snapshots of the metadata log
+//! - `segment`: segments and metadata snapshots
 //! - `index_files`: offset and time indexes
 //! - `state_files`: producer snapshots and transaction indexes
-//! - `decode`, `remote`: what records of internal topics say
+//! - `decode`, `remote`: decoding the records of internal topics
 //! - `batches`: reading a segment batch by batch
-//! - `report`: settings of a run, and what it found wrong
+//! - `report`: output settings and the inconsistencies found
 
 mod batches;
 mod decode;

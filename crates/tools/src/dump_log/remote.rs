@@ -1,4 +1,4 @@
-//! Records of `__remote_log_metadata` as text, in the form of Kafka's classes.
+//! Formats records of `__remote_log_metadata` as Kafka's Java classes print them.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ const SEGMENT_STATES: [&str; 4] = [
 const PARTITION_STATES: [&str; 3] =
     ["DELETE_PARTITION_MARKED", "DELETE_PARTITION_STARTED", "DELETE_PARTITION_FINISHED"];
 
-/// The text of one record.
+/// Formats one record.
 pub(super) fn describe(bytes: &Bytes) -> Result<String, DecodeError> {
     use RemoteLogMetadataRecord as Remote;
     Ok(match RemoteLogMetadataRecord::decode(bytes)?.0 {
@@ -94,7 +94,7 @@ fn segment_snapshot(record: RemoteLogSegmentMetadataSnapshotRecord) -> String {
     )
 }
 
-/// Leader epochs and where they start: `{0=10, 2=15}`.
+/// Formats leader epochs and their start offsets as `{0=10, 2=15}`.
 fn starts(epochs: impl Iterator<Item = (i32, i64)>) -> String {
     let sorted: BTreeMap<i32, i64> = epochs.collect();
     let starts: Vec<String> =

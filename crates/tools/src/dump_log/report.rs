@@ -1,4 +1,4 @@
-//! Options of the output, and the faults that a run finds.
+//! Output settings, and the inconsistencies found during a run.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -8,29 +8,29 @@ use anyhow::{Context as _, Result};
 
 use super::decode::Decoder;
 
-/// Options of the output.
+/// Output settings.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Settings {
-    /// Records are listed, even without their contents.
+    /// Whether to list records even if their contents are not printed.
     pub lists_records: bool,
-    /// Keys and values are printed.
+    /// Whether to print keys and values.
     pub prints_contents: bool,
-    /// Records are printed without offset, sizes and the like.
+    /// Whether to omit each record's offset, sizes and other metadata.
     pub skips_record_metadata: bool,
     /// Decoder of keys and values.
     pub decoder: Decoder,
-    /// Bytes of each segment to be read.
+    /// The maximum number of bytes to read from each segment.
     pub bytes_max: u32,
     /// The largest batch an index may point at.
     pub message_bytes_max: u32,
-    /// Indexes are compared with their segment but not printed.
+    /// Whether to verify indexes against their segment without printing them.
     pub only_verify: bool,
-    /// Of indexes only that is checked which decides whether a broker builds them anew.
+    /// Whether to run only the check that a broker uses to decide if an index needs rebuilding.
     pub only_sanity: bool,
 }
 
 impl Settings {
-    /// Whether batches are opened.
+    /// Returns true if the records inside batches are read.
     pub(super) fn is_deep(&self) -> bool {
         self.lists_records || self.prints_contents
     }
@@ -39,23 +39,23 @@ impl Settings {
 /// Pairs of numbers that should agree, by file.
 type Pairs = BTreeMap<String, Vec<(i64, i64)>>;
 
-/// Faults of the files, printed at the end on standard error.
+/// Inconsistencies in the files, printed to standard error at the end.
 #[derive(Debug, Default)]
 pub(super) struct Findings {
-    /// Offset in an index and offset in the log where it points.
+    /// The offset in an index entry, and the offset found at that position in the log.
     pub index_mismatches: BTreeMap<String, BTreeMap<i64, i64>>,
     /// Timestamp in an index and in the log.
     pub time_mismatches: Pairs,
-    /// A timestamp of an index, and the one before, which is not smaller.
+    /// An index timestamp, and the preceding timestamp that is not smaller.
     pub times_out_of_order: Pairs,
-    /// Offset in a time index, and the one that is found in the log instead.
+    /// The offset in a time index entry, and the offset found in the log instead.
     pub offsets_not_found: Pairs,
-    /// An offset, and the one that follows though it is not the next.
+    /// Pairs of adjacent records whose offsets are not consecutive.
     pub gaps: BTreeMap<String, BTreeMap<i64, i64>>,
 }
 
 impl Findings {
-    /// Tells all of them.
+    /// Prints all findings.
     pub(super) fn tell(&self, out: &mut dyn Write) -> io::Result<()> {
         for (file, mismatches) in &self.index_mismatches {
             writeln!(out, "Mismatches in :{file}")?;
@@ -94,31 +94,31 @@ impl Findings {
     }
 }
 
-/// The last part of a path.
+/// Returns the last component of a path.
 pub(super) fn file_name(path: &Path) -> String {
     path.file_name().unwrap_or_default().to_string_lossy().into_owned()
 }
 
-/// The path from the root on; nothing in it is resolved.
+/// Returns the absolute path without resolving symbolic links.
 pub(super) fn absolute(path: &Path) -> String {
     std::path::absolute(path).unwrap_or_else(|_| path.to_owned()).display().to_string()
 }
 
-/// The offset in the name of a file.
+/// Parses the base offset from a file name.
 pub(super) fn base_offset(path: &Path) -> Result<i64> {
     let name = file_name(path);
     let digits = name.split('.').next().unwrap_or_default();
     digits.parse().with_context(|| format!("{name} does not begin with an offset"))
 }
 
-/// The file of the same segment with another suffix.
+/// Returns the path of the same segment's file with a different suffix.
 pub(super) fn beside(path: &Path, suffix: &str) -> PathBuf {
     let name = file_name(path);
     let digits = name.split('.').next().unwrap_or_default();
     path.with_file_name(format!("{digits}.{suffix}"))
 }
 
-/// A number that may be missing, as Java prints it.
+/// Formats an optional number like Java's `OptionalLong`.
 pub(super) fn optional_long(number: Option<i64>) -> String {
     number
         .map_or_else(|| "OptionalLong.empty".to_owned(), |number| format!("OptionalLong[{number}]"))

@@ -1,4 +1,4 @@
-//! Segment files and snapshots: batches, their records, their control records.
+//! Prints the batches, records and control records of segment files and snapshots.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -53,7 +53,8 @@ pub(super) fn dump(
     Ok(())
 }
 
-/// Offset and epoch in the name of a snapshot: `00000000000000000010-0000000003.checkpoint`.
+/// Parses the offset and epoch from a snapshot name such as
+/// `00000000000000000010-0000000003.checkpoint`.
 fn snapshot_id(name: &str) -> Result<(i64, i32)> {
     let stem = name.split('.').next().unwrap_or_default();
     let (offset, epoch) =
@@ -93,7 +94,7 @@ fn print_batch(out: &mut dyn Write, batch: &Batch, position: u64) -> Result<()> 
     Ok(())
 }
 
-/// Follows the offsets of a file, and notes where they jump.
+/// Tracks the offsets in a file and records any gaps.
 struct Gaps<'a> {
     previous: &'a mut i64,
     path: &'a Path,
@@ -136,7 +137,7 @@ fn print_metadata(out: &mut dyn Write, batch: &Batch, record: &Record) -> Result
         bytes.map_or_else(|| "-1".to_owned(), |bytes| bytes.len().to_string())
     };
     let keys: Vec<_> = record.headers.iter().map(|header| header.key_text()).collect();
-    // Offsets within a batch fit the delta they were read from.
+    // The difference fits, because the offset was computed from an `i32` delta.
     let delta = i32::try_from(record.offset - batch.base_offset).unwrap_or_default();
     write!(
         out,
@@ -206,7 +207,7 @@ fn print_control(out: &mut dyn Write, record: &Record) -> Result<()> {
     Ok(())
 }
 
-/// The value of a control record as JSON. Its first field is the version it is written in.
+/// Formats the value of a control record as JSON. The value's first field is its version.
 fn message<M: Message>(bytes: &Bytes) -> Result<String> {
     let version = Reader::new(bytes).i16()?;
     let version = version.clamp(*M::VERSIONS.start(), *M::VERSIONS.end());

@@ -12,7 +12,7 @@ use ottla_wire::{Message, Reader};
 use super::optional_long;
 
 const SNAPSHOT_VERSION: i16 = 1;
-/// Start of the bytes that a snapshot's checksum covers: behind the version and the checksum itself.
+/// The position where the checksummed bytes start, after the version and the checksum itself.
 const CHECKED_FROM: usize = 6;
 const ABORTED_BYTES: usize = 34;
 
@@ -21,7 +21,7 @@ fn read(path: &Path) -> Result<Bytes> {
     Ok(bytes.into())
 }
 
-/// Prints a producer snapshot. Its faults go into `complaints`, and the tool continues.
+/// Prints a producer snapshot. Corruption is reported to `complaints` and does not stop the tool.
 pub(super) fn dump_producers(
     out: &mut dyn Write,
     complaints: &mut dyn Write,

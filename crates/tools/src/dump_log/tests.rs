@@ -1,4 +1,4 @@
-//! The tool beside Apache's: the same files, the same text.
+//! Checks that the tool prints the same output as the Apache tool for the same files.
 
 use std::path::{Path, PathBuf};
 
@@ -8,7 +8,8 @@ fn golden() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/golden/cli/dump-log")
 }
 
-/// Output of the tool, as `capture.sh` keeps it: standard output, then standard error, paths cut short.
+/// Returns the tool's output in the format of `capture.sh`: standard output, then standard error,
+/// with shortened paths.
 fn printed(files: &Path, arguments: &[String]) -> String {
     let (mut out, mut complaints) = (Vec::new(), Vec::new());
     if let Err(stop) = dump_log(arguments, &mut out, &mut complaints) {

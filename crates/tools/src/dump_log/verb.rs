@@ -21,7 +21,7 @@ pub fn run(arguments: &[String]) -> ExitCode {
     end(outcome.and_then(|()| Ok(flushed?)))
 }
 
-/// Prints what the command line asks for.
+/// Parses the arguments and prints the requested files.
 pub(super) fn dump_log(
     arguments: &[String],
     out: &mut dyn Write,
@@ -151,7 +151,7 @@ fn decoder(options: &Options<'_>) -> Result<Decoder, Stop> {
     Ok(Decoder::Plain { key: plain("key-decoder-class")?, value: plain("value-decoder-class")? })
 }
 
-/// Prints files, and at the end what is wrong with them.
+/// Prints the files, followed by any inconsistencies found.
 fn dump<'a>(
     files: impl Iterator<Item = &'a str>,
     settings: &Settings,

@@ -5,7 +5,7 @@ use jiff::tz::TimeZone;
 /// The file that holds the machine's time zone.
 const ZONE_FILE: &str = "/etc/localtime";
 
-/// The IANA name of the machine's zone, or its POSIX rule if the name is unknown.
+/// Returns the IANA name of the system zone, or its POSIX rule if the name is unknown.
 pub(super) fn zone_name() -> Option<String> {
     linked_name().or_else(|| rule(&std::fs::read(ZONE_FILE).ok()?))
 }
@@ -16,7 +16,7 @@ fn linked_name() -> Option<String> {
     TimeZone::get(name).is_ok().then(|| name.to_owned())
 }
 
-/// Rule in the last line of a file with a zone.
+/// Returns the POSIX rule in the last line of a zone file.
 fn rule(file: &[u8]) -> Option<String> {
     let before = file.strip_suffix(b"\n")?;
     let start = before.iter().rposition(|byte| *byte == b'\n')? + 1;

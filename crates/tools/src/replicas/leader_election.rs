@@ -1,4 +1,4 @@
-//! `ottla leader-election`: has the controller choose leaders, as `kafka-leader-election.sh` does.
+//! `ottla leader-election`: triggers partition leader elections, like `kafka-leader-election.sh`.
 
 use std::process::ExitCode;
 
@@ -17,7 +17,7 @@ use crate::json::{ElectionFile, array, field, integer, object, text};
 
 const EXCEPTION: &str = "com.fasterxml.jackson.databind.JsonMappingException";
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     end(leader_election(arguments))
 }
@@ -165,7 +165,7 @@ fn partitions_of_file(path: &str) -> Result<Vec<TopicPartition>, Stop> {
     partitions(&file).map_err(Stop::refused)
 }
 
-/// The partitions of a file, in the order in which Kafka's tool has them.
+/// Returns the partitions in the file, in the same order as the Apache tool.
 fn partitions(file: &Value) -> Result<Vec<TopicPartition>, String> {
     let mapping = |why: String| format!("{EXCEPTION}: {why}");
     let listed = object(file).map_err(mapping)?.get("partitions");

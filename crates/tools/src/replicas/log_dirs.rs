@@ -1,4 +1,5 @@
-//! `ottla log-dirs`: replicas in the log directories of brokers, in the JSON of `kafka-log-dirs.sh`.
+//! `ottla log-dirs`: prints the replicas in each broker's log directories as JSON, like
+//! `kafka-log-dirs.sh`.
 
 use std::process::ExitCode;
 
@@ -11,7 +12,7 @@ use ottla_command_line::options::{Options, Parser, Stop, end};
 use ottla_command_line::output;
 use ottla_java::order::sort_as_hash_map;
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     end(log_dirs(arguments))
 }

@@ -1,4 +1,5 @@
-//! Tools that tell where replicas lie, move them, compare them, and choose who leads: one file or folder a verb.
+//! Tools that locate, reassign and verify replicas and elect leaders, one file or directory per
+//! subcommand.
 
 pub mod leader_election;
 pub mod log_dirs;

@@ -9,7 +9,7 @@ use ottla_command_line::output;
 use super::list;
 use crate::consumer_groups::failure::{Failure, tell, tell_undeleted};
 
-/// Packages of Java's exceptions, which the tool names.
+/// The package of the Java exceptions that the tool prints.
 const ERRORS: &str = "org.apache.kafka.common.errors";
 
 /// Deletes groups without members.
@@ -54,7 +54,7 @@ async fn delete(admin: &Admin, group: &str) -> Result<(), String> {
     outcome.map_err(|error| connect::exception(&error))
 }
 
-/// Forgets topics of a group.
+/// Deletes a group's offsets for the given topics.
 pub(super) async fn delete_offsets(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
     let group = options.text("group")?.unwrap_or_default();
     let mut topics = options.texts("topic").to_vec();

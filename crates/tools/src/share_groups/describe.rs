@@ -43,7 +43,7 @@ pub(super) async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(),
     Ok(())
 }
 
-/// Says what is special about a group's state. Returns false if there is no such group.
+/// Prints a notice if the group is empty or dead. Returns false if the group does not exist.
 fn tell_state(group: &GroupDescription) -> Result<bool, Failure> {
     let id = &group.group_id;
     match group.state.as_str() {

@@ -10,7 +10,7 @@ use crate::consumer_groups::failure::Failure;
 /// States that a share group may be in.
 const STATES: [&str; 3] = ["Dead", "Empty", "Stable"];
 
-/// Share groups, in the order of Kafka's tool.
+/// Returns the share groups in the same order as the Apache tool.
 pub(super) async fn groups(
     admin: &Admin,
     states: Vec<String>,
@@ -25,7 +25,7 @@ pub(super) async fn groups(
     Ok(groups)
 }
 
-/// Ids of all share groups, or of those that `--group` names.
+/// Returns the group IDs selected by `--group` or `--all-groups`.
 pub(super) async fn chosen(admin: &Admin, options: &Options<'_>) -> Result<Vec<String>, Failure> {
     if options.has("all-groups") {
         let groups = groups(admin, Vec::new()).await?;
@@ -57,7 +57,7 @@ pub(super) async fn list(admin: &Admin, options: &Options<'_>) -> Result<(), Fai
     Ok(())
 }
 
-/// States in the value of `--state`, in Kafka's spelling.
+/// Parses the value of `--state` and normalizes the capitalization.
 fn states(options: &Options<'_>) -> Result<Vec<String>, Failure> {
     let given = options.text("state")?.unwrap_or_default();
     if given.is_empty() {

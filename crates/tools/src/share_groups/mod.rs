@@ -1,10 +1,10 @@
-//! `ottla share-groups`: share groups and their offsets, as `kafka-share-groups.sh` shows and changes them.
+//! `ottla share-groups`: manages share groups and their offsets, like `kafka-share-groups.sh`.
 //!
 //! # Layout
-//! - `verb`: from the command line to an action
-//! - `options`: the options, and which of them go together
+//! - `verb`: the entry point, which dispatches to an action
+//! - `options`: the options and their valid combinations
 //! - `list`, `describe`, `reset`, `delete`, `redrive`: the actions
-//! - `tables`: what `describe` prints
+//! - `tables`: the output of `describe`
 
 mod delete;
 mod describe;

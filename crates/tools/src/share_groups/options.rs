@@ -1,19 +1,20 @@
-//! The options of `share-groups`, and which of them go together.
+//! The options of `share-groups` and their valid combinations.
 
 use ottla_command_line::options::{Options, Parser, Stop};
 
 const ABOUT: &str =
     "This tool helps to list, describe, delete and manage the offsets of share groups.";
 
-/// Actions of the tool; a command line has exactly one.
+/// The tool's actions. Exactly one must be given.
 const ACTIONS: [&str; 5] = ["list", "describe", "delete", "reset-offsets", "delete-offsets"];
-/// Partitions that `--reset-offsets` is about, in the order in which Apache's tool checks them.
+/// The options that select partitions for `--reset-offsets`, in the order in which the Apache tool
+/// checks them.
 const SCOPES: [&str; 3] = ["topic", "all-topics", "from-file"];
-/// Targets of `--reset-offsets`, in that order too.
+/// The reset scenarios, also in the Apache tool's order.
 const SCENARIOS: [&str; 6] =
     ["to-offset", "to-datetime", "to-earliest", "to-latest", "to-current", "from-file"];
 
-/// All options.
+/// Declares all options.
 pub(super) fn parser() -> Parser {
     let mut parser = Parser::new();
     parser
@@ -46,7 +47,9 @@ pub(super) fn parser() -> Parser {
     describe_options(&mut parser);
     parser.flag(
         "redrive",
-        "Send the records of the group's dead letters back to their partitions, each once. --dry-run only counts them. --topic names the dead letter topic, if it is not the group's present one.",
+        "Send each of the group's dead-letter records back to its original partition, once. \
+         With --dry-run, only count the records. Use --topic if the dead-letter topic is not \
+         the group's current one.",
     );
     parser
 }
@@ -121,7 +124,7 @@ fn describe_options(parser: &mut Parser) {
         .available_if(&["describe"]);
 }
 
-/// Refuses options that do not go together.
+/// Rejects invalid combinations of options.
 pub(super) fn check(options: &Options<'_>) -> Result<(), Stop> {
     options.help_or_version(ABOUT)?;
     options.require(&["bootstrap-server"])?;

@@ -1,8 +1,10 @@
-//! `--redrive`: sends the records of a group's dead letters back to their partitions. Kafka's tool has no such action.
+//! `--redrive`: sends a group's dead-letter records back to their original partitions. This is an
+//! Ottla extension.
 //!
-//! The letters stay in their topic. The offsets of another share group, `GROUP.redrive`, say how far they were sent: unlike
-//! those of a consumer group they never expire. They move after the records are acknowledged, so a run that is killed
-//! loses nothing, and the next one may repeat its last step.
+//! The records stay in the dead-letter topic. Progress is stored in the offsets of a separate share
+//! group, `GROUP.redrive`, because share group offsets, unlike consumer group offsets, never
+//! expire. The offsets advance only after the resent records are acknowledged. A run that is killed
+//! therefore loses nothing, although the next run may resend the last batch.
 
 mod letter;
 mod reader;
@@ -24,11 +26,12 @@ use crate::table::table;
 
 const TOPIC_KEY: &str = "errors.deadletterqueue.topic.name";
 
-/// The numbers of one partition's dead letters.
+/// Counts of the dead-letter records from one partition.
 #[derive(Default)]
 struct Tally {
     sent: u64,
-    /// Letters without a copy of a record that its partition has lost, or of a partition that the group does not read.
+    /// Records that could not be sent, because the original is gone and there is no copy, or
+    /// because the group does not consume the partition.
     skipped: u64,
 }
 
@@ -36,7 +39,7 @@ struct Tally {
 struct Redrive<'a> {
     admin: &'a Admin,
     group: &'a str,
-    /// The group's partitions. A letter can't send anything elsewhere, whatever its headers say.
+    /// The group's partitions. Records are never sent anywhere else, regardless of their headers.
     own: HashMap<TopicPartition, Option<i64>>,
     originals: Reader,
     /// `None` in a dry run.
@@ -52,7 +55,7 @@ pub(super) async fn redrive(admin: &Admin, options: &Options<'_>) -> Result<(), 
         None => dead_letter_topic(admin, group).await?,
     };
     let producer = (!options.has("dry-run")).then(|| {
-        // The topics have taken these records before: their limits decide.
+        // The topics have accepted these records before, so only the topics' own size limits apply.
         let config = ProducerConfig::new("");
         let config = ProducerConfig {
             request_size_max: config.buffer_memory,
@@ -78,18 +81,20 @@ async fn dead_letter_topic(admin: &Admin, group: &str) -> Result<String, Failure
         }
     }
     Err(Failure::Work(format!(
-        "share group '{group}' has no {TOPIC_KEY}\nhint: name the topic of its dead letters with --topic"
+        "share group '{group}' has no {TOPIC_KEY}\n\
+         hint: specify its dead-letter topic with --topic"
     )))
 }
 
 impl Redrive<'_> {
-    /// Sends the letters that are in the topic now. A record that fails again meanwhile is left to the next run.
+    /// Redrives the records that are currently in the dead-letter topic. A record that fails again
+    /// in the meantime is left for the next run.
     async fn topic(&mut self, topic: &str) -> Result<(), Failure> {
         let progress_group = format!("{}.redrive", self.group);
         let partitions = whole_topics(self.admin, &[&topic.to_owned()]).await?;
         let progress = current(self.admin, &progress_group).await?;
-        // Only this tool writes to that group, and always an offset. Apache Kafka's brokers list a partition without one
-        // while its share coordinator is unavailable.
+        // Only this tool writes to the progress group, and it always writes an offset. Apache Kafka
+        // brokers list a partition without an offset while its share coordinator is unavailable.
         if let Some(unknown) = partitions.iter().find(|key| progress.get(key) == Some(&None)) {
             return Err(Failure::Work(format!(
                 "cannot tell which dead-letter records of {unknown} were sent before: share group \
@@ -114,7 +119,7 @@ impl Redrive<'_> {
         Ok(())
     }
 
-    /// Sends the records of some letters, and waits until they are acknowledged.
+    /// Resends a batch of dead-letter records and waits for the acknowledgments.
     async fn send(&mut self, records: Vec<ConsumerRecord>) -> Result<(), Failure> {
         let mut deliveries = Vec::new();
         for (partition, letters) in Letters::of(self.group, records).by_partition {

@@ -1,4 +1,4 @@
-//! `--reset-offsets`: plans where a group shall go on reading, and sets that with `--execute`.
+//! `--reset-offsets`: computes a group's new start offsets, and applies them with `--execute`.
 
 use std::collections::HashMap;
 
@@ -44,7 +44,7 @@ pub(super) async fn reset(admin: &Admin, options: &Options<'_>) -> Result<(), Fa
     Ok(())
 }
 
-/// Sets the offsets. A failure has the first refusal, and all partitions that were refused.
+/// Sets the offsets. On failure, reports the first error and all rejected partitions.
 async fn execute(admin: &Admin, group: &str, plan: &Plan) -> Result<(), Failure> {
     let results = admin.alter_share_group_offsets(group, plan).await.map_err(Failure::plain)?;
     let mut refused: Vec<_> = match results {
@@ -63,7 +63,7 @@ async fn execute(admin: &Admin, group: &str, plan: &Plan) -> Result<(), Failure>
     )))
 }
 
-/// New offsets for the partitions that the command line names.
+/// Computes the new offsets for the partitions selected on the command line.
 async fn plan(admin: &Admin, options: &Options<'_>, group: &str) -> Result<Plan, Failure> {
     if let Some(path) = options.text("from-file")? {
         return from_file(admin, path, group, true).await;
@@ -94,7 +94,7 @@ async fn plan(admin: &Admin, options: &Options<'_>, group: &str) -> Result<Plan,
     Ok(partitions::offsets(admin, &scope, spec).await?.into_iter().collect())
 }
 
-/// Start offsets of the group; `None` where it has not begun to read.
+/// Returns the group's start offsets, with `None` for partitions that it has not started consuming.
 pub(super) async fn current(
     admin: &Admin,
     group: &str,

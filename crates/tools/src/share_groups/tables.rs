@@ -1,4 +1,4 @@
-//! The tables of `--describe`. Pure.
+//! Formats the tables of `--describe`. Performs no I/O.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -9,7 +9,7 @@ use ottla_client::admin::{GroupDescription, GroupMember, SharePartitionOffset};
 /// Text of an empty cell.
 const NOTHING: &str = "-";
 
-/// Start offsets and lag by partition.
+/// Formats the start offset and lag of each partition.
 pub(super) fn offsets(
     group: &str,
     rows: &[(TopicPartition, Option<SharePartitionOffset>)],
@@ -38,7 +38,7 @@ pub(super) fn offsets(
     table
 }
 
-/// Members and their partitions.
+/// Formats the members and their assignments.
 pub(super) fn members(group: &str, members: &[GroupMember], is_verbose: bool) -> String {
     let widths = [
         width([group].into_iter()),
@@ -69,7 +69,7 @@ pub(super) fn members(group: &str, members: &[GroupMember], is_verbose: bool) ->
     table
 }
 
-/// Partitions as `topic:0,1;other:0`.
+/// Formats partitions as `topic:0,1;other:0`.
 fn assignment(partitions: &[TopicPartition]) -> String {
     let mut topics: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for key in partitions {
@@ -83,7 +83,7 @@ fn assignment(partitions: &[TopicPartition]) -> String {
     topics.collect::<Vec<_>>().join(";")
 }
 
-/// State of a group.
+/// Formats the state of a group.
 pub(super) fn state(group: &GroupDescription, is_verbose: bool) -> String {
     let node = &group.coordinator;
     let coordinator = format!("{}:{}  ({})", node.host, node.port, node.id);
@@ -106,12 +106,12 @@ pub(super) fn state(group: &GroupDescription, is_verbose: bool) -> String {
     table
 }
 
-/// Width of a column: that of its widest cell, and 15 at least.
+/// Returns the width of the widest cell, or 15 if that is larger.
 fn width<'a>(cells: impl Iterator<Item = &'a str>) -> usize {
     cells.map(|cell| cell.chars().count()).fold(15, usize::max)
 }
 
-/// Expected tables are those of `kafka-share-groups.sh` of Apache Kafka 4.4.0.
+/// The expected tables come from `kafka-share-groups.sh` in Apache Kafka 4.4.0.
 #[cfg(test)]
 mod tests {
     use ottla_client::admin::MemberPartitions;

@@ -1,4 +1,4 @@
-//! From the command line to an action.
+//! The subcommand's entry point, which dispatches to an action.
 
 use std::process::ExitCode;
 
@@ -22,7 +22,8 @@ fn share_groups(arguments: &[String]) -> Result<(), Stop> {
             Ok(()) => Ok(()),
             Err(Failure::Stop(stop)) => Err(stop),
             Err(Failure::Usage(message)) => Err(options.usage(&message)),
-            // Kafka's tool ends with 0 after a failure; this action is not bound to that.
+            // The Apache tool exits with status 0 after a failure, but this action has no Apache
+            // counterpart to match.
             Err(Failure::Work(message)) if options.has("redrive") => {
                 Err(Stop::refused(format!("cannot send dead letters back: {message}")))
             }

@@ -1,11 +1,12 @@
-//! A look at a cluster as JSON. Pure.
+//! Formats the cluster status as JSON. Performs no I/O.
 
 use ottla_client::Error;
 use ottla_cluster_view::figures::moment;
 use ottla_cluster_view::health::{Facts, Finding, Gap, Health, NodeFacts};
 use serde_json::{Value, json};
 
-/// `status` is `well`, `needs-person` or `no-answer`, as the exit code is 0, 1 or 2.
+/// Builds the JSON output. `status` is `well`, `needs-person` or `no-answer`, corresponding to exit
+/// codes 0, 1 and 2.
 pub(super) fn json(looked: &Result<Health, Error>) -> Value {
     let health = match looked {
         Ok(health) => health,

@@ -1,16 +1,16 @@
-//! A look at a cluster as text for one screen. Pure.
+//! Formats the cluster status as text that fits on one screen. Performs no I/O.
 
 use ottla_cluster_view::figures::{bytes, count};
 use ottla_cluster_view::health::{Facts, Finding, Health, NodeFacts, Urgency};
 use ottla_cluster_view::text::visible;
 
-/// Findings of one rule that are written out; of the others only names follow.
+/// The number of findings per rule that are shown in full. The rest are listed by name only.
 const WHOLE_MAX: usize = 2;
 const NAMES_MAX: usize = 6;
-/// Rows of nodes, among which those that are down come first.
+/// The maximum number of nodes shown. Nodes that are down take priority.
 const NODES_MAX: usize = 12;
 
-/// The text, without the end of its last line.
+/// Returns the status text without a trailing newline.
 pub(super) fn screen(brokers: &str, health: &Health) -> String {
     let mut lines =
         vec![format!("{brokers}: {}", health.facts.summary().join(", ")), String::new()];
@@ -19,7 +19,7 @@ pub(super) fn screen(brokers: &str, health: &Health) -> String {
     }
     lines.extend(health.by_rule().flat_map(of_rule));
     for gap in &health.facts.gaps {
-        lines.push(labelled("unseen", &format!("could not look at {}: {}", gap.part, gap.reason)));
+        lines.push(labelled("unseen", &format!("could not check {}: {}", gap.part, gap.reason)));
     }
     lines.push(String::new());
     lines.extend(nodes(&health.facts));
@@ -48,7 +48,7 @@ fn of_rule(findings: &[Finding]) -> Vec<String> {
     if !others.is_empty() {
         let names: Vec<String> =
             others.iter().take(NAMES_MAX).map(|finding| finding.subject.name()).collect();
-        let rest = if others.len() > NAMES_MAX { ", … (--json has all)" } else { "" };
+        let rest = if others.len() > NAMES_MAX { ", … (--json lists all)" } else { "" };
         lines.push(labelled(
             "",
             &format!("and {} more like it: {}{rest}", count(others.len()), names.join(", ")),
@@ -67,7 +67,7 @@ fn nodes(facts: &Facts) -> Vec<String> {
     shown.truncate(NODES_MAX);
     shown.sort_by_key(|(id, _)| **id);
     let mut rows = vec![
-        ["NODE", "ROLE", "LEADS", "DISK FREE", "IN/S", "OUT/S", "SLOW WRITES"].map(str::to_owned),
+        ["NODE", "ROLE", "LEADERS", "DISK FREE", "IN/S", "OUT/S", "PRODUCE P99"].map(str::to_owned),
     ];
     rows.extend(shown.iter().map(|(id, node)| row(facts, **id, node)));
     let width = |column: usize| {
@@ -82,7 +82,7 @@ fn nodes(facts: &Facts) -> Vec<String> {
     };
     let mut lines: Vec<String> = rows.iter().map(line).collect();
     if facts.nodes.len() > NODES_MAX {
-        lines.push(format!("and {} more nodes (--json has all)", facts.nodes.len() - NODES_MAX));
+        lines.push(format!("and {} more nodes (--json lists all)", facts.nodes.len() - NODES_MAX));
     }
     lines
 }

@@ -1,4 +1,4 @@
-//! Topics that Kafka Streams made for the application: repartition topics, changelogs, those of foreign-key joins.
+//! The application's internal topics: repartition, changelog and foreign-key join topics.
 
 use ottla_client::admin::{Admin, TopicRef};
 use ottla_command_line::failure::Failure;
@@ -13,11 +13,11 @@ const ENDINGS: [&str; 4] = [
     "-subscription-registration-topic",
     "-subscription-response-topic",
 ];
-/// Topics of foreign-key joins without a name have a number between this and `-topic`.
+/// The topics of unnamed foreign-key joins have a number between one of these infixes and `-topic`.
 const FOREIGN_KEY_JOINS: [&str; 2] =
     ["-KTABLE-FK-JOIN-SUBSCRIPTION-REGISTRATION-", "-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-"];
 
-/// Deletes the application's internal topics, or those that the command line names.
+/// Deletes the application's internal topics, or only those given with `--internal-topics`.
 pub(super) async fn delete(
     admin: &Admin,
     application: &str,
@@ -60,7 +60,7 @@ pub(super) async fn delete(
     Ok(output::line("Done.")?)
 }
 
-/// True if Kafka Streams gives such names to the internal topics of this application.
+/// Returns true if the name matches Kafka Streams' naming of this application's internal topics.
 fn is_internal(application: &str, topic: &str) -> bool {
     let is_its_own = topic.strip_prefix(application).is_some_and(|rest| rest.starts_with('-'));
     let has_number = |infix: &&str| {

@@ -1,4 +1,4 @@
-//! Members of the application's group: with some, its offsets cannot be reset.
+//! Handles active members of the application's group, which prevent an offset reset.
 
 use ottla_client::ErrorCode;
 use ottla_client::admin::{Admin, GroupMember, MemberPartitions};
@@ -8,7 +8,7 @@ use ottla_java::order::sort_as_hash_map;
 
 use super::trouble::Trouble;
 
-/// Removes all members with `--force`; without it, a group with members is refused.
+/// Removes all members if `--force` is given, and otherwise fails if the group has members.
 pub(super) async fn remove(
     admin: &Admin,
     group: &str,
@@ -48,7 +48,7 @@ pub(super) async fn remove(
     Ok(())
 }
 
-/// A member as Java's `toString()` shows it.
+/// Formats a member as Java's `toString()` does.
 fn shown(member: &GroupMember) -> String {
     let or_null = |text: Option<String>| text.unwrap_or_else(|| "null".to_owned());
     let assigned = |partitions: &MemberPartitions| {

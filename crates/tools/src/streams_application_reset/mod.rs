@@ -1,14 +1,14 @@
-//! `ottla streams-application-reset`: has an application of Kafka Streams begin anew, as
-//! `kafka-streams-application-reset.sh` does.
+//! `ottla streams-application-reset`: resets a Kafka Streams application so that it reprocesses its
+//! input, like `kafka-streams-application-reset.sh`.
 //!
 //! # Layout
-//! - `verb`: from the command line to the steps
-//! - `options`: the options, and which of them go together
-//! - `members`: instances that the group still has
-//! - `positions`: the offsets at which the application continues reading
-//! - `offset_file`: offsets in files
-//! - `internal_topics`: repartition topics and changelogs
-//! - `trouble`: reasons to stop
+//! - `verb`: the entry point, which runs the steps
+//! - `options`: the options and their valid combinations
+//! - `members`: instances that are still in the group
+//! - `positions`: the offsets at which the application resumes
+//! - `offset_file`: offset files
+//! - `internal_topics`: repartition and changelog topics
+//! - `trouble`: the tool's errors
 
 mod internal_topics;
 mod members;

@@ -1,25 +1,25 @@
-//! Files of offsets: `topic,partition,offset` in each line. Pure.
+//! Parses offset files, which have one `topic,partition,offset` per line. Performs no I/O.
 
 use std::str::FromStr;
 
 use ottla_client::TopicPartition;
 
-/// Mistake in a file, in the words of Kafka's tool.
+/// A parse error, with the Apache tool's message.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Mistake {
-    /// A line has other fields, or there is none.
+    /// The file is empty, or a line has the wrong number of fields.
     Format(&'static str),
-    /// A field is no number.
+    /// A field is not a valid number.
     Number(String),
 }
 
-/// Reads a file. The last line for a partition counts.
+/// Parses a file. The last line for a partition wins.
 pub(super) fn read(text: &str) -> Result<Vec<(TopicPartition, i64)>, Mistake> {
     if text.is_empty() {
         return Err(Mistake::Format("Error parsing reset plan CSV file. It is empty,"));
     }
     let mut offsets: Vec<(TopicPartition, i64)> = Vec::new();
-    // Java leaves out empty lines at the end.
+    // Java drops trailing empty lines.
     for line in text.trim_end_matches('\n').split('\n') {
         let fields: Vec<&str> = line.trim_end_matches(',').split(',').collect();
         let [topic, partition, offset] = fields[..] else {

@@ -1,4 +1,4 @@
-//! The options of `streams-application-reset`, and which of them go together.
+//! The options of `streams-application-reset` and their valid combinations.
 
 use ottla_command_line::failure::Failure;
 use ottla_command_line::options::{Options, Parser, Stop};
@@ -23,7 +23,7 @@ const ABOUT: &str = "This tool helps to quickly reset an application in order to
     *** Warning! This tool makes irreversible changes to your application. It is strongly recommended that you run this once \
     with \"--dry-run\" to preview your changes before making them.\n\n";
 
-/// Positions at which the application can go on, in the order in which they are checked.
+/// The options that select the reset position, in the order in which they are checked.
 const POSITIONS: [&str; 7] = [
     "to-offset",
     "to-datetime",
@@ -34,7 +34,7 @@ const POSITIONS: [&str; 7] = [
     "shift-by",
 ];
 
-/// All options.
+/// Declares all options.
 pub(super) fn parser() -> Parser {
     let mut parser = Parser::new();
     parser
@@ -113,7 +113,7 @@ fn position_options(parser: &mut Parser) {
         .of_type("Long");
 }
 
-/// Reads a command line. Mistakes are printed with the help.
+/// Parses a command line. Errors are printed together with the help.
 pub(super) fn parse<'a>(parser: &'a Parser, arguments: &[String]) -> Result<Options<'a>, Stop> {
     let options = parser.parse(arguments).map_err(|stop| parser.usage(stop.err.trim_end()))?;
     options.help_or_version(ABOUT)?;
@@ -124,12 +124,12 @@ pub(super) fn parse<'a>(parser: &'a Parser, arguments: &[String]) -> Result<Opti
     Ok(options)
 }
 
-/// The value of an option that is given at most once.
+/// Returns the value of an option that may be given at most once.
 pub(super) fn text<'a>(options: &'a Options<'_>, name: &str) -> Result<Option<&'a str>, Trouble> {
     options.text(name).map_err(|stop| Trouble::Failed(Failure::from(stop)))
 }
 
-/// The number that an option has for its value.
+/// Returns the value of an option as a number.
 pub(super) fn number(options: &Options<'_>, name: &str) -> Result<Option<i64>, Trouble> {
     options.number(name).map_err(|stop| Trouble::Failed(Failure::from(stop)))
 }

@@ -1,4 +1,5 @@
-//! Offsets of the application's group: its input is read again from a chosen position, topics in between from their ends.
+//! Resets the offsets of the application's group: input topics to a chosen position, and
+//! intermediate topics to the end.
 
 use std::collections::HashMap;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -17,7 +18,8 @@ use super::trouble::Trouble;
 use super::verb::unreadable;
 use crate::moment;
 
-/// Sets the offsets of input and intermediate topics. False if one of the topics is not among `existing`.
+/// Sets the offsets of input and intermediate topics. Returns false if any of the topics is not in
+/// `existing`.
 pub(super) async fn reset(
     mut consumer: Consumer,
     group: &str,
@@ -57,7 +59,7 @@ pub(super) async fn reset(
     }
     let input = partitions(&mut consumer, &input).await?;
     let mut between = partitions(&mut consumer, &between).await?;
-    // A topic that is named as both counts as input.
+    // A topic that is listed as both is treated as an input topic.
     between.retain(|key| !input.contains(key));
     let all = [&input[..], &between].concat();
     consumer.assign(&all).await?;
@@ -91,12 +93,12 @@ pub(super) async fn reset(
     Ok(are_found)
 }
 
-/// Topics that exist, and those that do not.
+/// Splits `topics` into existing and missing topics.
 fn parted(topics: &[String], existing: &[String]) -> (Vec<String>, Vec<String>) {
     topics.iter().cloned().partition(|topic| existing.contains(topic))
 }
 
-/// Partitions of topics, in the order of Java's hash sets.
+/// Returns the partitions of the topics in the iteration order of a Java `HashSet`.
 async fn partitions(
     consumer: &mut Consumer,
     topics: &[String],
@@ -111,7 +113,8 @@ async fn partitions(
     Ok(keys)
 }
 
-/// Sets the positions of input partitions as the command line says; without a word, to their beginnings.
+/// Seeks the input partitions to the position given on the command line, or to the beginning by
+/// default.
 async fn seek(
     consumer: &mut Consumer,
     input: &[TopicPartition],
@@ -158,7 +161,7 @@ async fn seek(
     Ok(consumer.seek_to_beginning(input)?)
 }
 
-/// Offsets of a file, which has to name the partitions of the input topics and no others.
+/// Checks that the offsets from a file cover exactly the partitions of the input topics.
 fn of_input(
     path: &str,
     input: &[TopicPartition],
@@ -177,7 +180,7 @@ fn of_input(
     Ok(wanted)
 }
 
-/// Prints that a file or a date is invalid, as Apache's tool does before the reason.
+/// Prints the line that precedes an invalid file or date error in the Apache tool.
 fn not_reset(trouble: Trouble) -> Trouble {
     if Mode::current() == Mode::Apache {
         output::plain_error("ERROR: Resetting offsets failed.");
@@ -185,7 +188,7 @@ fn not_reset(trouble: Trouble) -> Trouble {
     trouble
 }
 
-/// Offsets before the start or behind the end of a log become its start or end.
+/// Seeks to each offset, clamped to the range from the log start offset to the log end offset.
 async fn seek_in_range(
     consumer: &mut Consumer,
     wanted: Vec<(TopicPartition, i64)>,
@@ -211,7 +214,7 @@ async fn seek_in_range(
     Ok(())
 }
 
-/// Sets each position to the first record that is not older than this.
+/// Seeks each partition to the first record at or after `timestamp`.
 async fn seek_to_time(
     consumer: &mut Consumer,
     input: &[TopicPartition],

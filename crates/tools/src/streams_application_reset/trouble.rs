@@ -1,25 +1,25 @@
-//! Reasons to stop.
+//! The error type of `ottla streams-application-reset`.
 
 use ottla_client::{ApiError, Error};
 use ottla_command_line::failure::Failure;
 use ottla_command_line::options::Stop;
 
-/// Reason why the tool stops.
+/// The reason the tool stopped.
 #[derive(Debug)]
 pub(super) enum Trouble {
-    /// Work that had begun has failed.
+    /// A runtime error.
     Failed(Failure),
-    /// A wrong command line, or a closed standard output.
+    /// A usage error, or standard output was closed.
     Stopped(Stop),
 }
 
 impl Trouble {
-    /// A failure that Apache's tool throws an exception of this class for.
+    /// Creates a failure for which the Apache tool throws an exception of type `class`.
     pub(super) fn new(class: &str, message: impl Into<String>) -> Self {
         Self::Failed(Failure::new(class, message))
     }
 
-    /// A failure of the admin client, which Java's futures wrap.
+    /// Wraps an admin client error in an `ExecutionException`, as Java's futures do.
     pub(super) fn wrapped(failure: impl Into<Failure>) -> Self {
         Self::new("java.util.concurrent.ExecutionException", failure.into().exception)
     }
@@ -32,7 +32,7 @@ impl Trouble {
     }
 }
 
-/// A failure of the consumer.
+/// Converts a consumer error.
 impl From<Error> for Trouble {
     fn from(error: Error) -> Self {
         Self::Failed(error.into())

@@ -1,4 +1,4 @@
-//! From the command line to the steps: members, offsets, internal topics.
+//! The subcommand's entry point, which handles members, then offsets, then internal topics.
 
 use std::process::ExitCode;
 
@@ -15,7 +15,7 @@ use ottla_java::order::sort_as_hash_map;
 use super::trouble::Trouble;
 use super::{internal_topics, members, options, positions};
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     end(reset(arguments))
 }
@@ -31,7 +31,7 @@ fn reset(arguments: &[String]) -> Result<(), Stop> {
     })
 }
 
-/// Resets the application. False if one of the topics does not exist.
+/// Resets the application. Returns false if any of the topics does not exist.
 async fn work(options: &Options<'_>) -> Result<bool, Trouble> {
     let application = options::text(options, "application-id")?.unwrap_or_default();
     let properties = properties(options)?;
@@ -52,7 +52,7 @@ async fn work(options: &Options<'_>) -> Result<bool, Trouble> {
     Ok(are_found)
 }
 
-/// Settings for the clients.
+/// Reads the client settings.
 fn properties(options: &Options<'_>) -> Result<connect::Properties, Trouble> {
     let path = match options::text(options, "config-file")? {
         Some(old) => {
@@ -69,8 +69,8 @@ fn properties(options: &Options<'_>) -> Result<connect::Properties, Trouble> {
     Ok(entries.into_iter().map(|entry| (entry.key, entry.value)).collect())
 }
 
-/// A file that the command line names and that cannot be used.
-/// Apache's tool has this exception, class and message, for one that is missing.
+/// Reports an unusable input file. `class` and `message` describe the exception that the Apache
+/// tool throws for a missing file.
 pub(super) fn unreadable(error: &FileError, (class, message): (&str, &str)) -> Trouble {
     match error {
         FileError::Unreadable { .. } if Mode::current() == Mode::Apache => {
@@ -80,7 +80,7 @@ pub(super) fn unreadable(error: &FileError, (class, message): (&str, &str)) -> T
     }
 }
 
-/// A consumer that commits for the application's group without being a member.
+/// Creates a consumer that commits offsets for the application's group without joining it.
 fn consumer(
     admin: &Admin,
     application: &str,

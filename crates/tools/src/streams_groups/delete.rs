@@ -14,7 +14,7 @@ use crate::consumer_groups::delete::{delete_offsets_of, named_partitions};
 use crate::consumer_groups::failure::{Failure, tell_undeleted};
 use crate::consumer_groups::partitions;
 
-/// Deletes groups without members, with their internal topics if that is asked for.
+/// Deletes empty groups and, if requested, their internal topics.
 pub(super) async fn delete_groups(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
     let mut chosen = list::chosen(admin, options).await?;
     sort_as_hash_map(&mut chosen, |group| group);
@@ -50,7 +50,7 @@ pub(super) async fn delete_groups(admin: &Admin, options: &Options<'_>) -> Resul
     delete_topics(admin, topics).await
 }
 
-/// Reason for which a group is not deleted, in the words of Kafka's tool.
+/// Returns the Apache tool's error message if the group cannot be deleted.
 fn refusal(group: &str, state: Option<&str>) -> Option<String> {
     match state.map(str::to_lowercase).as_deref() {
         Some("empty") => None,

@@ -13,7 +13,7 @@ use super::{list, topology};
 use crate::consumer_groups::failure::{Failure, remark, tell};
 use crate::consumer_groups::partitions;
 
-/// Status of a topology's description that a plugin has stored, has not, or can't read.
+/// Topology description statuses: stored by the plugin, not stored, or unreadable.
 const AVAILABLE: i8 = 3;
 const NOT_STORED: i8 = 1;
 const FAILED: i8 = 2;
@@ -53,7 +53,7 @@ pub(super) async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(),
     }
 }
 
-/// A group, which must exist.
+/// Describes a group, which must exist.
 pub(super) async fn description(
     admin: &Admin,
     group: &str,
@@ -87,7 +87,7 @@ fn tell_topology(description: &StreamsGroupDescription) -> Result<bool, Failure>
     Ok(false)
 }
 
-/// Partitions that active tasks read, with their lag.
+/// Returns the partitions consumed by active tasks, with their lag.
 async fn offset_rows(
     admin: &Admin,
     description: &StreamsGroupDescription,

@@ -1,4 +1,5 @@
-//! Internal topics of a streams group: those that the topology has and that are named as Kafka Streams names them.
+//! The internal topics of a streams group: topics in the topology that follow the Kafka Streams
+//! naming convention.
 
 use std::collections::BTreeSet;
 
@@ -8,14 +9,14 @@ use ottla_wire::ErrorCode;
 
 use crate::consumer_groups::failure::{Failure, named, remark, tell};
 
-/// Names of the topics that the application itself reads.
+/// Returns the names of the application's input topics.
 pub(super) fn input_topics(description: &StreamsGroupDescription) -> BTreeSet<&str> {
     let subtopologies =
         description.group.topology.iter().flat_map(|topology| &topology.subtopologies);
     subtopologies.flatten().flat_map(|own| own.source_topics.iter().map(String::as_str)).collect()
 }
 
-/// Internal topics of a group that may be deleted with it.
+/// Returns the internal topics that may be deleted together with the group.
 pub(super) fn of_group(description: &StreamsGroupDescription) -> Result<Vec<String>, Failure> {
     let inputs = input_topics(description);
     let group = &description.group.group_id;
@@ -39,7 +40,7 @@ pub(super) fn of_group(description: &StreamsGroupDescription) -> Result<Vec<Stri
     Ok(topics)
 }
 
-/// Deletes topics. Returns those that were not deleted, with the reason.
+/// Deletes topics, and returns the error for each topic that was not deleted.
 pub(super) async fn delete(
     admin: &Admin,
     topics: &[String],
@@ -53,7 +54,7 @@ pub(super) async fn delete(
     Ok(failed.collect())
 }
 
-/// Tells of topics that were not deleted with the offsets of their group.
+/// Reports internal topics that could not be deleted during an offset reset.
 pub(super) fn tell_failures(group: &str, failed: &[(String, ApiError)]) -> Result<(), Failure> {
     let Some((_, refusal)) = failed.first() else { return Ok(()) };
     let reason = match refusal.code {
@@ -63,7 +64,7 @@ pub(super) fn tell_failures(group: &str, failed: &[(String, ApiError)]) -> Resul
     Ok(tell(&format!("Deleting internal topics for group '{group}' {reason}"))?)
 }
 
-/// True for a topic whose name says that Kafka Streams has made it for this application.
+/// Returns true if the topic's name indicates that Kafka Streams created it for this application.
 fn is_inferred(topic: &str, application: &str) -> bool {
     let Some(name) = topic.strip_prefix(application).and_then(|rest| rest.strip_prefix('-')) else {
         return false;
@@ -77,7 +78,8 @@ fn is_inferred(topic: &str, application: &str) -> bool {
     ends.iter().any(|end| topic.ends_with(&format!("-{end}"))) || is_foreign_key_join(name)
 }
 
-/// True for `…KTABLE-FK-JOIN-SUBSCRIPTION-REGISTRATION-0000000001-topic` and its response.
+/// Returns true for `…KTABLE-FK-JOIN-SUBSCRIPTION-REGISTRATION-0000000001-topic` and the
+/// corresponding response topic.
 fn is_foreign_key_join(name: &str) -> bool {
     let number = name.strip_suffix("-topic").and_then(|name| name.rsplit_once('-'));
     number.is_some_and(|(name, number)| {

@@ -1,4 +1,4 @@
-//! `--list`: which groups there are, and their states.
+//! `--list`: lists streams groups and their states.
 
 use ottla_client::admin::{Admin, GroupListing, GroupsFilter};
 use ottla_command_line::options::Options;
@@ -10,7 +10,7 @@ use crate::consumer_groups::failure::Failure;
 /// States that a streams group may be in.
 const STATES: [&str; 6] = ["Empty", "NotReady", "Stable", "Assigning", "Reconciling", "Dead"];
 
-/// Streams groups, in the order of Kafka's tool.
+/// Returns the streams groups in the same order as the Apache tool.
 pub(super) async fn groups(
     admin: &Admin,
     states: Vec<String>,
@@ -25,7 +25,7 @@ pub(super) async fn groups(
     Ok(groups)
 }
 
-/// Ids of all streams groups, or of those that `--group` names.
+/// Returns the group IDs selected by `--group` or `--all-groups`.
 pub(super) async fn chosen(admin: &Admin, options: &Options<'_>) -> Result<Vec<String>, Failure> {
     if options.has("all-groups") {
         let groups = groups(admin, Vec::new()).await?;
@@ -53,7 +53,7 @@ pub(super) async fn list(admin: &Admin, options: &Options<'_>) -> Result<(), Fai
     Ok(())
 }
 
-/// States in the value of `--state`.
+/// Parses the value of `--state`.
 fn states(options: &Options<'_>) -> Result<Vec<String>, Failure> {
     let given = options.text("state").map_err(|stop| Failure::Usage(stop.err.trim().to_owned()))?;
     let Some(given) = given.filter(|given| !given.is_empty()) else { return Ok(Vec::new()) };

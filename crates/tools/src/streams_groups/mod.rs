@@ -1,11 +1,11 @@
-//! `ottla streams-groups`: groups of Kafka Streams, as `kafka-streams-groups.sh` shows and changes them.
+//! `ottla streams-groups`: manages Kafka Streams groups, like `kafka-streams-groups.sh`.
 //!
 //! # Layout
-//! - `verb`: from the command line to an action
-//! - `options`: the options, and which of them go together
+//! - `verb`: the entry point, which dispatches to an action
+//! - `options`: the options and their valid combinations
 //! - `list`, `describe`, `reset`, `delete`: the actions
-//! - `tables`, `topology`: what `describe` prints
-//! - `internal_topics`: topics that go with a group
+//! - `tables`, `topology`: the output of `describe`
+//! - `internal_topics`: topics that can be deleted with a group
 
 mod delete;
 mod describe;

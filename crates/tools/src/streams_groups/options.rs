@@ -1,11 +1,11 @@
-//! The options of `streams-groups`, and which of them go together.
+//! The options of `streams-groups` and their valid combinations.
 
 use ottla_command_line::options::{Options, Parser, Stop};
 
 const ABOUT: &str =
     "This tool helps to list, describe, delete and manage the offsets of streams groups.";
 
-/// Actions of the tool; a command line has exactly one.
+/// The tool's actions. Exactly one must be given.
 const ACTIONS: [&str; 5] = ["list", "describe", "delete", "reset-offsets", "delete-offsets"];
 
 /// Targets of `--reset-offsets`.
@@ -20,7 +20,7 @@ const SCENARIOS: [&str; 8] = [
     "from-file",
 ];
 
-/// All options.
+/// Declares all options.
 pub(super) fn parser() -> Parser {
     let mut parser = Parser::new();
     parser
@@ -159,7 +159,7 @@ fn reset_options(parser: &mut Parser) {
     );
 }
 
-/// Refuses options that do not go together, in the order of Kafka's tool.
+/// Rejects invalid combinations of options, checking in the same order as the Apache tool.
 pub(super) fn check(options: &Options<'_>) -> Result<(), Stop> {
     options.help_or_version(ABOUT)?;
     options.require(&["bootstrap-server"])?;

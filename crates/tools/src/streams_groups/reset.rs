@@ -1,4 +1,4 @@
-//! `--reset-offsets`: plans where a group shall go on reading, and commits that with `--execute`.
+//! `--reset-offsets`: computes a group's new offsets, and commits them with `--execute`.
 
 use std::collections::BTreeSet;
 
@@ -24,7 +24,7 @@ pub(super) async fn reset(admin: &Admin, options: &Options<'_>) -> Result<(), Fa
     for (group, outcome) in described.map_err(Failure::wrapped)? {
         let description = match outcome {
             Ok(description) => Some(description),
-            // Offsets of certain topics can be set before a group has ever had a member.
+            // Offsets of explicitly listed topics can be set before a group has ever had a member.
             Err(refusal) if refusal.code == ErrorCode::GroupIdNotFound && !takes_inputs => None,
             Err(refusal) => return Err(Failure::wrapped(refusal)),
         };
@@ -68,7 +68,7 @@ async fn reset_inactive(
     Ok(plan)
 }
 
-/// The partitions that the command line names.
+/// Returns the partitions selected on the command line.
 async fn scope(
     admin: &Admin,
     options: &Options<'_>,
@@ -89,7 +89,7 @@ async fn scope(
         let is_enough = options.has("from-file");
         return if is_enough { Ok(Vec::new()) } else { Err(Failure::Usage(message.to_owned())) };
     }
-    // What is named twice is reset once.
+    // A partition that is listed twice is reset only once.
     let mut keys = BTreeSet::new();
     let (listed, whole): (Vec<&String>, Vec<&String>) =
         options.texts("input-topic").iter().partition(|argument| argument.contains(':'));
@@ -104,7 +104,7 @@ async fn scope(
     Ok(keys.into_iter().collect())
 }
 
-/// Plans in columns of a fixed width.
+/// Formats the plans in fixed-width columns.
 fn table(plans: &[(String, Plan)]) -> String {
     let mut text =
         format!("\n{:<30} {:<30} {:<10} {:<15}", "GROUP", "TOPIC", "PARTITION", "NEW-OFFSET");

@@ -1,4 +1,4 @@
-//! The tables of `--describe`. Pure.
+//! Formats the tables of `--describe`. Performs no I/O.
 
 use std::fmt::Write as _;
 
@@ -10,7 +10,7 @@ use ottla_wire::messages::streams_group_describe_response::{
 
 /// Text of an empty cell.
 const NOTHING: &str = "-";
-/// Least width of columns that grow with their text.
+/// The minimum width of variable-width columns.
 const WIDTH_MIN: usize = 15;
 
 /// A partition with the group's progress.
@@ -31,7 +31,7 @@ fn or_nothing(value: Option<impl ToString>) -> String {
     value.map_or_else(|| NOTHING.to_owned(), |value| value.to_string())
 }
 
-/// Offsets of the partitions that tasks read.
+/// Formats the offsets of the partitions that tasks consume.
 pub(super) fn offsets(group: &str, rows: &[OffsetRow], verbose: bool) -> String {
     let groups = width(std::iter::once(group));
     let topics = width(rows.iter().map(|row| &*row.partition.topic));
@@ -56,7 +56,7 @@ pub(super) fn offsets(group: &str, rows: &[OffsetRow], verbose: bool) -> String 
     text
 }
 
-/// Members and their tasks.
+/// Formats the members and their tasks.
 pub(super) fn members(group: &DescribedGroup, verbose: bool) -> String {
     let groups = width(std::iter::once(group.group_id.as_str()));
     let ids = width(group.members.iter().map(|member| member.member_id.as_str()));
@@ -68,7 +68,7 @@ pub(super) fn members(group: &DescribedGroup, verbose: bool) -> String {
             cells;
         let _ = write!(text, "{group:<groups$} ");
         let _ = match verbose {
-            // Kafka's tool has no space before the member's column.
+            // The Apache tool prints no space before the member column.
             true => write!(
                 text,
                 "{target_epoch:<25} {topology_epoch:<15}{id:<ids$} {protocol:<15} {epoch:<15} "
@@ -131,7 +131,7 @@ fn listed(ids: &TaskIds) -> String {
     format!("{}:[{}]; ", ids.subtopology_id, partitions.join(","))
 }
 
-/// The group as a whole.
+/// Formats the state of a group.
 pub(super) fn state(description: &StreamsGroupDescription, verbose: bool) -> String {
     let (group, node) = (&description.group, &description.coordinator);
     let coordinator = format!("{}:{} ({})", node.host, node.port, node.id);

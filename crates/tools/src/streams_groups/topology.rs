@@ -1,4 +1,4 @@
-//! Text of a stored topology description (KIP-1331), as `Topology.describe` prints it. Pure.
+//! Formats a stored topology description (KIP-1331) as `Topology.describe` does. Performs no I/O.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -7,7 +7,7 @@ use ottla_wire::messages::streams_group_describe_response::{
     TopologyDescription, TopologyDescriptionNode as Node,
 };
 
-/// Types of nodes; the third one are sinks.
+/// Node types. Any other node is a sink.
 const SOURCE: i8 = 1;
 const PROCESSOR: i8 = 2;
 

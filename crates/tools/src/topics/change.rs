@@ -11,10 +11,10 @@ use ottla_wire::ErrorCode;
 
 use super::select::{ensure_found, matching};
 
-/// Partitions in a page of a description.
+/// The maximum number of partitions per describe response.
 const PAGE_SIZE: i32 = 2000;
 
-/// `--create`.
+/// Runs `--create`.
 pub(super) async fn create(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
     let name = options.text("topic")?.unwrap_or_default();
     let topic = NewTopic {
@@ -63,7 +63,7 @@ pub(super) async fn create(admin: &Admin, options: &Options<'_>) -> Result<(), F
     Ok(())
 }
 
-/// `--alter`: more partitions.
+/// Runs `--alter`, which adds partitions.
 pub(super) async fn alter(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
     let assignment = assignment(options)?;
     configs(options)?;
@@ -91,7 +91,7 @@ pub(super) async fn alter(admin: &Admin, options: &Options<'_>) -> Result<(), Fa
     first_refusal(admin.create_partitions(&additions, false).await?)
 }
 
-/// `--delete`.
+/// Runs `--delete`.
 pub(super) async fn delete(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
     let names = matching(admin, options).await?;
     ensure_found(&names, options)?;
@@ -110,7 +110,7 @@ fn numbered((index, brokers): (usize, Vec<i32>)) -> (i32, Vec<i32>) {
     (i32::try_from(index).unwrap_or(i32::MAX), brokers)
 }
 
-/// `--replica-assignment`: for each partition its brokers.
+/// Parses `--replica-assignment` into a list of brokers for each partition.
 fn assignment(options: &Options<'_>) -> Result<Vec<Vec<i32>>, Failure> {
     let text = options.text("replica-assignment")?.unwrap_or_default();
     let mut partitions: Vec<Vec<i32>> = Vec::new();
@@ -155,11 +155,11 @@ fn duplicates(brokers: &[i32]) -> String {
     twice.iter().map(i32::to_string).collect::<Vec<String>>().join(",")
 }
 
-/// `--config`: keys and values, checked as far as they can be without a broker.
+/// Parses the `--config` settings, and validates them as far as is possible without a broker.
 fn configs(options: &Options<'_>) -> Result<BTreeMap<String, String>, Failure> {
     let mut configs = BTreeMap::new();
     for pair in options.texts("config") {
-        // As in Java, empty parts at the end are none.
+        // As in Java, trailing empty parts are dropped.
         let mut parts: Vec<&str> = pair.split('=').map(str::trim).collect();
         while parts.last().is_some_and(|part| part.is_empty()) {
             parts.pop();

@@ -1,4 +1,4 @@
-//! The options of `kafka-topics.sh`, and which of them go together.
+//! The options of `kafka-topics.sh` and their valid combinations.
 
 use ottla_command_line::options::{Options, Parser, Stop};
 use ottla_command_line::output;
@@ -7,7 +7,7 @@ use ottla_metadata::config::topic;
 const CONFIGS_ARE_ELSEWHERE: &str =
     " (To alter topic configurations, the kafka-configs tool can be used.)";
 
-/// Options that show partitions in trouble.
+/// Options that show only unhealthy partitions.
 const REPORTS: [&str; 4] = [
     "under-replicated-partitions",
     "under-min-isr-partitions",
@@ -131,7 +131,7 @@ fn filters(parser: &mut Parser) {
         .of_type("Integer");
 }
 
-/// Refuses what makes no sense together.
+/// Rejects invalid combinations of options.
 pub(super) fn check(options: &Options<'_>) -> Result<(), Stop> {
     if options.is_empty {
         return Err(options.usage("Create, delete, describe, or change a topic."));

@@ -1,4 +1,4 @@
-//! `--describe`: topics, their configuration, and how their partitions fare.
+//! `--describe`: prints topics, their configuration and the state of their partitions.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use ottla_wire::Uuid;
 
 use super::select::{ensure_found, matching};
 
-/// Partitions in a page of a description.
+/// The maximum number of partitions per describe response.
 const PAGE_SIZE: i32 = 2000;
 
 /// Runs `--describe`.
@@ -110,7 +110,7 @@ fn print(
     Ok(())
 }
 
-/// Partitions to show; all when nothing is chosen.
+/// Filters for the partitions to show. Without any filter, all partitions are shown.
 struct Reports {
     under_replicated: bool,
     unavailable: bool,

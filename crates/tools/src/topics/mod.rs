@@ -1,14 +1,14 @@
-//! `ottla topics`: what `kafka-topics.sh` does.
+//! `ottla topics`: the equivalent of `kafka-topics.sh`.
 //!
-//! A command line that makes no sense is refused on standard error; work that fails is told on
-//! standard output, with the exception on standard error, as Apache's tool does.
+//! As in the Apache tool, usage errors go to standard error. Runtime errors go to standard output,
+//! with the exception on standard error.
 //!
 //! # Layout
-//! - `verb`: the action, and the words of its failure
-//! - `declared`: the options, and which go together
-//! - `change`: create, alter, delete
-//! - `select`: list, and which topics an expression means
-//! - `describe`: topics and their partitions
+//! - `verb`: the entry point and error reporting
+//! - `declared`: the options and their valid combinations
+//! - `change`: creating, altering and deleting topics
+//! - `select`: listing topics and matching them against an expression
+//! - `describe`: describing topics and their partitions
 
 mod change;
 mod declared;

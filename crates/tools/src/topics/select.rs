@@ -1,4 +1,4 @@
-//! Listing topics, and finding those that an expression means.
+//! Lists topics and matches them against a regular expression.
 
 use ottla_client::admin::Admin;
 use ottla_command_line::failure::Failure;
@@ -7,13 +7,13 @@ use ottla_command_line::output;
 
 use crate::topic_filter::TopicFilter;
 
-/// `--list`.
+/// Runs `--list`.
 pub(super) async fn list(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
     let names = matching(admin, options).await?;
     Ok(output::line(names.join("\n"))?)
 }
 
-/// The topics that `--topic` means, all when it is not given; in order of their names.
+/// Returns the topics that match `--topic`, or all topics without that option, sorted by name.
 pub(super) async fn matching(admin: &Admin, options: &Options<'_>) -> Result<Vec<String>, Failure> {
     let exclude_internal = options.has("exclude-internal");
     let listings = admin.list_topics(!exclude_internal).await?;
@@ -27,7 +27,7 @@ pub(super) async fn matching(admin: &Admin, options: &Options<'_>) -> Result<Vec
     })
 }
 
-/// Refuses when `--topic` means no topic and `--if-exists` does not say that this is fine.
+/// Fails if `--topic` matches no topic, unless `--if-exists` is given.
 pub(super) fn ensure_found(found: &[String], options: &Options<'_>) -> Result<(), Failure> {
     match named(options)? {
         Some(expression)
@@ -39,7 +39,7 @@ pub(super) fn ensure_found(found: &[String], options: &Options<'_>) -> Result<()
     }
 }
 
-/// The topic, or the expression for topics, that the command line names.
+/// Returns the topic name or regular expression given with `--topic`.
 fn named<'a>(options: &'a Options<'_>) -> Result<Option<&'a str>, Stop> {
     if options.has("topic") { options.text("topic") } else { Ok(None) }
 }

@@ -1,4 +1,4 @@
-//! The verb: the action of a command line.
+//! The subcommand's entry point, which dispatches to an action.
 
 use std::process::ExitCode;
 
@@ -7,7 +7,7 @@ use ottla_command_line::{connect, old_options};
 
 use super::{change, declared, describe, select};
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     end(execute(&old_options::translate(arguments)))
 }

@@ -1,8 +1,8 @@
-//! The commands and their flags.
+//! The subcommands of `kafka-transactions.sh` and their flags.
 
 use ottla_command_line::options::{Argument, Command};
 
-/// The tool with all its commands.
+/// Declares the tool and its subcommands.
 pub(super) fn command() -> Command {
     Command::new("kafka-transactions.sh")
         .help_code(1)

@@ -1,4 +1,5 @@
-//! Transactions that hang: open in a partition, for longer than any transaction may be, and unknown to a coordinator.
+//! Finds and aborts hanging transactions. A transaction is hanging if it has been open in a
+//! partition for longer than the maximum transaction timeout and no coordinator knows about it.
 
 use std::collections::HashMap;
 
@@ -14,13 +15,13 @@ use super::show::named_partition;
 use super::{because, now_ms};
 use crate::table::table;
 
-/// Topics or partitions asked for at once.
+/// The number of topics or partitions per request.
 const BATCH: usize = 500;
-/// Partitions that a broker may describe at once.
+/// The maximum number of partitions per describe response.
 const PAGE: i32 = 2_000;
 const MINUTE_MS: i64 = 60_000;
 
-/// Ends a transaction in one partition, past its coordinator.
+/// Aborts a transaction in one partition, bypassing its coordinator.
 pub(super) async fn abort(admin: &Admin, arguments: &Arguments) -> Result<(), Stop> {
     let partition = named_partition(arguments);
     let start_offset: Option<i64> = arguments.number("start-offset");
@@ -53,7 +54,7 @@ pub(super) async fn abort(admin: &Admin, arguments: &Arguments) -> Result<(), St
     admin.abort_transaction(&abort).await.map_err(because(what))
 }
 
-/// The transaction that begins at this offset.
+/// Finds the open transaction that starts at `offset`.
 async fn open_at(
     admin: &Admin,
     partition: TopicPartition,
@@ -79,14 +80,14 @@ async fn open_transactions(
     refusal.map_or(Ok(open), |refusal| Err(refusal.into()))
 }
 
-/// Ends whatever transaction an id has open.
+/// Aborts any open transaction of a transactional ID.
 pub(super) async fn force_terminate(admin: &Admin, arguments: &Arguments) -> Result<(), Stop> {
     let id = arguments.text("transactionalId").unwrap_or_default();
     let what = format!("Failed to force terminate transactionalId `{id}`");
     admin.force_terminate_transaction(id).await.map_err(because(what))
 }
 
-/// Prints transactions that hang.
+/// Prints hanging transactions.
 pub(super) async fn find(admin: &Admin, arguments: &Arguments) -> Result<(), Stop> {
     let broker: Option<i32> = arguments.number("broker-id");
     let topic = arguments.text("topic");
@@ -154,7 +155,8 @@ async fn partitions_to_search(
     Ok(partitions)
 }
 
-/// Transactions that no coordinator knows to be open in their partition.
+/// Returns the candidates for which no coordinator has an open transaction that includes the
+/// partition.
 async fn without_coordinator(admin: &Admin, candidates: Vec<Part>) -> Result<Vec<Part>, Stop> {
     let mut producer_ids: Vec<i64> =
         candidates.iter().map(|part| part.producer.producer_id).collect();

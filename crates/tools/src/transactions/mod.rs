@@ -1,10 +1,11 @@
-//! `ottla transactions`: finds transactions, and ends those that hang, as `kafka-transactions.sh` does.
+//! `ottla transactions`: inspects transactions and aborts hanging ones, like
+//! `kafka-transactions.sh`.
 //!
 //! # Layout
-//! - `verb`: from the command line to an action
-//! - `declared`: the commands and their flags
+//! - `verb`: the entry point, which dispatches to an action
+//! - `declared`: the subcommands and their flags
 //! - `show`: listing and describing
-//! - `hanging`: finds transactions that no producer will end, and ends them
+//! - `hanging`: finding and aborting transactions that no producer will complete
 
 mod declared;
 mod hanging;

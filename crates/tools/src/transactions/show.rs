@@ -81,13 +81,13 @@ pub(super) async fn describe(admin: &Admin, arguments: &Arguments) -> Result<(),
     output::line(table(titles, &[row]))
 }
 
-/// The partition that the command line names.
+/// Returns the partition given by `--topic` and `--partition`.
 pub(super) fn named_partition(arguments: &Arguments) -> TopicPartition {
     let topic = arguments.text("topic").unwrap_or_default();
     TopicPartition::new(topic, arguments.number("partition").unwrap_or_default())
 }
 
-/// Describes who writes to a partition.
+/// Describes the active producers of a partition.
 pub(super) async fn describe_producers(admin: &Admin, arguments: &Arguments) -> Result<(), Stop> {
     let key = named_partition(arguments);
     let broker: Option<i32> = arguments.number("broker-id");

@@ -1,4 +1,4 @@
-//! Actions of the command line, and the tool's error messages.
+//! The subcommand's entry point and error messages.
 
 use std::process::ExitCode;
 
@@ -8,7 +8,7 @@ use ottla_command_line::options::{Stop, end};
 
 use super::{declared, hanging, show};
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     end(transactions(arguments))
 }
@@ -31,18 +31,18 @@ fn transactions(arguments: &[String]) -> Result<(), Stop> {
     })
 }
 
-/// Failure of an action, in the words of Apache's tool.
+/// Reports a failed action, worded as in the Apache tool.
 pub(super) fn failed(what: &str, why: &str) -> Stop {
     Stop::refused(format!("{what}: {why}. Enable debug logging for additional detail."))
 }
 
-/// The same for an error of the client.
+/// Returns a function that reports a client error as a failure of `what`.
 pub(super) fn because(what: impl Into<String>) -> impl FnOnce(Error) -> Stop {
     let what = what.into();
     move |error| failed(&what, &connect::message(&error))
 }
 
-/// Milliseconds since the epoch.
+/// Returns the current time in milliseconds since the epoch.
 pub(super) fn now_ms() -> i64 {
     let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     i64::try_from(since.unwrap_or_default().as_millis()).unwrap_or(i64::MAX)

@@ -1,4 +1,5 @@
-//! A real node whose clock or log levels panic. Each test runs itself again as the node's process.
+//! Tests a real node whose clock or log levels panic. Each test re-executes itself as the node's
+//! process.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -17,7 +18,7 @@ use super::EXIT_STATUS;
 use crate::start::output::Output;
 use crate::start::{Options, log_levels, serve};
 
-/// Names the node's directory in the process that is the node.
+/// The environment variable that passes the data directory to the node's process.
 const NODE_DIRECTORY: &str = "OTTLA_TEST_PANICKING_NODE";
 
 /// Panics on the thread whose name is in the file `victim`.
@@ -95,7 +96,7 @@ struct NodeProcess {
 }
 
 impl NodeProcess {
-    /// Starts the current test again as a node, or becomes that node.
+    /// Re-executes the current test as a node or, in the child process, runs the node.
     fn start() -> Self {
         if let Some(directory) = std::env::var_os(NODE_DIRECTORY) {
             run_node(Path::new(&directory));
@@ -118,7 +119,7 @@ impl NodeProcess {
         fs::read_to_string(self.directory.path().join("log")).expect("the log")
     }
 
-    /// Connects to the address that follows `prefix` in the greeting.
+    /// Connects to the address that follows `prefix` in the startup message.
     fn connect(&self, prefix: &str) -> TcpStream {
         let log = self.log();
         let (_, rest) = log.split_once(prefix).expect("an address in the greeting");

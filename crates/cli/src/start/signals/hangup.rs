@@ -14,7 +14,8 @@ pub(super) fn is_ignored() -> bool {
     is_ignored_in(&std::fs::read_to_string("/proc/self/status").unwrap_or_default())
 }
 
-/// Has a shell send SIGHUP to itself. A child inherits ignored signals, so it survives only if its parent ignores SIGHUP.
+/// Runs a shell that sends SIGHUP to itself. A child inherits ignored signals, so it survives only
+/// if its parent ignores SIGHUP.
 fn survives_hangup(mut shell: Command) -> bool {
     let status = shell
         .args(["-c", "kill -s HUP $$"])

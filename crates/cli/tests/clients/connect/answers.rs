@@ -1,4 +1,4 @@
-//! Answers to requests, compared with those of Apache Kafka's worker.
+//! Compares REST responses with those of Apache Kafka's worker.
 
 use std::path::Path;
 
@@ -8,7 +8,8 @@ use tempfile::TempDir;
 use super::worker::{Worker, states_in, wait};
 use crate::node::Node;
 
-/// Words of Java or of its JSON parser: only status and error code are compared.
+/// Messages specific to Java or its JSON parser. For these, only the status and error code are
+/// compared.
 const OWN_WORDS: [&str; 8] = [
     "Unrecognized token",
     "Cannot invoke",
@@ -20,13 +21,15 @@ const OWN_WORDS: [&str; 8] = [
     "Invalid regex",
 ];
 
-/// A new connector whose tasks Apache's worker had not made yet when it was recorded; ours makes them at once.
+/// A new connector whose tasks the Apache worker had not yet created when the response was
+/// recorded. Ottla creates them immediately.
 const WITHOUT_TASKS: &str = "/connectors/n1";
 
-/// Lists that have no order: names of connectors, offsets, topics.
+/// Unordered lists: connector names, offsets and topics.
 const UNORDERED: [&str; 3] = ["", "offsets", "topics"];
 
-/// The value of a member without what differs between two runs. The whole answer has no name.
+/// Removes the parts of a JSON member that vary between runs. `name` is empty for the top-level
+/// value.
 fn comparable(name: &str, json: Json) -> Json {
     match json {
         Json::Integer(_) if name == "last_modified" => "a time".into(),
@@ -44,7 +47,7 @@ fn comparable(name: &str, json: Json) -> Json {
             Json::Object(members)
         }
         Json::Array(items) => {
-            // Kafka has no such connector.
+            // Apache Kafka does not list these connectors.
             let others = ["com.", "io.", "org.apache.kafka.connect.mirror."];
             let is_known = |item: &Json| {
                 let class = item.get("class").and_then(Json::as_str).unwrap_or_default();
@@ -61,7 +64,7 @@ fn comparable(name: &str, json: Json) -> Json {
     }
 }
 
-/// Sends the requests of a file, and compares the answers with those that Apache's worker gave.
+/// Sends the requests in a file, and compares the responses with the Apache worker's.
 fn check(worker: &Worker, folder: &Path, cases: &[u8]) {
     let directory = folder.display().to_string();
     let Json::Array(cases) = Json::parse(cases).expect("JSON") else { panic!("a list") };
@@ -84,7 +87,7 @@ fn check(worker: &Worker, folder: &Path, cases: &[u8]) {
             None => send(),
             Some(wanted) => wait(|| {
                 let answer = send();
-                // States, or a part of the answer.
+                // The condition is either a list of states or a substring of the response.
                 let is_met = match path.ends_with("/status") {
                     true => states_in(&answer.body) == wanted,
                     false => answer.body.contains(wanted),
@@ -92,7 +95,7 @@ fn check(worker: &Worker, folder: &Path, cases: &[u8]) {
                 is_met.then_some(answer)
             }),
         };
-        // What it answers depends on the moment.
+        // This response depends on timing.
         if case.get("moment").is_some() {
             continue;
         }
@@ -165,7 +168,7 @@ fn workers_of_a_group_answer_as_apaches() {
 fn mistakes_are_answered_as_by_apaches_worker() {
     let (node, folder) = (Node::start(), folder());
     let once = ["exactly.once.source.support=enabled"];
-    // Apache's worker began with this level as well.
+    // The Apache worker was also started with this log level.
     let worker =
         Worker::join_with(&node, folder.path(), "worker", &once, &[("OTTLA_LOG", "error")]);
     let cases = include_bytes!("../../../../../tests/golden/connect/mistakes.json");

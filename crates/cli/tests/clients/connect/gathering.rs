@@ -1,4 +1,4 @@
-//! A sink that gathers records, and writes them when there are enough or it is time.
+//! Tests a sink that buffers records and writes them when a batch is full or a timer expires.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,18 +17,18 @@ use super::own::{own_connector, own_worker};
 use super::worker::{ask, wait};
 use crate::node::Node;
 
-/// Records that are written together.
+/// The number of records per write.
 const TOGETHER: usize = 3;
 
-/// The target, which outlasts the worker.
+/// The sink's destination, which outlives the worker.
 #[derive(Clone, Default)]
 struct Target {
     written: Arc<Mutex<Vec<String>>>,
-    /// True when what is gathered is due, however little it is.
+    /// When true, buffered records are written even if the batch is not full.
     is_time: Arc<AtomicBool>,
 }
 
-/// Texts with the offsets behind them, by partition.
+/// Buffered values by partition, each with the offset that follows it.
 #[derive(Default)]
 struct Gathering {
     target: Target,
@@ -37,7 +37,7 @@ struct Gathering {
 }
 
 impl Gathering {
-    /// Writes as many of the gathered records as `due` says.
+    /// Writes the number of buffered records that `due` returns.
     fn write(&mut self, due: impl Fn(usize) -> usize) {
         for (key, texts) in &mut self.gathered {
             let texts: Vec<_> = texts.drain(..due(texts.len())).collect();
@@ -142,7 +142,7 @@ fn gathered_records_are_committed_once_they_are_written() {
         wait(|| asked().filter(|answer| answer.body.contains(&expected)).map(|_| ()));
     };
     committed(3);
-    // Two records are gathered and lost with the task.
+    // Two buffered records are lost with the task.
     runtime.block_on(worker.stop());
     let worker = start();
     send(5..7);

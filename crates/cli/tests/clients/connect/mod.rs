@@ -1,13 +1,13 @@
-//! Workers of Kafka Connect.
+//! Tests of Kafka Connect workers.
 //!
 //! # Layout
-//! - `worker`: the process, and requests over HTTP
-//! - `own`: one in this process, with connectors of a test's own
-//! - `answers`: answers by the cases in `tests/golden/connect`
-//! - `gathering`: sinks that write later than they read
-//! - `tasks`: tasks over stops, crashes and mistakes
+//! - `worker`: the worker process and HTTP requests to it
+//! - `own`: an in-process worker with test-defined connectors
+//! - `answers`: REST responses, checked against `tests/golden/connect`
+//! - `gathering`: sinks that buffer records
+//! - `tasks`: tasks across restarts, crashes and errors
 //! - `once`: exactly-once sources
-//! - `plugins`: converters of the schema registry, and connectors that are programs
+//! - `plugins`: schema registry converters, and connectors that are external programs
 
 mod answers;
 mod gathering;

@@ -1,4 +1,4 @@
-//! Exactly-once sources, over crashes of their worker.
+//! Tests exactly-once sources across worker crashes.
 
 use std::fs::OpenOptions;
 use std::io::Write as _;
@@ -14,7 +14,7 @@ use crate::node::Node;
 
 const LINES_PER_ROUND: usize = 300;
 
-/// Values of a topic's committed records, sorted.
+/// Returns the sorted values of a topic's committed records.
 pub async fn committed(node: &Node, topic: &str) -> Vec<String> {
     let config = ConsumerConfig {
         offset_reset: OffsetReset::Earliest,
@@ -75,7 +75,7 @@ fn committed_lines_come_once_over_crashes() {
     append(0);
     let mut worker = start(0);
     for round in 1..4 {
-        // Another number of tasks fences those that were there before.
+        // Changing the number of tasks fences the previous tasks.
         for (topic, more) in [("polls", ""), ("intervals", own)] {
             let path = format!("/connectors/{topic}/config");
             let config = config(topic, 1 + round % 2, more);
@@ -104,7 +104,7 @@ fn committed_lines_come_once_over_crashes() {
     worker.stop();
 }
 
-/// A producer that has written a record and not committed it, as a killed worker leaves it.
+/// Returns a producer with an uncommitted record, like the producer of a killed worker.
 async fn leave_open(node: &Node, id: &str, topic: &str) -> Producer {
     let config = ProducerConfig {
         transactional_id: Some(id.to_owned()),
@@ -129,7 +129,7 @@ fn workers_start_behind_transactions_that_a_dead_one_left_open() {
         let leader = leave_open(&node, "connect-cluster-workers", "connect-configs").await;
         (leader, leave_open(&node, "workers-lines-0", "connect-offsets").await)
     });
-    // Their coordinator would end them after a minute.
+    // The coordinator would not abort these transactions for a minute.
     let worker = Worker::join(&node, folder.path(), "second", &once);
     let input = folder.path().join("in.txt");
     std::fs::write(&input, "one\ntwo\n").expect("written");
@@ -142,7 +142,8 @@ fn workers_start_behind_transactions_that_a_dead_one_left_open() {
     worker.wait_for_states("lines", "RUNNING,RUNNING");
     let offsets = || worker.send("GET", "/connectors/lines/offsets", None).1;
     wait(|| offsets().contains(r#""position":8"#).then_some(()));
-    // Offsets were read behind a transaction in each partition, which no former leader could have taken.
+    // Offsets were read only after a transaction was written to each partition, which a stale
+    // leader could not have accepted.
     let ends = runtime.block_on(async {
         let config = ConsumerConfig::new(&node.address, None);
         let mut consumer = Consumer::new(config).expect("valid");

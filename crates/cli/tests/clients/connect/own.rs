@@ -1,4 +1,4 @@
-//! A worker in the process of the test, with connectors of the test's own.
+//! A worker that runs inside the test process, with test-defined connectors.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -53,7 +53,7 @@ impl LogLevels for NoLoggers {
     fn set(&self, _: &str, _: &str) {}
 }
 
-/// Starts a standalone worker with its offsets in `folder`. Records are texts.
+/// Starts a standalone worker that stores its offsets in `folder` and uses string records.
 pub async fn own_worker(node: &Node, folder: &Path, plugins: Plugins) -> ottla_connect::Worker {
     let converter = "org.apache.kafka.connect.storage.StringConverter";
     let offsets = folder.join("offsets").display().to_string();

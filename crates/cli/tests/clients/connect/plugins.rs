@@ -1,4 +1,5 @@
-//! Plugins beyond Kafka's own: converters of the schema registry, and connectors that are programs.
+//! Tests plugins that Apache Kafka does not include: schema registry converters, and connectors
+//! that are external programs.
 
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
@@ -10,7 +11,8 @@ use super::worker::{Worker, wait};
 use crate::node::Node;
 use crate::registry::Registry;
 
-/// A source in the words of a shell: counts to three, then ends with a message, or waits where it shall go on.
+/// A source written as a shell script. It counts to three, and then either exits with a message or
+/// keeps waiting, depending on its configuration.
 const COUNTER: &str = r#"#!/bin/sh
 if [ "$1" = describe ]; then
     echo '{"class":"com.acme.CounterConnector","type":"source","version":"7","config":[{"name":"end","type":"STRING"}]}'
@@ -35,7 +37,7 @@ while read -r request; do
 done
 "#;
 
-/// A source that never comes to the end of anything but its description.
+/// A source that hangs on every command except `describe`.
 const HANGING: &str = r#"#!/bin/sh
 [ "$1" = describe ] || exec sleep 600
 echo '{"class":"com.acme.HangingConnector","type":"source","version":"1","config":[]}'
@@ -87,7 +89,7 @@ fn a_connector_can_be_a_program() {
     assert!(status.contains("exit status: 3") && status.contains("no more numbers"), "{status}");
     worker.wait_for_states("steady", "RUNNING,RUNNING");
     worker.stop();
-    // It slept, and its input had ended.
+    // The program was sleeping, and its input had been closed.
     let name = program.display().to_string();
     let runs = |process: std::fs::DirEntry| {
         let command = std::fs::read(process.path().join("cmdline")).unwrap_or_default();

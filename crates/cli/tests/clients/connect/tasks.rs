@@ -1,4 +1,4 @@
-//! Tasks over stops, crashes and mistakes.
+//! Tests tasks across restarts, crashes and errors.
 
 use std::collections::BTreeSet;
 use std::io::Write as _;
@@ -43,7 +43,7 @@ fn lines_go_through_a_topic_once_over_restarts() {
     append("f\nthree\n");
     let worker = Worker::start(&node, folder.path(), &[], &[&source, &sink]);
     wait(|| (lines() == "one\ntwo é\nhalf\nthree\n").then_some(()));
-    // Nothing is lost over a crash; lines since the last commit may come twice.
+    // A crash loses nothing, but lines since the last commit may be duplicated.
     drop(worker);
     append("four\n");
     let worker = Worker::start(&node, folder.path(), &[], &[&source, &sink]);
@@ -117,7 +117,7 @@ fn source_and_sink_go_on_when_their_topic_is_deleted() {
     let worker = Worker::start(&node, folder.path(), &[], &[&source, &sink]);
     wait(|| (lines() == "one\ntwo\nthree\n").then_some(()));
     runtime.block_on(node.delete("lines"));
-    // The new topic has more records than the sink has read of the old one.
+    // The new topic has more records than the sink had read from the old topic.
     append("four\nfive\nsix\nseven\n");
     let expected = BTreeSet::from(["one", "two", "three", "four", "five", "six", "seven"]);
     wait(|| (lines().lines().collect::<BTreeSet<&str>>() == expected).then_some(()));
@@ -205,7 +205,7 @@ fn tasks_move_when_a_worker_dies() {
     let first = Worker::join(&node, folder.path(), "first", &[]);
     let second = Worker::join(&node, folder.path(), "second", &[]);
     let config = r#""connector.class":"Datagen","kafka.topic":"views","tasks.max":4"#;
-    // Either worker takes the request: the leader is asked by the other one.
+    // Either worker accepts the request, because the follower forwards it to the leader.
     for (worker, name) in [(&first, "a"), (&second, "b")] {
         let body = format!(r#"{{"name":"{name}","config":{{{config}}}}}"#);
         let (status, answer) = worker.send("POST", "/connectors", Some(&body));
@@ -245,7 +245,7 @@ fn workers_that_share_a_group_alone_say_so() {
         let config = r#""connector.class":"Datagen","kafka.topic":"views","tasks.max":2"#;
         format!(r#"{{"name":"{name}","config":{{{config}}}}}"#)
     };
-    // The leader would keep it where this worker never looks.
+    // The leader would store the connector where this worker never reads it.
     let refused = wait(|| {
         let (status, answer) = second.send("POST", "/connectors", Some(&new("lost")));
         (status == 500).then_some(answer)

@@ -1,4 +1,4 @@
-//! A worker as a process, and requests to it.
+//! Runs a worker process and sends requests to it.
 
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use crate::node::{Node, ottla};
 
-/// Longest wait for a condition.
+/// The timeout when waiting for a condition.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Settings of workers that share a group.
@@ -27,7 +27,7 @@ const GROUP: [&str; 12] = [
     "scheduled.rebalance.max.delay.ms=500",
 ];
 
-/// A worker as a process, on a port that the system gave.
+/// A worker process on an ephemeral port.
 pub struct Worker {
     child: Child,
     pub address: String,
@@ -45,7 +45,7 @@ impl Worker {
         Worker::launch(node, folder, settings, connectors).awaited()
     }
 
-    /// The same without waiting until it answers.
+    /// Starts a standalone worker without waiting until it responds.
     pub fn launch(node: &Node, folder: &Path, settings: &[&str], connectors: &[&str]) -> Worker {
         let offsets =
             format!("offset.storage.file.filename={}", folder.join("connect.offsets").display());
@@ -58,7 +58,7 @@ impl Worker {
         Worker::join_with(node, folder, name, more, &[])
     }
 
-    /// The same for settings that have it listen at `address`.
+    /// Like `join`, for settings that make the worker listen on `address`.
     pub fn join_at(node: &Node, folder: &Path, name: &str, more: &[&str], address: &str) -> Worker {
         let folder = folder.join(name);
         std::fs::create_dir_all(&folder).expect("created");
@@ -68,7 +68,7 @@ impl Worker {
         worker.awaited()
     }
 
-    /// The same with variables of its environment.
+    /// Like `join`, with additional environment variables.
     pub fn join_with(
         node: &Node,
         folder: &Path,
@@ -119,7 +119,7 @@ impl Worker {
         self
     }
 
-    /// Sends a request. `None`: nothing answers.
+    /// Sends a request. Returns `None` if there is no response.
     pub fn try_send(
         &self,
         method: &str,
@@ -130,19 +130,20 @@ impl Worker {
         ask(&self.address, method, path, body, headers)
     }
 
-    /// Status and body of an answer.
+    /// Sends a request and returns the status and body of the response.
     pub fn send(&self, method: &str, path: &str, body: Option<&str>) -> (u16, String) {
         let answer = self.try_send(method, path, body, &[]).expect("an answer");
         (answer.status, answer.body)
     }
 
-    /// Waits until the status of a connector holds these states: its own, then those of its tasks.
+    /// Waits until a connector reports these states: the connector's state, followed by the state
+    /// of each task.
     pub fn wait_for_states(&self, connector: &str, states: &str) -> String {
         let path = format!("/connectors/{connector}/status");
         wait(|| Some(self.send("GET", &path, None).1).filter(|status| states_in(status) == states))
     }
 
-    /// Ends the worker in order.
+    /// Shuts the worker down cleanly.
     pub fn stop(mut self) {
         let id = self.child.id().to_string();
         assert!(Command::new("kill").arg(id).status().expect("kill runs").success());
@@ -152,13 +153,13 @@ impl Worker {
 
 impl Drop for Worker {
     fn drop(&mut self) {
-        // It may have ended already.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// Waits until there is something.
+/// Waits until `condition` returns a value.
 pub fn wait<T>(mut condition: impl FnMut() -> Option<T>) -> T {
     let begun = Instant::now();
     loop {
@@ -170,13 +171,13 @@ pub fn wait<T>(mut condition: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-/// States in a status: the connector's, then those of its tasks.
+/// Extracts the connector's state and the task states from a status response.
 pub fn states_in(status: &str) -> String {
     let states = status.split("\"state\":\"").skip(1).filter_map(|rest| rest.split('"').next());
     states.collect::<Vec<_>>().join(",")
 }
 
-/// Sends a request to the worker at `address`. `None`: nothing answers.
+/// Sends a request to the worker at `address`. Returns `None` if there is no response.
 pub fn ask(
     address: &str,
     method: &str,

@@ -1,4 +1,4 @@
-//! An HTTP server that answers by a script, one request at a time.
+//! An HTTP server that sends scripted responses, one request at a time.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -10,10 +10,10 @@ use std::time::Instant;
 
 use crate::connect::wait;
 
-/// No client connects from this address, so none takes the port of a server that is stopped.
+/// No client connects from this address, so no client can take the port of a stopped server.
 const HOST: &str = "127.0.80.1";
 
-/// A request, with the status of its answer.
+/// A request and the status of its response.
 #[derive(Clone, Debug)]
 pub struct Seen {
     pub method: String,
@@ -25,13 +25,14 @@ pub struct Seen {
 }
 
 impl Seen {
-    /// Value of a header whose name is given in small letters; empty if there is none.
+    /// Returns the value of a header, or an empty string. `name` must be lowercase.
     pub fn header(&self, name: &str) -> &str {
         self.headers.get(name).map_or("", String::as_str)
     }
 }
 
-/// Status and body for a request, given those before it. 429 asks for a pause of two seconds.
+/// Returns the status and body for a request, given the earlier requests. A 429 response asks the
+/// client to wait two seconds.
 type Script = dyn Fn(&Seen, &[Seen]) -> (u16, String) + Send + Sync;
 
 pub struct HttpServer {
@@ -72,7 +73,7 @@ impl HttpServer {
     pub fn stop(&mut self) {
         let Some((stops, thread)) = self.running.take() else { return };
         stops.store(true, Ordering::SeqCst);
-        // A connection wakes the thread, unless another one has done so.
+        // Connect to wake the thread, unless another connection already has.
         let _ = TcpStream::connect(&self.address);
         let _ = thread.join();
     }
@@ -81,7 +82,8 @@ impl HttpServer {
         format!("http://{}{path}", self.address)
     }
 
-    /// Waits for so many requests whose targets begin with `path`, and returns all of those.
+    /// Waits for at least `count` requests whose target starts with `path`, and returns all such
+    /// requests.
     pub fn seen(&self, path: &str, count: usize) -> Vec<Seen> {
         wait(|| {
             let mut seen = self.seen.lock().expect("no panic").clone();

@@ -1,4 +1,4 @@
-//! Aiven's and Confluent's sink.
+//! Tests the Aiven-compatible and Confluent-compatible HTTP sinks.
 
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ fn in_short(seen: &[Seen]) -> Vec<String> {
     seen.iter().map(line).collect()
 }
 
-/// A value for JsonConverter, whose schema has these fields of text.
+/// Wraps `payload` for JsonConverter, with a schema of string fields.
 fn with_schema(payload: &Value) -> String {
     let names = payload.as_object().expect("an object").keys();
     let fields: Vec<Value> = names.map(|name| json!({"field": name, "type": "string"})).collect();
@@ -226,7 +226,7 @@ fn tokens_are_renewed_and_refused_logins_make_no_dead_letters() {
 
 #[test]
 fn no_record_is_lost_over_crashes_of_server_and_worker() {
-    // The third record finds the server busy until the fourth request.
+    // The server reports that it is busy for the third record until the fourth request.
     let mut server = HttpServer::start(|request, before| {
         let is_busy = request.body == "3" && before.len() < 3;
         (if is_busy { 503 } else { 200 }, String::new())
@@ -238,7 +238,8 @@ fn no_record_is_lost_over_crashes_of_server_and_worker() {
     platform.wait_for_offset("sink", "\"kafka_offset\":3");
     server.stop();
     platform.write("t", &[("", "4"), ("", "5")]);
-    // A sink with one attempt shows that the port is closed, and has read what the other one has.
+    // A sink without retries proves that the port is closed, and has read the same records as the
+    // other sink.
     let impatient = json!({"max.retries": 0, "errors.tolerance": "all"});
     platform.create("impatient", &with(&config, impatient));
     let status = platform.status("impatient", "RUNNING,FAILED");

@@ -1,4 +1,4 @@
-//! Castorm's source.
+//! Tests the Castorm-compatible HTTP source.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -17,8 +17,9 @@ fn payloads(values: &[String]) -> Vec<Value> {
     values.iter().map(payload).collect()
 }
 
-/// Answers as a search of documents whose times are the same in pairs. It includes those at the time that is asked for,
-/// so each page repeats the end of the one before. Later documents have another member.
+/// Simulates a search over documents that share timestamps in pairs. The requested time is
+/// inclusive, so each page repeats the end of the previous page. Later documents have an additional
+/// field.
 fn search(body: &str, documents: i64) -> String {
     let asked = serde_json::from_str::<Value>(body).expect("JSON")["search_after"][0].as_i64();
     let time = |number: i64| BEGIN_MS + 1000 * (1 + number / 2);
@@ -39,7 +40,7 @@ fn each_document_comes_once_over_crashes_of_server_and_worker() {
         _ => (200, search(&request.body, count.load(Ordering::SeqCst))),
     });
     let platform = Platform::start(&["topic"]);
-    // The original's example for Elasticsearch, with shorter pauses.
+    // The upstream connector's Elasticsearch example, with shorter intervals.
     let config = json!({
         "connector.class": "com.github.castorm.kafka.connect.http.HttpSourceConnector",
         "tasks.max": "1",

@@ -1,4 +1,4 @@
-//! Random changes of tables, as a script for the database's client.
+//! Generates random table changes as a script for the database's command-line client.
 
 use std::fmt::Write as _;
 
@@ -7,29 +7,29 @@ use ottla_sim::Dice;
 use super::Subject;
 use super::kinds::Kind;
 
-/// Rows that are changed again and again have ids below this; others get new ones.
+/// Repeatedly changed rows have IDs below this value. Other rows get fresh IDs.
 const IDS: u64 = 40;
 const REGIONS: u64 = 3;
 
-/// A table as it is now.
+/// The current definition of a table.
 #[derive(Clone, Debug)]
 pub struct Table {
     pub name: &'static str,
-    /// Columns of the primary key: `id`, and for some `region`.
+    /// The primary key columns: `id` and, for some tables, `region`.
     pub key: &'static [&'static str],
-    /// Names of the others, which begin with that of their kind.
+    /// The names of the non-key columns, each prefixed with the name of its kind.
     pub columns: Vec<String>,
-    /// All kinds of its database.
+    /// All column kinds that the database supports.
     pub known: &'static [Kind],
 }
 
 impl Table {
-    /// Other columns with their kinds.
+    /// Returns the non-key columns with their kinds.
     pub fn kinds(&self) -> impl Iterator<Item = (&str, &'static Kind)> {
         self.columns.iter().map(|name| (name.as_str(), Kind::of(self.known, name)))
     }
 
-    /// Statement that creates the table.
+    /// Returns the statement that creates the table.
     pub fn create(&self) -> String {
         let keys = self.key.iter().map(|key| format!("{key} int NOT NULL"));
         let others = self.kinds().map(|(name, kind)| format!("{name} {}", kind.definition));
@@ -38,7 +38,7 @@ impl Table {
         format!("CREATE TABLE {} ({columns}, PRIMARY KEY ({key}))", self.name)
     }
 
-    /// Statement that writes all columns of a row.
+    /// Returns a statement that writes all columns of a row.
     pub fn write<S: Subject>(&self, dice: &Dice, id: u64) -> String {
         let region = dice.below(REGIONS).to_string();
         let (mut names, mut values) = (self.key.join(", "), id.to_string());
@@ -53,7 +53,7 @@ impl Table {
     }
 }
 
-/// Writer of scripts, with what it has used up.
+/// Generates scripts, and tracks which IDs have been used.
 pub struct Writer {
     pub dice: Dice,
     next: u64,
@@ -64,13 +64,14 @@ impl Writer {
         Writer { dice, next: 1000 }
     }
 
-    /// Number that no row and no column has.
+    /// Returns a number that no row or column has used yet.
     fn fresh(&mut self) -> u64 {
         self.next += 1;
         self.next
     }
 
-    /// So many transactions; behind each stands a row in `progress`. Without `deletes`, rows keep their keys and stay.
+    /// Returns a script of transactions, each followed by a row in `progress`. Unless `deletes` is
+    /// true, no row is deleted or changes its key.
     pub fn script<S: Subject>(
         &mut self,
         tables: &mut [Table],
@@ -138,7 +139,7 @@ impl Writer {
                 format!("UPDATE {name} SET {} WHERE {rows}", set.join(", "))
             }
             9 => format!("DELETE FROM {name} WHERE {rows}"),
-            // Rows get other keys, and move between partitions.
+            // Rows change their keys and move between partitions.
             10 if table.key.len() > 1 => format!(
                 "UPDATE {name} t SET region = (region + 1) % {REGIONS} WHERE id = {id} \
                  AND (SELECT count(*) FROM {name} o WHERE o.id = t.id) = 1"
@@ -147,14 +148,14 @@ impl Writer {
         }
     }
 
-    /// Adds a column or removes one.
+    /// Adds or drops a column.
     fn alter<S: Subject>(&mut self, table: &mut Table) -> String {
         let name = table.name;
         if table.columns.len() > 4 && self.dice.one_in(2) {
             let place = self.dice.below(table.columns.len() as u64) as usize;
             return format!("ALTER TABLE {name} DROP COLUMN {}", table.columns.remove(place));
         }
-        // Rows that are there have no value for a required column.
+        // Existing rows would have no value for a required column.
         let kinds: Vec<_> = S::KINDS.iter().filter(|kind| !kind.is_required()).collect();
         let kind = self.dice.pick(&kinds);
         let column = format!("{}_{}", kind.name, self.fresh());

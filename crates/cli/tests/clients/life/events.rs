@@ -1,4 +1,4 @@
-//! Node, worker and database under changes, and the events that happen to them.
+//! Injects faults into a node, a worker and a database while the tables are changing.
 
 use std::process::Child;
 use std::time::{Duration, Instant};
@@ -14,9 +14,9 @@ use crate::connect::{Worker, wait};
 use crate::node::Node;
 use crate::stores::json;
 
-/// Transactions while an event happens.
+/// The number of transactions that run during each event.
 const TRANSACTIONS: u64 = 60;
-/// Events of a run without a duration.
+/// The number of events in a run without a duration.
 const SHORT: usize = 2;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,7 +40,7 @@ const EVENTS: [Event; 8] = [
     Event::ChangesLost,
 ];
 
-/// All events in an order that the seed decides.
+/// Returns all events in an order determined by the seed.
 fn shuffled(dice: &Dice) -> Vec<Event> {
     let mut events = EVENTS.to_vec();
     for end in (1..events.len()).rev() {
@@ -49,13 +49,13 @@ fn shuffled(dice: &Dice) -> Vec<Event> {
     events
 }
 
-/// Time of `OTTLA_TEST_MINUTES`.
+/// Returns the duration set by `OTTLA_TEST_MINUTES`.
 pub fn duration() -> Option<Duration> {
     let minutes: f64 = std::env::var("OTTLA_TEST_MINUTES").ok()?.parse().ok()?;
     Some(Duration::from_secs_f64(60.0 * minutes))
 }
 
-/// Lets all events happen again and again for the [`duration`], or a few of them without one.
+/// Repeats all events for the [`duration`], or runs only a few events if no duration is set.
 pub fn copies_are_equal<S: Subject>(start: impl FnOnce(&Dice) -> Option<S>) {
     let seed = Seed(ottla_sim::seed());
     println!("repeat with OTTLA_TEST_SEED={}", seed.0);
@@ -79,7 +79,7 @@ pub fn copies_are_equal<S: Subject>(start: impl FnOnce(&Dice) -> Option<S>) {
     life.worker.take().expect("it runs").stop();
 }
 
-/// Everything that runs.
+/// All running components.
 struct Life<S> {
     worker: Option<Worker>,
     workers: usize,
@@ -116,7 +116,7 @@ impl<S: Subject> Life<S> {
         let changes = Changes { folder, writer: Writer::new(dice), tables };
         let mut life = Life { worker: None, workers: 0, node, database, changes };
         life.start_worker();
-        // Rows that are there before the first copy, and while it is made.
+        // Write rows before and during the initial snapshot.
         let client = life.changes.begin(&life.database, true);
         for (name, config) in [("source", source), ("sink", sink)] {
             let worker = life.worker.as_ref().expect("it runs");
@@ -125,7 +125,8 @@ impl<S: Subject> Life<S> {
             assert_eq!(status, 201, "{answer}");
         }
         life.changes.complete(&life.database, client, true);
-        // A source without an offset begins afresh, and knows nothing of the rows that it has written.
+        // A source without an offset starts from scratch and does not know which rows it has
+        // already written.
         let worker = life.worker.as_ref().expect("it runs");
         let offsets = || worker.send("GET", "/connectors/source/offsets", None).1;
         wait(|| offsets().contains("\"server\"").then_some(()));
@@ -172,7 +173,8 @@ impl<S: Subject> Life<S> {
         self.changes.complete(&self.database, client, is_whole);
     }
 
-    /// Rows change while the source is away, and the server forgets that. Nobody can know of rows that were deleted in between.
+    /// Changes rows while the source is down, and makes the server discard those changes from its
+    /// log. Deletions during that time cannot be detected.
     fn lose_changes(&mut self) {
         let worker = self.worker.as_ref().expect("it runs");
         judge::copy(&self.database, &self.changes.tables, worker, "the changes that are kept");
@@ -188,7 +190,7 @@ impl<S: Subject> Life<S> {
     }
 }
 
-/// The tables, and their writer.
+/// The tables and their script generator.
 struct Changes {
     folder: TempDir,
     writer: Writer,
@@ -196,7 +198,7 @@ struct Changes {
 }
 
 impl Changes {
-    /// Begins random changes, and waits until some of them are done.
+    /// Starts random changes, and waits until some of them are done.
     fn begin<S: Subject>(&mut self, database: &S, deletes: bool) -> Child {
         let script = self.writer.script::<S>(&mut self.tables, TRANSACTIONS, deletes);
         let file = self.folder.path().join("changes.sql");
@@ -212,14 +214,14 @@ impl Changes {
         client
     }
 
-    /// Waits for the end of changes. Those of a database that was killed are cut off.
+    /// Waits for the changes to finish. They are cut short if the database was killed.
     fn complete<S: Subject>(&mut self, database: &S, mut client: Child, is_whole: bool) {
         let status = client.wait().expect("the client ends");
         assert!(status.success() || !is_whole, "the client ended with {status}");
         for table in &mut self.tables {
             table.columns =
                 database.rows(&S::columns(table.name)).lines().map(str::to_owned).collect();
-            // A copy hears of a new column by the next row alone.
+            // The copy learns about a new column only from the next row.
             database.rows(&table.write::<S>(&self.writer.dice, 0));
         }
     }

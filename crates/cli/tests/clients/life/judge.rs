@@ -1,4 +1,4 @@
-//! Compares copies and topics with their tables, row by row.
+//! Compares copied tables and topics with the source tables, row by row.
 
 use std::time::{Duration, Instant};
 
@@ -13,10 +13,10 @@ use super::topics;
 use crate::connect::Worker;
 use crate::node::Node;
 
-/// Time within which the copies have to be equal after an event.
+/// The timeout for the copies to catch up after an event.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Waits until the second database has the rows of the first.
+/// Waits until the target database has the same rows as the source database.
 pub fn copy(database: &impl Subject, tables: &[Table], worker: &Worker, event: &str) {
     for table in tables {
         let key = table.key.join(", ");
@@ -32,7 +32,7 @@ pub fn copy(database: &impl Subject, tables: &[Table], worker: &Worker, event: &
     }
 }
 
-/// Compares the rows that the topics have with the tables.
+/// Compares the rows reconstructed from the topics with the tables.
 pub fn topics<S: Subject>(database: &S, tables: &[Table], node: &Node) {
     let runtime = Runtime::new().expect("a runtime");
     for table in tables {
@@ -59,7 +59,7 @@ pub fn topics<S: Subject>(database: &S, tables: &[Table], node: &Node) {
             let row = rows.get(&key).unwrap_or_else(|| panic!("{topic} lacks {key}"));
             let Json::Object(columns) = parse(original) else { panic!("{original}") };
             for (name, value) in columns {
-                // A column that is newer than the row's last event is not in it.
+                // A column that was added after the row's last event is missing from that event.
                 let Some(found) = row.get(&name) else { continue };
                 let found = topics::text(Kind::of(S::KINDS, &name), found);
                 assert_eq!(Some(&*found), value.as_str(), "{topic} {key}: {name}");
@@ -68,7 +68,7 @@ pub fn topics<S: Subject>(database: &S, tables: &[Table], node: &Node) {
     }
 }
 
-/// Copies each value of each kind, which has a table and a sink of its own.
+/// Copies every value of every kind, using a separate table and sink per kind.
 pub fn every_kind_is_copied<S: Subject>(database: &S) {
     let node = Node::start();
     let folder = TempDir::new().expect("a temporary directory");
@@ -93,7 +93,7 @@ pub fn every_kind_is_copied<S: Subject>(database: &S) {
     worker.stop();
 }
 
-/// Waits until both databases have the same answer to a query.
+/// Waits until a query returns the same result in both databases.
 fn equal(database: &impl Subject, sql: &str, worker: &Worker, sink: &str, title: &str) {
     let (original, begun) = (database.rows(sql), Instant::now());
     loop {
@@ -112,7 +112,7 @@ fn equal(database: &impl Subject, sql: &str, worker: &Worker, sink: &str, title:
     }
 }
 
-/// Lines of two texts that are in one of them alone, the first few.
+/// Returns the first few lines that appear in only one of the two results.
 fn differences(original: &str, copy: &str) -> String {
     let only = |text: &str, other: &str, name: &str| {
         let others: std::collections::BTreeSet<&str> = other.lines().collect();

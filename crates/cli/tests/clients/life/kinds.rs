@@ -1,18 +1,20 @@
-//! A type of columns, with values that have been lost or changed on the way to other databases.
+//! Column types, with values that have been lost or corrupted when copied to other databases.
 
 use ottla_sim::Dice;
 
-/// A type of columns. `{}` stands for a column in its texts of SQL, and `{n}` for a number that changes.
+/// A column type. In its SQL fragments, `{}` stands for the column and `{n}` for a varying number.
 #[derive(Debug)]
 pub struct Kind {
-    /// Beginning of the names of its columns.
+    /// The prefix of its column names.
     pub name: &'static str,
-    /// Type, and what else belongs to the column.
+    /// The SQL type and any column constraints.
     pub definition: &'static str,
     pub values: &'static [&'static str],
-    /// Text that a value has in both databases, whatever type the copy's column has.
+    /// An expression that formats a value identically in both databases, regardless of the copy's
+    /// column type.
     pub text: &'static str,
-    /// Text of a value in events; none for those that are compared in the copy alone.
+    /// An expression that formats a value as it appears in events, or `None` if only the copy is
+    /// compared.
     pub event: Option<&'static str>,
 }
 
@@ -27,18 +29,18 @@ pub const fn kind(
 }
 
 impl Kind {
-    /// The kind of a column among `all`, by its name.
+    /// Finds the kind of a column by its name.
     pub fn of(all: &'static [Kind], column: &str) -> &'static Kind {
         let name = column.rsplit_once('_').map(|(name, _)| name);
         all.iter().find(|kind| Some(kind.name) == name).expect("a known kind")
     }
 
-    /// True if each row has to bring a value.
+    /// Returns true if the column is `NOT NULL`.
     pub fn is_required(&self) -> bool {
         self.definition.ends_with("NOT NULL")
     }
 
-    /// One of the values, in SQL.
+    /// Returns a random value as a SQL expression.
     pub fn value(&self, dice: &Dice) -> String {
         dice.pick(self.values).replace("{n}", &dice.below(200).to_string())
     }

@@ -1,15 +1,17 @@
-//! Tables that change at random while worker, node and database are killed: topics and a second database have the same rows
-//! after each event. `postgres::life` and `mysql::life` run it.
+//! A crash test in which tables change at random while the worker, node and database are killed.
+//! After each event, the topics and a second database must have the same rows as the source.
+//! `postgres::life` and `mysql::life` run this test.
 //!
-//! It goes on for `OTTLA_TEST_MINUTES`. A seed decides the changes and the order of events; where a process is when it is
-//! killed, it does not.
+//! The test runs for `OTTLA_TEST_MINUTES`. The seed determines the changes and the order of events,
+//! but not the exact point at which a process is killed.
 //!
 //! # Layout
-//! - `subject`: all that differs between databases
-//! - `events`: processes that are killed; `judge`: comparisons
-//! - `kinds`: types of columns with their values
-//! - `changes`: the tables, and statements that change them
-//! - `topics`: rows as events have them
+//! - `subject`: database-specific behavior
+//! - `events`: fault injection
+//! - `judge`: comparing the results
+//! - `kinds`: column types and their values
+//! - `changes`: the tables and the statements that change them
+//! - `topics`: rows reconstructed from change events
 
 mod changes;
 mod events;

@@ -1,4 +1,4 @@
-//! All that differs between the databases whose tables are copied.
+//! The database-specific parts of the crash test.
 
 use std::path::Path;
 use std::process::Child;
@@ -16,54 +16,56 @@ pub enum Side {
     Copy,
 }
 
-/// A server with two databases. Both have the function `shown`, which makes one short line of a text, and `-` of null.
+/// A server with two databases. Both define the function `shown`, which abbreviates a string to one
+/// short line and returns `-` for null.
 pub trait Subject {
     const KINDS: &'static [Kind];
-    /// Beginning of the names of the tables' topics.
+    /// The prefix of the tables' topic names.
     const TOPICS: &'static str;
-    /// Function that makes JSON of names and values.
+    /// The SQL function that builds a JSON object from names and values.
     const OBJECT: &'static str;
-    /// Statement behind a change of a table, after which a transaction is open.
+    /// The statement to run after altering a table, to ensure that a transaction is open.
     const AFTER_ALTER: &'static str;
 
-    /// End of an insert that writes over the row of its key.
+    /// Returns the clause that turns an insert into an upsert.
     fn conflict(table: &Table) -> String;
 
-    /// Statement behind the definition of a column.
+    /// Returns the statement, if any, to run after defining a column.
     fn storage(table: &str, column: &str, kind: &Kind) -> Option<String>;
 
-    /// Statements that create a table.
+    /// Returns the statements that create a table.
     fn create(table: &Table) -> String;
 
-    /// Query for the names of a table's columns but for `id` and `region`, in their order.
+    /// Returns a query for a table's column names in order, excluding `id` and `region`.
     fn columns(table: &str) -> String;
 
-    /// Settings of a source of the original.
+    /// Returns the settings of a source connector for the original database.
     fn source(&self, node: &Node) -> String;
 
-    /// Settings with which a sink reaches the copy.
+    /// Returns the sink's connection settings for the copy.
     fn connection(&self) -> String;
 
-    /// A line for each row, or the server's refusal.
+    /// Runs a query, and returns one line per row or the server's error.
     fn try_rows(&self, side: Side, sql: &str) -> Result<String, String>;
 
-    /// Begins to run a file of statements in the original, up to the first that fails.
+    /// Starts running a script in the original database. The script stops at the first error.
     fn script(&self, file: &Path) -> Child;
 
     fn kill(&mut self);
 
     fn start_again(&mut self);
 
-    /// Has the server forget the changes that `change` makes, while no source runs.
+    /// Makes the server discard the log of the changes that `change` makes while no source is
+    /// running.
     fn lose_changes(&self, dice: &Dice, change: impl FnOnce());
 
-    /// Rows of the original.
+    /// Runs a query in the original database.
     fn rows(&self, sql: &str) -> String {
         self.try_rows(Side::Original, sql).unwrap_or_else(|error| panic!("{sql}: {error}"))
     }
 }
 
-/// Settings of a sink that fills a second database by the manual's recipe.
+/// Returns the settings of a sink that fills a second database, as described in the manual.
 pub fn sink(connection: &str, topics: &str) -> String {
     format!(
         "connector.class=JdbcSink\ntopics={topics}\n{connection}\ninsert.mode=upsert\npk.mode=record_key\n\

@@ -1,4 +1,4 @@
-//! Rows as the events in a topic have them.
+//! Reconstructs rows from the change events in a topic.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,13 +13,13 @@ use ottla_connect::api::json::Json;
 use super::kinds::Kind;
 use crate::node::Node;
 
-/// Stands for a large value that an update has left alone.
+/// The placeholder for a large value that an update did not change.
 const PLACEHOLDER: &str = "__debezium_unavailable_value";
 
 /// Columns of a row with their values.
 pub type Row = BTreeMap<String, Json>;
 
-/// Rows of a topic by their keys, from its first event to its last.
+/// Applies all events in a topic and returns the resulting rows by key.
 pub async fn rows(node: &Node, topic: &str) -> BTreeMap<String, Row> {
     let config = ConsumerConfig {
         offset_reset: OffsetReset::Earliest,
@@ -74,11 +74,11 @@ fn is_left_alone(value: &Json) -> bool {
     }
 }
 
-/// Text of a value, as [`Kind::event`] has it.
+/// Formats a value to match [`Kind::event`].
 pub fn text(kind: &Kind, value: &Json) -> String {
     match value {
         Json::Null => "-".to_owned(),
-        // Events have the bytes of its number.
+        // Events encode the decimal as bytes.
         Json::String(bytes) if kind.name == "amount" => {
             long_decimal::text(&BASE64_STANDARD.decode(bytes).expect("bytes"), 30)
         }

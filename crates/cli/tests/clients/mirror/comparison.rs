@@ -19,13 +19,13 @@ use self::state::State;
 use super::process::{AUTHORIZER, MirrorMaker, SUPER_USER, exactly_once_on, file, within};
 use crate::node::Node;
 
-/// Longest wait for a process to start, and for the target to catch up.
+/// The timeout for a process to start, and for the target to catch up.
 const PHASE_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Spares Apache's MirrorMaker a slow scan of its class path.
 const FAST_START: &str = "plugin.discovery=service_load\nb.plugin.discovery=service_load\n";
 
-/// Attempts to get the offsets of a phase translated, and the time for each attempt.
+/// The number of attempts to translate the offsets of a phase, and the timeout per attempt.
 const TRANSLATION_ATTEMPTS: usize = 10;
 const TRANSLATION_TIMEOUT: Duration = Duration::from_secs(30);
 

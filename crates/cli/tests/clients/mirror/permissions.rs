@@ -66,7 +66,7 @@ async fn a_denied_group_or_topic_does_not_stop_the_others() {
     for group in groups {
         commit(&a, group, &source, 1).await;
     }
-    // Without a refresh, the denied group stays among those that MirrorMaker knows.
+    // Without a refresh, the denied group stays in MirrorMaker's list of groups.
     let maker = MirrorMaker::start(&a, &b, &format!("{SETTINGS}\nrefresh.groups.enabled=false"));
     for group in groups {
         until(group, async || committed_offset(&b, group, &target).await == Some(1)).await;

@@ -1,4 +1,4 @@
-//! MirrorMaker as a process, and the clusters around it.
+//! Helpers for the MirrorMaker process and its clusters.
 
 use std::net::TcpListener;
 use std::process::{Child, Command};
@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 use crate::node::{Node, ottla};
 
-/// Longest wait for a condition.
+/// The timeout when waiting for a condition.
 pub const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The setting that gives a node an authorizer.

@@ -1,4 +1,4 @@
-//! The settings in MirrorMaker's file.
+//! Tests the settings in MirrorMaker's configuration file.
 
 use hyper::Request;
 use ottla_registry_client::http::exchange;

@@ -3,7 +3,8 @@
 use super::{Mongo, SOURCE, await_offset, values};
 use crate::stores::Platform;
 
-/// An update that sets the field `text` to 9,000,000 characters, which the server makes by six tenfold repetitions.
+/// Returns an update that sets the field `text` to 9,000,000 characters, which the server builds by
+/// repeating a string tenfold six times.
 fn large_update() -> String {
     let tenfold = ["'$$value'"; 10].join(", ");
     let text = format!(

@@ -1,4 +1,4 @@
-//! `mongodb+srv://`, with a DNS server on the loopback.
+//! Tests `mongodb+srv://` with a loopback DNS server.
 
 use super::{Mongo, SINK};
 use crate::dns::{self, Record};

@@ -1,4 +1,4 @@
-//! Rows by repeated queries and records as rows, by the classes of Confluent and Aiven.
+//! Tests the polling JDBC source and the JDBC sink under Confluent's and Aiven's class names.
 
 use std::collections::BTreeSet;
 
@@ -8,10 +8,10 @@ use ottla_connect::api::json::Json;
 use super::Database;
 use crate::stores::{DEAD_LETTERS, Platform, headers, until};
 
-/// Options of a server that cuts what does not fit, and takes short statements alone.
+/// Options for a server that truncates oversized values and accepts only short statements.
 const LAX: [&str; 2] = ["--sql-mode=NO_BACKSLASH_ESCAPES", "--max-allowed-packet=65536"];
 
-/// Quick starts of Confluent's manual, without their URLs.
+/// The quick starts from Confluent's manual, without their URLs.
 const SOURCE: &str = "connector.class=io.confluent.connect.jdbc.JdbcSourceConnector
     tasks.max=1
     mode=incrementing
@@ -46,14 +46,15 @@ fn read_and_write(mut database: Database) {
     columns_have_the_types_of_confluent(&database, &platform);
 }
 
-/// Settings for a database of the server.
+/// Returns the connection settings for a database on the server.
 fn login(database: &Database, name: &str) -> String {
     let scheme = if database.is_mariadb { "mariadb" } else { "mysql" };
     let url = format!("jdbc:{scheme}://127.0.0.1:{}/{name}", database.port());
     format!("connection.url={url}\nconnection.user=mysqluser\nconnection.password=mysqlpw")
 }
 
-/// A record with its schema, from the names, types and values of its fields. A type that ends in `?` is optional.
+/// Builds a record and its schema from field names, types and values. A type that ends in `?` is
+/// optional.
 fn record(fields: &[(&str, &str, &str)]) -> (String, String) {
     let (mut schemas, mut values) = (Vec::new(), Vec::new());
     for (name, kind, value) in fields {
@@ -67,7 +68,7 @@ fn record(fields: &[(&str, &str, &str)]) -> (String, String) {
     (r#"{"schema":null,"payload":null}"#.to_owned(), value)
 }
 
-/// Waits until a query has this answer, and shows the status of a connector if it never does.
+/// Waits until a query returns the expected result, and prints the connector's status on timeout.
 fn expect(database: &Database, platform: &Platform, connector: &str, sql: &str, expected: &str) {
     let path = format!("/connectors/{connector}/status");
     let found = || {
@@ -125,7 +126,8 @@ fn quick_starts_go_on_after_crashes(database: &mut Database, platform: &mut Plat
     assert!(!topics.contains("orders"), "only the URL's database is read: {topics}");
 }
 
-/// The table has no key, so a row that came twice would show: a change of a table commits the rows before it.
+/// The table has no key, so a duplicated row would be visible. Duplicates are a risk because
+/// altering a table commits the preceding rows.
 fn refused_rows_become_dead_letters(database: &Database, platform: &Platform) {
     database.sql("CREATE TABLE shop.kept (id int, word varchar(5), note longtext, gone int NOT NULL COMMENT 'it''s old')");
     let note = format!("\"{}\"", "n".repeat(1000));
@@ -154,7 +156,7 @@ fn refused_rows_become_dead_letters(database: &Database, platform: &Platform) {
     assert!(database.sql("SHOW FULL COLUMNS FROM shop.kept").contains("it's old"));
 }
 
-/// The rows are more than one statement takes.
+/// The rows do not fit in a single statement.
 fn keys_of_text_stay_different(database: &Database, platform: &Platform) {
     let note = format!("\"{}\"", "n".repeat(30_000));
     let row = |(name, number): (&str, &str)| {

@@ -1,9 +1,11 @@
-//! The JDBC connectors with a server whose zone is not UTC, and with columns that do not fit their mode.
+//! Tests the JDBC connectors with a server whose time zone is not UTC, and with columns that do not
+//! suit the `mode`.
 
 use super::Database;
 use crate::jdbc::Subject;
 
-/// A zone that follows New York's from November 2023 on, and stays in winter time after November 2024.
+/// A time zone that matches New York's from November 2023, and stays on standard time after
+/// November 2024.
 const ZONE: &str = "
     INSERT INTO mysql.time_zone VALUES (1, 'N');
     INSERT INTO mysql.time_zone_name VALUES ('Test/Eastern', 1);

@@ -1,4 +1,5 @@
-//! The connectors' client against both servers: logins, statements, and each type through the binary log.
+//! Tests the connectors' client against both servers: authentication, statements, and every column
+//! type in the binary log.
 
 use std::pin::pin;
 use std::task::{Context, Waker};
@@ -13,10 +14,10 @@ use super::{Database, PATIENCE};
 
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../security/fixtures");
 
-/// More than one frame of the protocol holds.
+/// Larger than a single protocol packet.
 const LARGE_BYTES: usize = 17 << 20;
 
-/// Type, literal, and value as [`shown`] has it.
+/// A column type, a literal, and the value as formatted by [`shown`].
 type Case = (&'static str, &'static str, &'static str);
 
 const TYPES: &[Case] = &[
@@ -76,7 +77,7 @@ const MYSQL_TYPES: &[Case] = &[
         "JSON_ARRAY(-1.50, DATE '2026-01-02', TIME '-01:02:03.5', TIMESTAMP '2026-01-02 03:04:05', X'ff')",
         r#"[-1.50,"2026-01-02","-01:02:03.500000","2026-01-02 03:04:05.000000","base64:type15:/w=="]"#,
     ),
-    // A document beyond 64 kB has offsets of four bytes.
+    // A document larger than 64 kB uses four-byte offsets.
     ("JSON", "JSON_OBJECT('a', REPEAT('~', 70000), 'b', 70000)", r#"{"a":"","b":70000}"#),
 ];
 
@@ -127,7 +128,7 @@ async fn sha2_logins(database: &Database) {
     let file = database.server.folder().join("data/public_key.pem");
     let by_file = format!("useSSL=false&serverRSAPublicKeyFile={}", file.display());
     for options in ["useSSL=false&allowPublicKeyRetrieval=true", &by_file, "sslMode=REQUIRED"] {
-        // The server forgets the passwords that it has seen.
+        // Clear the server's password cache.
         database.sql("FLUSH LOCAL PRIVILEGES");
         open(database, options).await.expect(options);
         open(database, "useSSL=false").await.expect("a password that the server knows");
@@ -220,14 +221,14 @@ async fn stream(database: &Database, start: Start) -> Stream {
     Stream::open(connection, &dump).await.expect("a stream")
 }
 
-/// Start at the end of the log.
+/// Returns a start position at the end of the log.
 fn end(database: &Database) -> Start {
     let logs = database.sql("SHOW BINARY LOGS");
     let last: Vec<&str> = logs.lines().last().expect("a file").split('\t').collect();
     Start::Position { file: last[0].to_owned(), position: last[1].parse().expect("a size") }
 }
 
-/// Events up to the end of the log, where the server sends a heartbeat.
+/// Reads events up to the end of the log, where the server sends a heartbeat.
 async fn events(database: &Database, start: Start) -> Vec<Body> {
     let (end, mut stream, mut bodies) = (end(database), stream(database, start).await, Vec::new());
     let reading = async {
@@ -248,7 +249,7 @@ async fn events(database: &Database, start: Start) -> Vec<Body> {
     bodies
 }
 
-/// Each image of each row.
+/// Returns all row images in the events.
 fn images(events: &[Body]) -> Vec<Vec<String>> {
     let mut all = Vec::new();
     let mut add = |rows: &Rows| {
@@ -306,7 +307,7 @@ async fn types(database: &Database, cases: &[Case]) {
     }
 }
 
-/// Reads by GTIDs across files with and without checksums, from compressed transactions and from those of XA.
+/// Reads by GTID across files with and without checksums, including compressed and XA transactions.
 async fn transactions(database: &Database, variable: &str, compression: &str, other_source: &str) {
     let executed = || {
         let text = database.sql(&format!("SELECT @@GLOBAL.{variable}"));

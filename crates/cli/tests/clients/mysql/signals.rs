@@ -11,7 +11,7 @@ const EXAMPLE: &str = r#"INSERT INTO db1.debezium_signal (id, type, data)
     "type":"incremental",
     "additional-conditions":[{"data-collection": "db1.table1" ,"filter":"color=\'blue\'"}]}');"#;
 
-/// Creates the tables, and gives the settings of a source.
+/// Creates the tables and returns the source connector's settings.
 fn prepare(database: &Database, more: &str) -> String {
     let [first, second] = COLUMNS;
     database.sql(&format!(
@@ -30,7 +30,7 @@ fn prepare(database: &Database, more: &str) -> String {
 
 #[test]
 fn a_table_that_is_added_later_is_read_while_it_changes_and_workers_are_killed() {
-    // Without locks of gaps the trigger and the test never wait for each other.
+    // Without gap locks, the trigger and the test never block each other.
     let Some(database) = Database::mariadb(&["--transaction-isolation=READ-COMMITTED"]) else {
         return;
     };

@@ -1,14 +1,14 @@
-//! Tables and their changes as events.
+//! Tests change data capture from MariaDB and MySQL.
 //!
 //! # Layout
-//! - `alterations`: random changes of columns
-//! - `copies`: copies that are broken off
-//! - `failover`: offsets of another server, and servers that are behind the offset
-//! - `golden`: events, offsets and history beside those that Debezium has written
-//! - `lasting`: Debezium's tutorial, over crashes
+//! - `alterations`: random column changes
+//! - `copies`: interrupted snapshots
+//! - `failover`: offsets from another server, and servers that lag behind the offset
+//! - `golden`: events, offsets and schema history compared with Debezium's
+//! - `lasting`: Debezium's tutorial, with crashes
 //! - `migrations`: online schema changes during snapshots
 //! - `transactions`: rollbacks, large transactions and XA
-//! - `troubles`: tables that are unknown, logs that are gone, and unusual tables
+//! - `troubles`: unknown tables, purged logs and unusual tables
 //! - `values`: character sets, labels and JSON
 
 mod alterations;
@@ -32,11 +32,11 @@ use super::Database;
 use crate::connect::Worker;
 use crate::node::Node;
 
-/// Longest wait for events.
+/// The timeout when waiting for events.
 const PATIENCE: Duration = Duration::from_secs(40);
 
 impl Database {
-    /// Starts statements in a session of their own, without waiting for them.
+    /// Starts statements in a separate session, without waiting for them.
     fn start_sql(&self, statements: &str) -> Child {
         let mut client = self.client("inventory");
         client.args(["--execute", statements]).stdin(Stdio::null()).stderr(Stdio::null());
@@ -52,7 +52,7 @@ impl Database {
     }
 }
 
-/// Configuration of a connector whose name is the prefix of its topics.
+/// Returns the configuration of a connector whose name is also its topic prefix.
 fn config(database: &Database, node: &Node, name: &str, more: &[(&str, &str)]) -> Json {
     let class = if database.is_mariadb { "mariadb.MariaDb" } else { "mysql.MySql" };
     let id = name.bytes().fold(1_u32, |sum, byte| sum.wrapping_mul(31).wrapping_add(byte.into()));
@@ -79,7 +79,7 @@ fn request(worker: &Worker, method: &str, path: &str, body: Option<&Json>) {
     assert!(status < 300, "{method} {path}: {answer}");
 }
 
-/// Creates a connector, or gives it another configuration.
+/// Creates or reconfigures a connector.
 fn put(worker: &Worker, name: &str, config: &Json) {
     request(worker, "PUT", &format!("/connectors/{name}/config"), Some(config));
 }
@@ -88,13 +88,13 @@ fn parsed(bytes: Option<&[u8]>) -> Json {
     bytes.map_or(Json::Null, |bytes| Json::parse(bytes).expect("JSON"))
 }
 
-/// Member at a path such as `value.payload.op`; null where there is none.
+/// Returns the member at a path such as `value.payload.op`, or null if it is missing.
 fn at<'a>(json: &'a Json, path: &str) -> &'a Json {
     static NULL: Json = Json::Null;
     path.split('.').try_fold(json, |json, name| json.get(name)).unwrap_or(&NULL)
 }
 
-/// Records of the topics with one prefix, each with `topic`, `key` and `value`.
+/// The records of all topics with a given prefix, each with `topic`, `key` and `value`.
 struct Events {
     consumer: Consumer,
     all: Vec<Json>,
@@ -150,7 +150,7 @@ impl Events {
         ids(self).into_iter().collect()
     }
 
-    /// Reads until each of these is the [`summary`] of an event.
+    /// Reads until each of `summaries` matches the [`summary`] of an event.
     async fn expect(&mut self, worker: &Worker, summaries: &[&str]) {
         let has_all = |events: &Events| {
             let all: Vec<String> = events.all.iter().map(summary).collect();
@@ -160,7 +160,7 @@ impl Events {
     }
 }
 
-/// Table, operation and last row of an event: `t c {"id":1}`.
+/// Summarizes an event as its table, operation and latest row image: `t c {"id":1}`.
 fn summary(event: &Json) -> String {
     let table = at(event, "topic").as_str().and_then(|topic| topic.rsplit('.').next());
     let payload = at(event, "value.payload");

@@ -1,4 +1,4 @@
-//! OpenSearch as a process on the loopback, and requests to it.
+//! Runs OpenSearch on a loopback address and sends requests to it.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, chown, symlink};
@@ -10,18 +10,18 @@ use serde_json::{Map, Value};
 use crate::connect::worker::ask;
 use crate::server::{Server, program};
 
-/// User and group of the server where tests run as root, which it refuses.
+/// The server's user and group if the tests run as root, which OpenSearch does not allow.
 const NOBODY: u32 = 65534;
-/// Longest wait for a state of the server.
+/// The timeout for the server to reach an expected state.
 const PATIENCE: Duration = Duration::from_secs(45);
 
-/// A cluster of one server.
+/// A single-node cluster.
 pub struct Engine {
     pub server: Server,
 }
 
 impl Engine {
-    /// Starts a server; `None` where OpenSearch is not installed.
+    /// Starts a server, or returns `None` if OpenSearch is not installed.
     pub fn start() -> Option<Engine> {
         let found = program("opensearch", "OpenSearch 3, with its bin in OTTLA_TEST_SERVERS")?;
         let script = found.canonicalize().expect("a file");
@@ -43,7 +43,7 @@ impl Engine {
             format!("OPENSEARCH_PATH_CONF={}/config", home.display()),
             format!("OPENSEARCH_TMPDIR={}/tmp", home.display()),
         ];
-        // The package of conda-forge has its Java here.
+        // The conda-forge package keeps its JVM here.
         let java = found.with_file_name("../lib/jvm");
         if java.join("bin/java").exists() {
             arguments.push(format!("OPENSEARCH_JAVA_HOME={}", java.display()));
@@ -62,12 +62,12 @@ impl Engine {
         format!("127.0.0.1:{}", self.server.port)
     }
 
-    /// JSON of an answer; `None` while nothing answers.
+    /// Sends a request and returns the JSON response, or `None` if there is no response.
     pub fn ask(&self, method: &str, path: &str, body: Option<&str>) -> Option<Value> {
         serde_json::from_str(&ask(&self.address(), method, path, body, &[])?.body).ok()
     }
 
-    /// Documents of an index or a data stream, by their ids.
+    /// Returns the documents of an index or data stream by ID.
     pub fn documents(&self, index: &str) -> Option<Value> {
         self.ask("POST", &format!("/{index}/_refresh"), None)?;
         let found = self.ask("GET", &format!("/{index}/_search?size=1000"), None)?;
@@ -94,7 +94,8 @@ impl Engine {
     }
 }
 
-/// Fills a home of the server's own, with no module but that for the network: so it starts faster.
+/// Sets up a separate home directory with only the network module, so that the server starts
+/// faster.
 fn furnish(home: &Path, installed: &Path, port: u16) {
     for part in ["bin", "lib", "modules/transport-netty4"] {
         symlink(installed.join(part), home.join(part)).expect("linked");

@@ -1,4 +1,5 @@
-//! Rows that arrive whole: copies of tables by the manual's recipe, gaps that are told, columns that stay secret.
+//! Tests that rows arrive intact: copying tables as described in the manual, reporting gaps, and
+//! hiding sensitive columns.
 
 use std::fmt::Write as _;
 use std::io::Write as _;
@@ -13,7 +14,7 @@ use super::{Database, PASSWORD, PATIENCE, events, read};
 use crate::connect::{Worker, wait};
 use crate::node::Node;
 
-/// Keeps null where a column has a default, on both sides of a topic.
+/// Preserves nulls in columns that have a default, for both the source and the sink.
 const NULLS: &str =
     "value.converter=JsonConverter\nvalue.converter.replace.null.with.default=false\n";
 
@@ -93,7 +94,7 @@ async fn gaps_and_tables_that_were_added_are_noticed() {
         database.source("postgres", &more)
     };
     let (mut consumer, mut records) = (events(&node), Vec::new());
-    // Rows of a partitioned table come under its own name, those that are there and those that follow.
+    // Rows of a partitioned table use the parent table's name, both in the snapshot and afterward.
     let worker = Worker::start(&node, folder.path(), &[], &[&source("public.a,public.o")]);
     read(&mut consumer, &mut records, 2).await;
     database.query("postgres", "INSERT INTO o VALUES (2)");
@@ -109,14 +110,15 @@ async fn gaps_and_tables_that_were_added_are_noticed() {
         .query("postgres", "ALTER TABLE b REPLICA IDENTITY FULL; INSERT INTO b VALUES (7, 'x')");
     read(&mut consumer, &mut records, 4).await;
     assert_eq!(&*records[3].topic, "srv.public.b");
-    // Without a primary key the unique index has the key.
+    // Without a primary key, the unique index provides the key.
     assert!(
         records[3].key_str().is_some_and(|key| key.contains("\"payload\":{\"id\":7}")),
         "{:?}",
         records[3]
     );
 
-    // What other tables write moves the offset too: a slot that begins behind it was made anew.
+    // Writes to other tables also advance the offset, so a slot that starts after the offset must
+    // have been recreated.
     worker.stop();
     wait(|| {
         let sql = "SELECT pg_drop_replication_slot('debezium')";
@@ -149,7 +151,7 @@ async fn copies_that_begin_anew_tell_of_deletions_since() {
     read(&mut consumer, &mut records, 4).await;
     worker.stop();
     records.clear();
-    // Of these changes the next copy lacks that rows 2 and 3 are gone.
+    // The next snapshot alone would not show that rows 2 and 3 are gone.
     database.query(
         "postgres",
         "DELETE FROM a WHERE id = 2; UPDATE a SET id = 5 WHERE id = 3; UPDATE a SET n = 1 WHERE id = 1; \
@@ -275,7 +277,7 @@ async fn rows_that_the_database_refuses_become_dead_letters() {
     let node = Node::start();
     let folder = TempDir::new().expect("a temporary directory");
     database.query("postgres", "CREATE DATABASE copy");
-    // One constraint is checked with each row, and one when the transaction ends.
+    // One constraint is checked for each row, and the other at commit.
     database.query(
         "copy",
         "CREATE TABLE known (n int PRIMARY KEY); INSERT INTO known SELECT generate_series(-9, 5); \
@@ -341,10 +343,10 @@ fn a_first_copy_ends_no_transaction_that_changes_tables() {
         database.query("postgres", &sql)
     };
     wait(|| (locks("b", "AND granted") == "1").then_some(()));
-    // A slot would be made only after the transaction.
+    // Creating a slot would wait for the transaction to finish.
     let source = database.source("postgres", "snapshot.mode=initial_only\n");
     let worker = Worker::start(&node, folder.path(), &[], &[&source]);
-    // The copy waits for one table, and has read the other or locked it.
+    // The snapshot is waiting for one table, and has already read or locked the other.
     wait(|| (locks("b", "AND NOT granted") == "1").then_some(()));
     change.write_all(b"ALTER TABLE a ADD n int; COMMIT;\n").expect("taken");
     drop(change);
@@ -382,7 +384,7 @@ async fn a_new_key_has_its_large_values_though_queries_see_the_commit_late() {
         sql(&format!("SELECT pg_cancel_backend(pid) {waiting}"));
         psql.wait().expect("it ends");
     };
-    // Commits wait for the standby some time after the server has read its settings.
+    // Commits start to wait for the standby only some time after the server reloads its settings.
     wait(|| {
         let mut psql = commit("CREATE TABLE probe (id int); DROP TABLE probe");
         let waits = wait(|| match psql.try_wait().expect("a process") {

@@ -1,4 +1,5 @@
-//! Examples of Debezium's and Confluent's manuals as they stand, with other addresses, and what their settings do.
+//! Runs the examples from Debezium's and Confluent's manuals, changing only the connection details,
+//! and checks the effect of their settings.
 
 use ottla_connect::api::json::Json;
 use tempfile::TempDir;

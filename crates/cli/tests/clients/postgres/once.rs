@@ -1,4 +1,5 @@
-//! Changes that come once, over crashes of the worker, and slots with one reader.
+//! Tests exactly-once delivery of changes across worker crashes, and that a slot has only one
+//! reader.
 
 use std::collections::BTreeMap;
 
@@ -8,9 +9,9 @@ use super::{Database, json};
 use crate::connect::{Worker, committed, wait};
 use crate::node::Node;
 
-/// Rows of each transaction.
+/// The number of rows per transaction.
 const ROWS: u32 = 400;
-/// Number of slots that a connector reads from.
+/// Counts the slots that a connector is reading from.
 const ACTIVE_SLOTS: &str = "SELECT count(*) FROM pg_replication_slots WHERE active";
 
 #[test]
@@ -32,11 +33,12 @@ fn changes_come_once_while_workers_are_killed() {
     let mut worker = start(0);
     let (status, answer) = worker.send("PUT", "/connectors/source/config", Some(&json(&source)));
     assert_eq!(status, 201, "{answer}");
-    // A first copy that is broken off begins anew: only changes come once.
+    // An interrupted initial snapshot restarts from scratch; only changes are delivered exactly
+    // once.
     wait(|| (database.query("postgres", ACTIVE_SLOTS) == "1").then_some(()));
     let rounds = 4;
     for round in 0..rounds {
-        // Messages outside of transactions stand between them.
+        // Non-transactional messages are written between the transactions.
         let first = round * ROWS;
         let last = first + ROWS - 1;
         database.query(
@@ -88,7 +90,7 @@ fn a_second_reader_of_a_slot_is_told_so() {
         status.contains("reads from the replication slot debezium") && status.contains("slot.name"),
         "{status}"
     );
-    // Nothing was copied before.
+    // The connector failed before it took a snapshot.
     let topics = worker.send("GET", "/connectors/second/topics", None).1;
     assert!(!topics.contains("other.public.a"), "{topics}");
     worker.wait_for_states("source", "RUNNING,RUNNING");

@@ -1,4 +1,5 @@
-//! The JDBC connectors with a database whose zone is not UTC, and with columns that do not fit their mode.
+//! Tests the JDBC connectors with a database whose time zone is not UTC, and with columns that do
+//! not suit the `mode`.
 
 use super::{Database, PASSWORD};
 use crate::jdbc::Subject;
@@ -6,7 +7,7 @@ use crate::jdbc::Subject;
 #[test]
 fn times_keep_their_meaning_and_the_columns_of_the_mode_are_checked() {
     let Some(database) = Database::start() else { return };
-    // The zone has no daylight saving time, so the test cannot meet a clock change.
+    // The zone has no daylight saving time, so the test cannot run into a clock change.
     database.query("postgres", "ALTER DATABASE postgres SET timezone = 'America/Bogota'");
     let url = format!("jdbc:postgresql:///postgres?host={}", database.folder.path().display());
     let subject = Subject {

@@ -1,4 +1,4 @@
-//! Failovers, online schema changes and time limits of the server.
+//! Tests failovers, online schema changes and server-side time limits.
 
 use std::collections::BTreeSet;
 use std::io::Write as _;

@@ -4,7 +4,7 @@ use super::Database;
 use crate::signals::{COLUMNS, SIGNAL_COLUMNS, Source};
 
 const NAMES: (&str, &str) = ("schema1", "myschema.debezium_signal");
-/// From Debezium's manual, whose `\'` PostgreSQL does not take.
+/// From Debezium's manual, except for its `\'` escapes, which PostgreSQL does not accept.
 const EXAMPLE: &str = r#"INSERT INTO myschema.debezium_signal (id, type, data)
     values ('ad-hoc-1', 'execute-snapshot',
     '{"data-collections": ["schema1.table1", "schema1.table2"],
@@ -39,7 +39,7 @@ fn a_table_that_is_added_later_is_read_while_it_changes_and_workers_are_killed()
     };
     let sql = |statements: &str| database.query("postgres", statements);
     let settings = database.source("postgres", "publication.autocreate.mode=filtered");
-    // Values of this size lie outside of their rows, and updates do not send them.
+    // Values of this size are stored out of line, and updates do not include them.
     Source::new(&sql, NAMES, &settings).reads_a_table_that_is_added_later(EXAMPLE, 2500);
 }
 

@@ -1,4 +1,4 @@
-//! A table of PostgreSQL, copied to MariaDB.
+//! Copies a PostgreSQL table to MariaDB.
 
 use tempfile::TempDir;
 

@@ -1,4 +1,4 @@
-//! The sink with sentinels and with a cluster, while primaries fail and slots move.
+//! Tests the sink with Redis Sentinel and Redis Cluster, while primaries fail and slots migrate.
 
 use std::ops::Range;
 
@@ -18,7 +18,7 @@ impl Redis {
     }
 }
 
-/// Lines of configuration for an additional port with TLS that requires a client certificate.
+/// Returns the configuration for an additional TLS port that requires a client certificate.
 fn tls_port(port: u16) -> String {
     let [chain, key, root] = ["chain.pem", "key.pem", "root.pem"].map(fixture);
     format!("tls-port {port}\ntls-cert-file {chain}\ntls-key-file {key}\ntls-ca-cert-file {root}")
@@ -117,7 +117,7 @@ fn writes_leave_a_running_primary_as_soon_as_the_sentinel_names_another() {
     platform.worker().wait_for_states("sink", "RUNNING,RUNNING");
 }
 
-/// A node of a cluster whose clients are sent to its port with TLS.
+/// A cluster node that redirects clients to its TLS port.
 struct ClusterNode {
     redis: Redis,
     id: String,

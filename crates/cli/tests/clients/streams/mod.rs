@@ -1,4 +1,5 @@
-//! Kafka Streams against a real node: words are counted, on instances that end and start.
+//! Tests Kafka Streams against a real node, with a word count application whose instances stop and
+//! start.
 
 mod outages;
 mod patterns;
@@ -27,16 +28,16 @@ use tempfile::TempDir;
 
 use crate::node::Node;
 
-/// Time within which everything here has to happen.
+/// The timeout for every wait in these tests.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Variable with the settings of an instance that runs as a process of its own.
+/// The environment variable that passes settings to an instance in a separate process.
 const INSTANCE: &str = "STREAMS_INSTANCE";
 
 fn word_count(config: &StreamsConfig) -> Topology {
     checked_word_count(config, |line| Ok(line.to_owned()))
 }
 
-/// Counts the words of lines that pass a check; the handlers decide about others.
+/// Counts the words in lines that pass `check`. Other lines go to the exception handlers.
 fn checked_word_count(
     config: &StreamsConfig,
     check: impl Fn(&str) -> Result<String, String> + Send + Sync + 'static,
@@ -78,7 +79,7 @@ async fn node_with(more: &[&str]) -> Node {
         "transaction.state.log.num.partitions=2",
         "transaction.state.log.replication.factor=1",
         "transaction.state.log.min.isr=1",
-        // Some tests write records of 1970.
+        // Some tests write records with timestamps from 1970.
         "log.retention.ms=-1",
     ];
     let node = Node::start_with(&[&settings[..], more].concat());
@@ -95,11 +96,11 @@ async fn write(node: &Node, lines: impl IntoIterator<Item = &str>) {
     producer.flush().await;
 }
 
-/// Counts of each word in the order in which they came.
+/// The counts of each word, in arrival order.
 struct Counts {
     consumer: Consumer,
     words: BTreeMap<String, Vec<i64>>,
-    /// Words in the order in which their counts came.
+    /// The words in the order in which their counts arrived.
     order: Vec<String>,
 }
 
@@ -116,7 +117,7 @@ impl Counts {
         Self { consumer, words: BTreeMap::new(), order: Vec::new() }
     }
 
-    /// Reads what comes within a short time.
+    /// Reads any records that arrive within a short time.
     async fn read_on(&mut self) {
         for record in self.consumer.poll(Duration::from_millis(100)).await.expect("readable") {
             let count = record.value.as_deref().and_then(|count| count.try_into().ok());
@@ -134,7 +135,7 @@ impl Counts {
         }
     }
 
-    /// Reads until these are the last counts.
+    /// Reads until the latest counts equal `last`.
     async fn read_to(&mut self, last: &[(&str, i64)]) {
         let is_last = |words: &BTreeMap<String, Vec<i64>>| {
             last.iter().all(|(word, count)| {
@@ -173,7 +174,7 @@ async fn words_are_counted_on_across_restarts() {
     counts.read_to(&[("a", 4), ("b", 2)]).await;
     assert!(streams.close(PATIENCE).await);
 
-    // Without local state the counts come out of the changelog.
+    // Without local state, the counts are restored from the changelog.
     write(&node, ["b"]).await;
     let other = TempDir::new().expect("a folder");
     let settings = [("num.stream.threads", "2"), ("group.instance.id", "counter")];
@@ -183,7 +184,7 @@ async fn words_are_counted_on_across_restarts() {
     assert_eq!(counts.words["a"], [1, 2, 3, 4]);
 }
 
-/// Instance in a process of its own, which can be killed.
+/// An instance in a separate process, so that it can be killed.
 struct Instance(Child);
 
 impl Instance {
@@ -226,7 +227,7 @@ async fn killed_instances_count_exactly_once() {
             write(&node, ["a b"; 20]).await;
             total += 20;
         }
-        // It is killed while it still counts.
+        // Kill the instance while it is still processing.
         let half = total - 100;
         counts
             .read_until(|words| words.get("a").is_some_and(|counts| counts.last() >= Some(&half)))
@@ -240,7 +241,7 @@ async fn killed_instances_count_exactly_once() {
     assert_eq!(counts.words["b"], expected);
 }
 
-/// Active tasks of an instance.
+/// Returns the active tasks of an instance.
 fn tasks(streams: &KafkaStreams) -> BTreeSet<TaskId> {
     let threads = streams.metadata_for_local_threads();
     threads.into_iter().flat_map(|thread| thread.active_tasks).collect()

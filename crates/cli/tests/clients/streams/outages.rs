@@ -1,8 +1,8 @@
-//! Applications outlast a cluster that is away for longer than all their time-outs.
+//! Tests that applications survive a cluster outage that exceeds all of their timeouts.
 
 use super::*;
 
-/// Time-outs that an outage of [`OUTAGE`] exceeds.
+/// Timeouts that are shorter than [`OUTAGE`].
 const IMPATIENT: [(&str, &str); 5] = [
     ("request.timeout.ms", "200"),
     ("delivery.timeout.ms", "300"),
@@ -11,10 +11,10 @@ const IMPATIENT: [(&str, &str); 5] = [
     ("task.timeout.ms", "2000"),
 ];
 const OUTAGE: Duration = Duration::from_secs(4);
-/// Pause between two looks at the state.
+/// How often the state is checked.
 const LOOK: Duration = Duration::from_millis(50);
 
-/// Waits for the end of an outage, in which the state must be as it has to be all the time.
+/// Waits out an outage, asserting that the state satisfies `is_right` throughout.
 async fn lasts(streams: &KafkaStreams, is_right: impl Fn(State) -> bool) {
     let mut looks = tokio::time::interval(LOOK);
     let begun = Instant::now();
@@ -30,7 +30,7 @@ async fn outlast(node: &mut Node, streams: &KafkaStreams, counts: &mut Counts) -
     for _ in 0..2 {
         write(node, ["a b"; 200]).await;
         total += 200;
-        // Some of the results are on their way.
+        // Some results are still in flight.
         let first = total - 199;
         counts
             .read_until(|words| words.get("a").is_some_and(|counts| counts.last() >= Some(&first)))
@@ -49,7 +49,7 @@ async fn outages_end_no_application() {
     let streams = running(&node, &state, &IMPATIENT).await;
     let mut counts = Counts::of(&node).await;
     let total = outlast(&mut node, &streams, &mut counts).await;
-    // Records may be counted again, but none is left out.
+    // Records may be counted twice, but none is lost.
     counts
         .read_until(|words| {
             let is_full = |word| words.get(word).and_then(|counts| counts.last()) >= Some(&total);

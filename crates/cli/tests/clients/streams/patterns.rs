@@ -1,4 +1,4 @@
-//! Topics that begin to match a pattern while the application runs, and those that are deleted.
+//! Tests pattern subscriptions while matching topics are created and deleted.
 
 use ottla_streams::TopicSelection;
 
@@ -29,7 +29,7 @@ async fn running_tasks_follow_the_topics_of_their_pattern() {
     counts.read_to(&expected).await;
     assert_eq!(tasks(&streams).len(), 3);
 
-    // Records whose offsets may not be committed yet are no obstacle.
+    // Uncommitted offsets for the deleted topic do not block the application.
     node.write("in-a", 0, 4..6).await;
     counts.read_to(&[("4", 1), ("5", 1)]).await;
     node.delete("in-a").await;

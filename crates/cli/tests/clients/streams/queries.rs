@@ -1,4 +1,4 @@
-//! Questions to running instances: their stores, standby copies, metrics and listeners.
+//! Tests interactive queries, standby replicas, metrics and listeners of running instances.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -110,7 +110,7 @@ async fn thread_goes_on_while_rows_are_read_one_after_another() {
     assert!(streams.close(PATIENCE).await);
 }
 
-/// Counts the records that stores have taken over.
+/// Counts the records restored to active and standby stores.
 #[derive(Clone, Default)]
 struct Seen {
     restored: Arc<AtomicU64>,
@@ -148,7 +148,7 @@ async fn copies_of_stores_can_be_read_and_followed() {
     let stale = StoreQueryParameters::from_name("counts").enable_stale_stores();
     let begun = Instant::now();
     loop {
-        // Between them, active and standby tasks of an instance have all rows.
+        // Together, the active and standby tasks of an instance have all rows.
         let store = second.get_store::<ReadOnlyKeyValueStore<String, i64>>(stale.clone());
         let rows = store.and_then(|store| store.all()).unwrap_or_default();
         if rows.len() == 4 && rows.iter().all(|(_, count)| *count == 5) {

@@ -1,4 +1,4 @@
-//! Applications that start again, or hand their tasks over, go on where they were.
+//! Tests that applications resume where they left off after a restart or a task migration.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -20,7 +20,7 @@ const STEADY: (&str, &str) = ("commit.interval.ms", "600000");
 async fn offsets_of_tasks_that_stay_outlast_a_rebalance() {
     let (node, folders) = (node().await, [(); 2].map(|()| TempDir::new().expect("a folder")));
     let mut counts = Counts::of(&node).await;
-    // Only the rebalance and the end of the instance commit.
+    // Commits happen only during the rebalance and at shutdown.
     let first = running(&node, &folders[0], &[STEADY]).await;
     node.write("lines", 0, 0..1).await;
     node.write("lines", 1, 1..2).await;
@@ -79,7 +79,7 @@ async fn suppressed_results_come_after_a_restart() {
     assert!(streams.close(PATIENCE).await);
 }
 
-/// Number of records of the repartition topic that are processed for good.
+/// Returns the number of records in the repartition topic whose offsets are committed.
 async fn committed(node: &Node) -> i64 {
     let offsets = node.admin().list_group_offsets("word-count", None).await.expect("answered");
     let offsets = offsets.into_iter().filter(|(key, _)| key.topic.ends_with("-repartition"));
@@ -229,7 +229,8 @@ async fn stores_have_the_last_transaction_of_an_earlier_owner() {
     counts.read_to(&[("a", 1)]).await;
     assert!(streams.close(PATIENCE).await);
 
-    // Its offsets are committed, but the changelog does not have its marker yet.
+    // The previous owner's offsets are committed, but the changelog does not have the transaction
+    // marker yet.
     let owner = open_transaction(&node, 41).await;
     let config = config(&node, &state, &settings);
     let streams = KafkaStreams::new(&word_count(&config), config).expect("valid");
@@ -371,7 +372,7 @@ async fn threads_that_miss_a_rebalance_count_exactly_once() {
     }
     goes_on.store(true, Ordering::Relaxed);
     let mut counts = Counts::of(&node).await;
-    // The slow thread joins again, and gives all back in order.
+    // The slow thread rejoins, and later hands over all of its tasks cleanly.
     while tasks(&slow).len() != 2 || tasks(&other).len() != 2 {
         assert!(begun.elapsed() < PATIENCE, "{:?} {:?}", tasks(&slow), tasks(&other));
         counts.read_on().await;
@@ -398,7 +399,7 @@ async fn latest_is_decided_once() {
     assert!(streams.close(PATIENCE).await);
 }
 
-/// Lines as words that were counted once, from the first one on.
+/// Forwards each line as a word with a count of 1, starting from the earliest offset.
 fn passed_on(config: &StreamsConfig) -> Topology {
     let builder = StreamsBuilder::new(config);
     let earliest =
@@ -458,7 +459,7 @@ async fn instances_work_on_while_the_group_waits_for_a_dead_one() {
         assert!(begun.elapsed() < PATIENCE, "{:?} {:?}", tasks(&first), tasks(&second));
         counts.read_on().await;
     }
-    // The group hears nothing of its end.
+    // The instance closes without leaving the group.
     assert!(second.close_with(CloseOptions::timeout(PATIENCE).remain_in_group()).await);
     let third = KafkaStreams::new(&passed_on(&configs[2]), configs[2].clone()).expect("valid");
     third.start().expect("started");
@@ -470,7 +471,7 @@ async fn instances_work_on_while_the_group_waits_for_a_dead_one() {
         }
         assert!(begun.elapsed() < PATIENCE, "{groups:?}");
     }
-    // Each line takes a commit, and together these take longer than a transaction may.
+    // Each line needs a commit, and together the commits take longer than the transaction timeout.
     let partition = tasks(&first).first().expect("a task").partition;
     for line in 0..5 {
         node.write("lines", partition, line..line + 1).await;

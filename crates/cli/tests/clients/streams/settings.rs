@@ -1,4 +1,4 @@
-//! Settings of applications, and what refuses to start.
+//! Tests application settings, and the conditions that prevent startup.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use ottla_streams::handlers::{ErrorHandler, Failure, HandlerResponse};
 
 use super::*;
 
-/// Starts an instance that must end, and returns the error that ended it.
+/// Starts an instance that is expected to fail, and returns its error.
 async fn refusal(node: &Node, state: &TempDir) -> ottla_streams::Error {
     let config = config(node, state, &[]);
     let streams = KafkaStreams::new(&word_count(&config), config).expect("valid");
@@ -53,7 +53,7 @@ async fn missing_source_topics_are_named() {
     assert!(error.message().contains("[lines]"), "{error:?}");
 }
 
-/// Assignor with the name that Kafka Streams for the JVM gives its own.
+/// An assignor with the same name as the one in Kafka Streams for the JVM.
 struct Jvm;
 
 impl PartitionAssignor for Jvm {
@@ -83,7 +83,7 @@ impl PartitionAssignor for Jvm {
     }
 }
 
-/// Member that has read the line `a`.
+/// Returns a group member that has consumed the line `a`.
 async fn jvm(node: &Node) -> Consumer {
     let config = ConsumerConfig {
         offset_reset: OffsetReset::Earliest,
@@ -177,7 +177,7 @@ async fn paused_instances_stay_in_the_group_and_process_nothing() {
     streams.pause();
     write(&node, ["a"]).await;
     let mut counts = Counts::of(&node).await;
-    // Longer than the session of a member that had left.
+    // Wait longer than the session timeout.
     let begun = Instant::now();
     while begun.elapsed() < Duration::from_millis(1500) {
         counts.read_on().await;
@@ -196,7 +196,7 @@ async fn partitioners_choose_among_the_partitions_of_the_topic() {
     let config = config(&node, &state, &[]);
     let builder = StreamsBuilder::new(&config);
     let lines: KStream<Option<String>, String> = builder.stream("lines");
-    // To the last partition, or to all of them.
+    // Send to the last partition, or to all partitions.
     let chosen = |_: &str, _: Option<&str>, line: &str, partitions: i32| match line {
         "all" => Some((0..partitions).collect()),
         _ => Some([partitions - 1].into()),
@@ -245,7 +245,7 @@ async fn topics_can_be_read_from_an_age_on() {
     assert!(streams.close(PATIENCE).await);
 }
 
-/// Leaves out what cannot be written.
+/// Skips records that cannot be written.
 struct LeaveOut;
 
 impl ErrorHandler for LeaveOut {
@@ -271,7 +271,7 @@ async fn handlers_decide_about_records_that_are_too_large() {
     assert!(streams.close(PATIENCE).await);
 }
 
-/// Goes on, and keeps what cannot be written in the dead letter topic.
+/// Continues processing, and sends records that cannot be written to the dead-letter topic.
 struct KeepAsLetter;
 
 impl ErrorHandler for KeepAsLetter {
@@ -313,7 +313,7 @@ async fn dead_letters_of_the_last_records_are_written() {
     });
     counted.to("short");
     let streams = started(&builder.build().expect("a topology"), config).await;
-    // The letter of the second one is too large as well: it is left out.
+    // The dead-letter record for the second line is also too large, so it is dropped.
     let (long, longer) = ("long".repeat(100), "long".repeat(2000));
     write(&node, [&long[..], &longer]).await;
     let begun = Instant::now();

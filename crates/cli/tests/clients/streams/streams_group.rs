@@ -9,9 +9,9 @@ use super::*;
 
 const STREAMS: (&str, &str) = ("group.protocol", "streams");
 const EXACTLY_ONCE: (&str, &str) = ("processing.guarantee", "exactly_once_v2");
-/// No commit but that of a task which moves, or of an instance that closes.
+/// Commits happen only when a task migrates or an instance closes.
 const RARE_COMMITS: (&str, &str) = ("commit.interval.ms", "600000");
-/// Longer than the patience of a test, so that no test passes by a session that times out.
+/// Longer than the test timeout, so that no test passes merely because a session expired.
 const LONG_SESSIONS: [&str; 2] =
     ["group.streams.max.session.timeout.ms=120000", "group.streams.session.timeout.ms=120000"];
 const SHORT_SESSIONS: [&str; 2] =
@@ -36,7 +36,7 @@ async fn described(node: &Node) -> DescribedGroup {
     groups.expect("answered").remove(0).1.expect("a streams group").group
 }
 
-/// Reads counts until the instances run, with these numbers of active tasks.
+/// Reads counts until the instances are running with the given numbers of active tasks.
 async fn settle(counts: &mut Counts, wanted: &[(&KafkaStreams, usize)]) {
     let begun = Instant::now();
     let found = || wanted.iter().map(|(streams, _)| (streams.state(), tasks(streams).len()));
@@ -46,7 +46,7 @@ async fn settle(counts: &mut Counts, wanted: &[(&KafkaStreams, usize)]) {
     }
 }
 
-/// Starts an instance that must end, and returns the error that ended it.
+/// Starts an instance that is expected to fail, and returns its error.
 async fn refusal(topology: &Topology, config: StreamsConfig) -> ottla_streams::Error {
     let streams = KafkaStreams::new(topology, config).expect("valid");
     streams.start().expect("started");
@@ -132,7 +132,7 @@ async fn standbys_are_found_by_queries_and_take_over() {
     assert!(second.close(PATIENCE).await);
 }
 
-/// Writes 200 lines more, and reads until half of them are counted.
+/// Writes 200 more lines, and reads until half of them have been counted.
 async fn count_half(node: &Node, counts: &mut Counts, total: &mut i64) {
     for _ in 0..10 {
         write(node, ["a b"; 20]).await;
@@ -146,7 +146,7 @@ async fn count_half(node: &Node, counts: &mut Counts, total: &mut i64) {
 async fn kills_of_instances_and_of_the_node_count_exactly_once() {
     let (mut node, [one, two]) = (node(&SHORT_SESSIONS).await, folders());
     let settings = [STREAMS, EXACTLY_ONCE, ("transaction.timeout.ms", "3000")];
-    // The successor of a static member that was killed has to wait for its place.
+    // The successor of a killed static member has to wait until the instance ID is released.
     let own = [("group.instance.id", "counter"), ("session.timeout.ms", "60000")];
     let of_static = config(&node, &one, &[&settings[..], &own].concat());
     let (mut counts, mut total) = (Counts::of(&node).await, 0);
@@ -223,7 +223,7 @@ async fn threads_that_lose_their_tasks_join_again() {
     let other = running(&node, &two, &[STREAMS, EXACTLY_ONCE]).await;
     counts.read_to(&[("a", 10), ("b", 10)]).await;
 
-    // The slow thread wakes with records that the other one has counted.
+    // The slow thread wakes up holding records that the other instance has already counted.
     goes_on.store(true, Ordering::Relaxed);
     settle(&mut counts, &[(&slow, 2), (&other, 2)]).await;
     write(&node, ["a b"; 10]).await;
@@ -313,7 +313,7 @@ async fn brokers_without_the_protocol_are_named() {
     let (node, [state]) = (node(&without).await, folders());
     let config = config(&node, &state, &[STREAMS]);
     let streams = KafkaStreams::new(&word_count(&config), config).expect("valid");
-    // The thread that is to tell the group is refused as well.
+    // The thread that should notify the group is also rejected.
     let end_all = |_: &ottla_streams::Error| ExceptionResponse::ShutdownApplication;
     streams.set_uncaught_exception_handler(end_all).expect("not started");
     streams.start().expect("started");

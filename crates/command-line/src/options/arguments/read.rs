@@ -1,4 +1,4 @@
-//! Reading a command line.
+//! Parses a command line in the style of argparse4j.
 
 use super::{Action, Argument, Arguments, Command};
 use crate::mode::Mode;
@@ -7,7 +7,8 @@ use crate::options::stop::Stop;
 use crate::options::{similar, usage};
 
 impl Command {
-    /// A message and the usage, or a pointer to the help, on standard error; exit code 1.
+    /// Returns a usage error with exit code 1. Standard error gets the message and either the usage
+    /// line or a pointer to `--help`.
     pub fn refuse(&self, message: &str) -> Stop {
         self.refuse_below(&[], message)
     }
@@ -26,7 +27,7 @@ impl Command {
         Stop { out: String::new(), err, code: 1 }
     }
 
-    /// Reads a command line.
+    /// Parses a command line.
     pub fn parse(&self, arguments: &[String]) -> Result<Arguments, Stop> {
         let mut parsed = Arguments::default();
         let read = self.read(&[], arguments, &mut parsed);
@@ -50,7 +51,8 @@ impl Command {
             at += 1;
             if !looks_like_a_flag(argument) {
                 self.add_default_server(arguments, &mut given, parsed);
-                // Help of a subcommand comes before all errors, and a missing argument here before errors there.
+                // A subcommand's help takes precedence over all errors, and a missing argument at
+                // this level takes precedence over the subcommand's errors.
                 let below = self.descend(above, &arguments[at - 1..], parsed);
                 let has_output = below.as_ref().is_err_and(|stop| !stop.out.is_empty());
                 if !has_output && !self.subcommands.is_empty() {
@@ -96,7 +98,7 @@ impl Command {
         self.check_required(&given).map_err(|message| refuse(&message))
     }
 
-    /// Adds `--bootstrap-server` where the tool knows it and the command line names no brokers.
+    /// Adds a default `--bootstrap-server` if the tool has that option and no servers were given.
     fn add_default_server<'a>(
         &'a self,
         arguments: &[String],
@@ -121,7 +123,7 @@ impl Command {
         self.refuse_misspelt(above, &message, word, flags)
     }
 
-    /// Refuses a word, and suggests the most similar of these names.
+    /// Rejects `word` and suggests the most similar of `names`.
     fn refuse_misspelt(
         &self,
         above: &[&Command],
@@ -135,7 +137,7 @@ impl Command {
             return Stop::misused(format!("{message}{meant}"));
         }
         let mut stop = self.refuse_below(above, message);
-        // Apache's tools with a message of their own suggest nothing.
+        // Apache tools that format their own errors make no suggestions.
         if above.first().copied().unwrap_or(self).refusal.is_none() {
             stop.err.push_str(&similar::suggestion(word, names));
         }
@@ -201,7 +203,7 @@ impl Command {
         }
     }
 
-    /// `-cFILE`: a short flag with its value right behind.
+    /// Parses a short flag that is directly followed by its value, such as `-cFILE`.
     fn abutting(&self, argument: &str) -> Option<(&Argument, Option<String>)> {
         let flag = argument.get(..2).filter(|flag| *flag != "--")?;
         let mut arguments = self.arguments.iter();
@@ -222,8 +224,8 @@ impl Command {
     fn check_required(&self, given: &[&Argument]) -> Result<(), String> {
         let has = |argument: &Argument| given.iter().any(|one| one.flags == argument.flags);
         let missing = |known: &&Argument| known.is_required && !has(known);
-        // Of several that are missing argparse4j names the last one; Kafka's tools declare those that the
-        // help shows apart before all others.
+        // If several arguments are missing, argparse4j reports the last one. The Apache tools
+        // declare the arguments of additional help sections before all others.
         let of_section = |is_apart| {
             self.arguments
                 .iter()
@@ -282,14 +284,15 @@ fn take(argument: &Argument, joined: Option<String>, rest: &[String]) -> Result<
     Ok(Taken { values, consumed })
 }
 
-/// A negative number is a value.
+/// Returns true if `argument` looks like a flag. Negative numbers are values.
 fn looks_like_a_flag(argument: &str) -> bool {
     argument.len() > 1
         && argument.starts_with('-')
         && !argument[1..].bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// The name that equals `word` or is the only one to begin with it; `Err` lists several.
+/// Returns the name that equals `word`, or the only name that starts with it. If `word` is
+/// ambiguous, `Err` lists the candidates.
 fn unambiguous(
     names: impl Iterator<Item = &'static str>,
     word: &str,

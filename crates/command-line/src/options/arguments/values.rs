@@ -1,13 +1,13 @@
-//! Values of a command line.
+//! The result of parsing a command line in the style of argparse4j.
 
 use std::collections::BTreeMap;
 
 use super::{Action, Argument};
 
-/// Values of a command line.
+/// Parsed command-line values.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Arguments {
-    /// The subcommand, by its full name.
+    /// The full name of the subcommand.
     pub subcommand: Option<&'static str>,
     values: BTreeMap<&'static str, Vec<String>>,
 }
@@ -22,22 +22,22 @@ impl Arguments {
         }
     }
 
-    /// True if the command line has this flag. Its name is the first long spelling, without dashes.
+    /// Returns true if the flag was given. `name` is its first long spelling, without dashes.
     pub fn has(&self, name: &str) -> bool {
         self.values.contains_key(name)
     }
 
-    /// The value of a flag, if given.
+    /// Returns the value of a flag, if given.
     pub fn text(&self, name: &str) -> Option<&str> {
         self.texts(name).last().map(String::as_str)
     }
 
-    /// All values of a flag.
+    /// Returns all values of a flag.
     pub fn texts(&self, name: &str) -> &[String] {
         self.values.get(name).map(Vec::as_slice).unwrap_or_default()
     }
 
-    /// The value of a flag that was declared as a number of this kind.
+    /// Returns the value of a flag that was declared as a number of type `T`.
     pub fn number<T: std::str::FromStr>(&self, name: &str) -> Option<T> {
         self.text(name).and_then(|text| text.parse().ok())
     }

@@ -9,32 +9,32 @@ use super::plain::Plain;
 use super::schema::SchemaFormatter;
 use crate::schema_formats;
 
-/// The class that is meant when none is named.
+/// The default formatter class.
 pub(in crate::console_consumer) const DEFAULT_FORMATTER: &str =
     "org.apache.kafka.tools.consumer.DefaultMessageFormatter";
 
 const PACKAGE: &str = "org.apache.kafka.tools.consumer.";
 
-/// Reason why a record can't be written: Java's exception, class and message.
+/// A failure to format a record, as a Java exception class and message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::console_consumer) struct Unwritable(pub(in crate::console_consumer) String);
 
-/// Formats of the output.
+/// The output formats.
 #[derive(Debug)]
 pub(in crate::console_consumer) enum Formatter {
     Plain(Plain),
-    /// As plain, and once more in the log.
+    /// Like `Plain`, but also logs each record.
     Logging(Plain),
-    /// Not at all.
+    /// Prints nothing.
     Nothing,
     Internal(InternalTopic),
     Schema(Box<SchemaFormatter>),
-    /// Not at all, because of a property.
+    /// Fails for every record, because a property is invalid.
     Impossible(Unwritable),
 }
 
 impl Formatter {
-    /// The formatter of a Java class; none if the class is not known.
+    /// Returns the formatter for a Java class name, or `None` if the class is unknown.
     pub(in crate::console_consumer) fn new(class: &str, properties: &Properties) -> Option<Self> {
         if schema_formats::is_formatter(class) {
             return Some(match SchemaFormatter::new(properties) {
@@ -42,7 +42,7 @@ impl Formatter {
                 Err(unwritable) => Self::Impossible(unwritable),
             });
         }
-        // Kafka 3 had them in another package, where Kafka's tools still find them.
+        // Kafka 3 had these classes in a different package, which the Apache tools still accept.
         let name = class.strip_prefix(PACKAGE).or_else(|| class.strip_prefix("kafka.tools."));
         Some(match name? {
             "DefaultMessageFormatter" => Self::Plain(Plain::new(properties)),
@@ -52,8 +52,8 @@ impl Formatter {
         })
     }
 
-    /// Appends a record to `out`; what was appended before a failure stays there, as in Java. Only share groups count
-    /// deliveries.
+    /// Appends a record to `out`. As in Java, partial output remains after a failure. Only share
+    /// groups have a delivery count.
     pub(in crate::console_consumer) async fn write(
         &self,
         record: &ConsumerRecord,
@@ -86,6 +86,6 @@ fn log(record: &ConsumerRecord) {
         TimestampType::CreateTime => format!("CreateTime:{}, ", record.timestamp),
         TimestampType::LogAppendTime => format!("LogAppendTime:{}, ", record.timestamp),
     };
-    // As Kafka's tools do by default, the log leaves it out unless it is asked for.
+    // As in the Apache tools, this is below the default log level.
     tracing::info!("{timestamp}key:{key}, value:{value}");
 }

@@ -1,4 +1,4 @@
-//! Bytes into text, by Kafka's deserializer classes.
+//! Converts bytes to text as Kafka's deserializer classes do.
 
 use std::fmt::Write as _;
 use std::io::Write as _;
@@ -20,10 +20,10 @@ pub(super) enum Field {
     Headers,
 }
 
-/// A deserializer, and how Java shows what it gives.
+/// A deserializer whose result is printed as Java would print it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Deserializer {
-    /// None: the bytes as they are.
+    /// No deserializer: the bytes are printed unchanged.
     Raw,
     Text(Encoding),
     Short,
@@ -40,7 +40,7 @@ pub(super) enum Deserializer {
     Windowed(Windowed),
 }
 
-/// Encodings of text that Java has by name.
+/// The supported Java character sets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Encoding {
     Utf8,
@@ -50,7 +50,8 @@ pub(super) enum Encoding {
 }
 
 impl Deserializer {
-    /// Deserializer that the properties name for this field; an unknown class is logged, and bytes stay as they are.
+    /// Returns the deserializer configured for `field`. For an unknown class, logs an error and
+    /// falls back to raw bytes.
     pub(super) fn of(field: Field, properties: &Properties) -> Self {
         let key = match field {
             Field::Key => "key.deserializer",
@@ -74,7 +75,7 @@ impl Deserializer {
         })
     }
 
-    /// Deserializer of a class that has no settings.
+    /// Returns the deserializer for a class name, with default settings.
     pub(super) fn plain(class: &str) -> Option<Self> {
         Self::of_class(class, Encoding::Utf8)
     }
@@ -97,7 +98,7 @@ impl Deserializer {
         })
     }
 
-    /// Appends what Java's `toString()` shows of the value.
+    /// Appends the value as Java's `toString()` would format it.
     pub(super) fn write(&self, bytes: &[u8], out: &mut Vec<u8>) -> Result<(), Unwritable> {
         // Writing to memory does not fail.
         let _ = match self {
@@ -133,7 +134,8 @@ impl Deserializer {
                 ));
             }
             Self::Bytes => out.write_all(escaped(bytes).as_bytes()),
-            // Java shows the array's type and where it lies; the length says more than a number that changes.
+            // Java prints the array's type and identity hash. The length is more useful than that
+            // arbitrary number.
             Self::ByteArray => write!(out, "[B@{:x}", bytes.len()),
             Self::ByteBuffer => {
                 let size = bytes.len();
@@ -145,7 +147,7 @@ impl Deserializer {
 }
 
 fn encoding(field: Field, prefix: &str, properties: &Properties) -> Encoding {
-    // Headers are configured as values are.
+    // Headers use the same setting names as values.
     let own = if field == Field::Key { "key" } else { "value" };
     let specific = properties.get(&format!("{prefix}.{own}.deserializer.encoding"));
     let name = specific.or_else(|| properties.get(&format!("{prefix}.deserializer.encoding")));
@@ -198,7 +200,7 @@ fn sized<const N: usize>(bytes: &[u8], name: &str) -> Result<[u8; N], Unwritable
     })
 }
 
-/// As Java's `UUID.fromString` reads and `toString` shows it: five numbers in hexadecimal.
+/// Parses five hexadecimal groups like Java's `UUID.fromString`, and formats them like `toString`.
 fn uuid(bytes: &[u8]) -> Result<String, Unwritable> {
     let wrong = || serialization("Error parsing data into UUID");
     let text = std::str::from_utf8(bytes).map_err(|_| wrong())?;
@@ -218,7 +220,8 @@ fn uuid(bytes: &[u8]) -> Result<String, Unwritable> {
     Ok(shown)
 }
 
-/// As Kafka's `Bytes` shows itself: printable ASCII as it is, the rest in hexadecimal.
+/// Formats bytes like Kafka's `Bytes` class: printable ASCII unchanged, and everything else in
+/// hexadecimal.
 fn escaped(bytes: &[u8]) -> String {
     let mut shown = String::new();
     for byte in bytes {

@@ -1,4 +1,5 @@
-//! Records of coordinators as JSON, by the formatters that Kafka has for its internal topics. Pure.
+//! Formats coordinator records as JSON, like Kafka's formatters for internal topics. Performs no
+//! I/O.
 
 use bytes::Bytes;
 use ottla_client::consumer::ConsumerRecord;
@@ -12,7 +13,7 @@ use ottla_wire::messages::{
 
 use super::Unwritable;
 
-/// Kinds of records to show; others are passed over.
+/// The kind of records to print. All other records are skipped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::console_consumer) enum InternalTopic {
     /// `__consumer_offsets`: committed offsets.

@@ -1,12 +1,12 @@
-//! A record into bytes.
+//! Formats records for output.
 //!
 //! # Layout
-//! - `classes`: the formatters by the names of Kafka's classes
-//! - `plain`: the default: chosen parts with separators between them
-//! - `deserializer`: bytes into text, by Kafka's deserializer classes
-//! - `schema`: data whose schemas are in a registry
+//! - `classes`: selects a formatter by its Kafka class name
+//! - `plain`: the default formatter, which prints selected fields with separators
+//! - `deserializer`: Kafka's deserializer classes
+//! - `schema`: data with schemas in a schema registry
 //! - `windowed`: keys of windowed aggregates
-//! - `internal_topics`: records of coordinators as JSON
+//! - `internal_topics`: coordinator records as JSON
 
 mod classes;
 mod deserializer;

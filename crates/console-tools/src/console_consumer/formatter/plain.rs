@@ -1,4 +1,5 @@
-//! The default formatter: chosen parts of a record, with separators between them. Pure.
+//! The default formatter, which prints selected fields of a record with separators. Performs no
+//! I/O.
 
 use std::io::Write as _;
 
@@ -101,7 +102,7 @@ impl Plain {
                 Some(count) => write!(out, "Delivery:{count}"),
                 None => write!(out, "Delivery:NOT_PRESENT"),
             },
-            // Kafka's tools do not pass the epoch on.
+            // The Apache tools do not pass the epoch to the formatter.
             Part::Epoch => write!(out, "Epoch:NOT_PRESENT"),
             Part::Headers => return self.all_headers(record, out),
             Part::Key => return self.key.write(self.or_null(record.key.as_deref()), out),

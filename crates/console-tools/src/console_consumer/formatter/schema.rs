@@ -1,4 +1,4 @@
-//! Records whose schemas are in a registry, as Confluent's formatters write them.
+//! Formats records with schemas from a schema registry, as Confluent's formatters do.
 
 use std::io::Write as _;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use super::Unwritable;
 use super::deserializer::{Deserializer, Field};
 use crate::schema_formats;
 
-/// Chosen parts of a record, with its key and value as JSON.
+/// Prints selected fields of a record, with the key and value as JSON.
 #[derive(Debug)]
 pub(in crate::console_consumer) struct SchemaFormatter {
     prints_timestamp: bool,

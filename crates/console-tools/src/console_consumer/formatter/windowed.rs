@@ -1,4 +1,5 @@
-//! Keys of Kafka Streams' windowed aggregates: the key, then the times of its window.
+//! Deserializes Kafka Streams' windowed keys, which consist of the key followed by the window's
+//! timestamps.
 
 use std::io::Write as _;
 
@@ -9,7 +10,8 @@ use super::deserializer::{Deserializer, PACKAGE};
 
 const CLASSES: &str = "org.apache.kafka.streams.kstream.";
 
-/// Settings that name the class for the key itself, newest first. Each takes a serde or a deserializer.
+/// The settings for the inner key's class, newest name first. Each accepts a serde or a
+/// deserializer.
 const INNER: [&str; 3] = [
     "windowed.inner.deserializer.class",
     "windowed.inner.class.serde",
@@ -25,14 +27,15 @@ pub(super) struct Windowed {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Window {
-    /// The bytes have the start alone.
+    /// Only the window start is serialized.
     Time { size_ms: i64 },
-    /// The bytes have the end, then the start.
+    /// The window end is serialized first, then the start.
     Session,
 }
 
 impl Windowed {
-    /// The deserializer of a class, with settings that begin with `prefix`; none if it is not for windowed keys.
+    /// Creates the deserializer for `class` from the settings under `prefix`. Returns `None` if the
+    /// class is not a windowed deserializer.
     pub(super) fn of_class(
         class: &str,
         prefix: &str,
@@ -41,7 +44,8 @@ impl Windowed {
         let setting = |name: &str| properties.get(&format!("{prefix}.{name}"));
         let window = match class.strip_prefix(CLASSES)? {
             "TimeWindowedDeserializer" => {
-                // Without a size the end is not known. Kafka 1 showed the largest number then, newer tools refuse.
+                // Without a size, the window end is unknown. Kafka 1 printed the maximum value in
+                // that case; newer tools fail.
                 let size = setting("window.size.ms").map_or(Ok(i64::MAX), |size| {
                     size.parse().map_err(|_| {
                         format!("java.lang.NumberFormatException: For input string: \"{size}\"")
@@ -91,7 +95,7 @@ impl Windowed {
     }
 }
 
-/// Deserializer of `…Serdes$StringSerde` or `…StringDeserializer`.
+/// Returns the deserializer for a class such as `…Serdes$StringSerde` or `…StringDeserializer`.
 fn inner_of(class: &str) -> Option<Deserializer> {
     let serde = class.strip_prefix(PACKAGE)?.strip_prefix("Serdes$");
     match serde.and_then(|serde| serde.strip_suffix("Serde")) {
@@ -104,7 +108,7 @@ fn inner_of(class: &str) -> Option<Deserializer> {
 mod tests {
     use super::*;
 
-    /// A key of `linux`, then these times.
+    /// Serializes the key `linux`, followed by these timestamps.
     fn key(times: &[i64]) -> Vec<u8> {
         let times = times.iter().flat_map(|time| time.to_be_bytes());
         b"linux".iter().copied().chain(times).collect()
@@ -115,7 +119,7 @@ mod tests {
         let start = 1_500_000_000_000;
         let session = key(&[start + 9_000, start]);
         let (string, text) = ("Serdes$StringSerde", "StringDeserializer");
-        // class, setting and class for the key, size, bytes, output
+        // Window class, inner setting, inner class, window size, bytes, expected output.
         let cases = [
             (
                 "Time",

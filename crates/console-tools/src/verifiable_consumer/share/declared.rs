@@ -1,4 +1,4 @@
-//! The options of `kafka-verifiable-share-consumer.sh`, and what follows from them.
+//! The options of `kafka-verifiable-share-consumer.sh` and the settings derived from them.
 
 use ottla_client::AcknowledgeType;
 use ottla_command_line::connect::Properties;
@@ -7,7 +7,7 @@ use ottla_command_line::options::{Argument, Command, Stop};
 use crate::verifiable_consumer::declared::connecting;
 use crate::verifiable_options;
 
-/// The decisions by their names in Java.
+/// The acknowledgment types by their Java names.
 pub(super) const TYPES: [(&str, AcknowledgeType); 4] = [
     ("ACCEPT", AcknowledgeType::Accept),
     ("RELEASE", AcknowledgeType::Release),
@@ -31,14 +31,14 @@ pub(super) enum Commit {
 #[derive(Debug)]
 pub(super) struct Declared {
     pub(super) topic: String,
-    /// Acknowledged records after which the tool ends; without end if there is none.
+    /// The number of acknowledged records after which the tool exits, or `None` for no limit.
     pub(super) message_count: Option<u64>,
-    /// Reports each record.
+    /// Whether to report each record.
     pub(super) is_verbose: bool,
     pub(super) commit: Commit,
-    /// Decisions by offset, in a cycle; empty for implicit acknowledgement.
+    /// A cycle of acknowledgment types, indexed by offset. Empty for implicit acknowledgment.
     pub(super) pattern: Vec<AcknowledgeType>,
-    /// `share.auto.offset.reset` to give to the group.
+    /// The `share.auto.offset.reset` value to set on the group.
     pub(super) offset_reset: Option<String>,
     pub(super) consumer: Properties,
 }
@@ -105,7 +105,7 @@ fn command() -> Command {
 impl Declared {
     pub(super) fn read(arguments: &[String]) -> Result<Self, Stop> {
         let command = command();
-        // This tool never had `--consumer.config`, so its command line is refused with it.
+        // This tool never had `--consumer.config`, so the parser rejects that option.
         let (parsed, mut consumer) =
             verifiable_options::read(&command, arguments, "consumer.config")?;
         let given = |name| parsed.text(name).filter(|text| !text.is_empty());
@@ -149,7 +149,7 @@ fn check_pattern(pattern: &[AcknowledgeType], commit: Commit) -> Result<(), &'st
     Ok(())
 }
 
-/// The constant of one of Kafka's enums that `text` names, in any case.
+/// Looks up a constant of a Kafka enum by name, ignoring case.
 fn constant<T: Copy>(class: &str, constants: &[(&str, T)], text: &str) -> Result<T, Stop> {
     let name = text.trim().to_uppercase();
     let found = constants.iter().find(|(known, _)| *known == name).map(|(_, value)| *value);

@@ -1,4 +1,4 @@
-//! Records out of the cluster, and the decisions on them.
+//! Consumes and acknowledges records.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -22,12 +22,12 @@ use crate::verifiable_consumer::reading::{shut_down, tell_record};
 use crate::verifiable_events::{event, fields};
 
 const LOGGER: &str = "org.apache.kafka.tools.VerifiableShareConsumer";
-/// A poll ends after this long, to see whether enough records are acknowledged.
+/// The poll timeout, which sets how often the acknowledged record count is checked.
 const POLL: Duration = Duration::from_millis(100);
-/// As Java's `close()`.
+/// The default timeout of Java's `close()`.
 const CLOSE: Duration = Duration::from_secs(30);
 
-/// Reason to end early.
+/// The reason consumption stopped early.
 enum End {
     Failed(Error),
     /// Standard output was closed.
@@ -37,11 +37,11 @@ enum End {
 struct Reading {
     consumer: ShareConsumer,
     declared: Declared,
-    /// Place in the pattern of each record that was renewed.
+    /// The next pattern index for each renewed record.
     renewed: HashMap<(TopicPartition, i64), usize>,
 }
 
-/// Reads what is declared; gives the exit code.
+/// Consumes the requested records and returns the exit code.
 pub(super) async fn read_records(
     config: ShareConsumerConfig,
     declared: Declared,
@@ -85,7 +85,7 @@ impl Reading {
             if commit.result.is_ok() {
                 counter.fetch_add(commit.offsets.len() as u64, Ordering::Relaxed);
             }
-            // The next event finds that the output is closed.
+            // If the output is closed, the next event detects it.
             let _ = tell_acknowledged(commit, counts_types);
         });
         let wanted = self.declared.message_count;
@@ -101,7 +101,8 @@ impl Reading {
         Ok(())
     }
 
-    /// Acknowledges records by the pattern, if there is one. A renewed record takes the next entry when it comes back.
+    /// Acknowledges records according to the pattern, if any. A renewed record uses the next entry
+    /// when it is returned again.
     fn decide(&mut self, records: &[ShareRecord]) -> Result<(), Error> {
         let pattern = &self.declared.pattern;
         for record in records.iter().filter(|_| !pattern.is_empty()) {

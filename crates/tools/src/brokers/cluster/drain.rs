@@ -15,44 +15,45 @@ use ottla_command_line::options::{Argument, Arguments, Command, Stop};
 use ottla_command_line::{connect, output};
 use tokio::time::{Instant, sleep};
 
-/// Time between two looks at the cluster: no event tells of a move's progress.
+/// How often to poll the cluster, since there are no events for reassignment progress.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
-/// Time after which progress is printed although it has not changed.
+/// How often progress is printed even if it has not changed.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
-/// Looks in a row that may fail, as they do while controllers elect a leader.
+/// The number of consecutive polls that may fail, for example during a controller election.
 const FAILED_LOOKS_MAX: u32 = 3;
 
-/// A drain as the command line asks for it.
+/// The parameters of a drain.
 struct Order<'a> {
     admin: &'a Admin,
     id: i32,
-    /// Bytes a second.
+    /// The throttle in bytes per second.
     rate: Option<i64>,
-    /// Options by which further commands reach this cluster.
+    /// The connection options to include in suggested commands.
     connection: String,
 }
 
-/// Adds the options of this command to those that all have.
+/// Adds the `drain` options to the options that all subcommands share.
 pub(super) fn with_options(command: Command) -> Command {
     let id = Argument::new(&["--id", "-i"], "The ID of the broker to drain.");
-    let throttle = "Bytes a second that each broker sends or receives for the moves, such as 50MB.";
+    let throttle = "Maximum bytes per second that each broker sends or receives for the moves, such as 50MB.";
     command
         .description(
-            "Cordons a broker and moves its replicas, those of internal topics too, to the other brokers. Ends with 0 \
-             when it holds none. Moves go on if the command is interrupted, and the same command takes them up again.",
+            "Cordons a broker and moves its replicas, including those of internal topics, to \
+             the other brokers. Exits with status 0 once the broker has no replicas. If the \
+             command is interrupted, the moves continue; run it again to resume.",
         )
         .argument(id.number::<i32>("Integer").required())
         .argument(Argument::new(&["--throttle"], throttle).placeholder("RATE"))
-        .argument(Argument::new(&["--dry-run"], "Print the moves, and change nothing.").flag())
+        .argument(Argument::new(&["--dry-run"], "Print the planned moves without changing anything.").flag())
 }
 
 /// Runs the command.
 pub(super) async fn drain(admin: &Admin, arguments: &Arguments) -> Result<(), Stop> {
     if admin.cluster().config().asks_controllers() {
-        return Err(refused("a drain has to ask brokers", "name one with --bootstrap-server"));
+        return Err(refused("drain must connect to a broker, not a controller", "specify a broker with --bootstrap-server"));
     }
     let no_rate = |text| {
-        refused(format!("--throttle {text} is no rate"), "give bytes a second, such as 50MB")
+        refused(format!("--throttle {text} is not a valid rate"), "specify bytes per second, such as 50MB")
     };
     let rate =
         arguments.text("throttle").map(|text| throttle::rate(text).ok_or_else(|| no_rate(text)));
@@ -71,9 +72,9 @@ pub(super) async fn drain(admin: &Admin, arguments: &Arguments) -> Result<(), St
     order.print_next_steps(&placement).await
 }
 
-/// Warns of the replicas that stay assigned to a broker which is unregistered.
+/// Warns if replicas are still assigned to a broker that was unregistered.
 pub(super) async fn warn_of_replicas(admin: &Admin, arguments: &Arguments, id: i32) {
-    // Controllers tell nothing of topics.
+    // Controllers do not serve topic metadata.
     if admin.cluster().config().asks_controllers() {
         return;
     }
@@ -83,8 +84,9 @@ pub(super) async fn warn_of_replicas(admin: &Admin, arguments: &Arguments, id: i
     topics.dedup();
     if !topics.is_empty() {
         output::warn(format_args!(
-            "broker {id} still has {replicas}, of {}; their partitions lack a copy from now on\n  \
-             hint: `ottla cluster drain {} --id {id}` gives them to other brokers",
+            "broker {id} still has {replicas}, of {}; those partitions are now \
+             under-replicated\n  hint: `ottla cluster drain {} --id {id}` reassigns the \
+             replicas to other brokers",
             some_of(topics),
             connection(arguments)
         ));
@@ -110,7 +112,8 @@ impl Order<'_> {
         output::line("Nothing was changed: this is a dry run.")
     }
 
-    /// Starts moves and tells their progress until the broker is empty; returns the last look.
+    /// Starts reassignments and reports their progress until the broker is empty. Returns the final
+    /// placement.
     async fn follow(&self, drain: &mut Drain, mut placement: Placement) -> Result<Placement, Stop> {
         let (mut printed, mut printed_at) = (String::new(), Instant::now());
         loop {
@@ -139,7 +142,8 @@ impl Order<'_> {
         }
     }
 
-    /// Keeps new topics, and the drains of other brokers, off this one. The drain does without that if it has to.
+    /// Cordons the broker, so that neither new topics nor other drains place replicas on it. The
+    /// drain continues even if cordoning fails.
     async fn cordon(&self, placement: &Placement) -> Result<(), Stop> {
         let id = self.id;
         if placement.brokers.get(&id).is_none_or(|broker| !broker.answers() || broker.is_cordoned())
@@ -166,17 +170,18 @@ impl Order<'_> {
         }
         let leaving = placement.moving().filter(|(_, partition)| partition.removing.contains(&id));
         let lists = [
-            ("Under way already", some_of(leaving.map(|(key, _)| key))),
+            ("Already in progress", some_of(leaving.map(|(key, _)| key))),
             ("Moves to this broker, which a drain cancels", some_of(&plan.cancelled)),
-            ("To follow when their present moves have ended", some_of(&plan.awaited)),
+            ("Waiting for their current moves to finish", some_of(&plan.awaited)),
         ];
         for (title, names) in lists.iter().filter(|(_, names)| !names.is_empty()) {
             output::line(format_args!("{title}: {names}"))?;
         }
         let closer = plan.moves.iter().filter(|one| one.loses_rack).map(|one| &one.partition);
         let warnings = [
-            ("for want of a broker in another rack, these get fewer racks", some_of(closer)),
-            ("these have no leader, and cannot move", some_of(&plan.leaderless)),
+            ("these partitions will span fewer racks, because no broker in another rack is \
+                 available", some_of(closer)),
+            ("these partitions have no leader and cannot be moved", some_of(&plan.leaderless)),
         ];
         for (title, names) in warnings.iter().filter(|(_, names)| !names.is_empty()) {
             output::warn(format_args!("{title}: {names}"));
@@ -184,7 +189,7 @@ impl Order<'_> {
         Ok(())
     }
 
-    /// A line of progress, while the broker has replicas.
+    /// Returns a progress line, or `None` once the broker has no replicas.
     fn progress(&self, drain: &Drain, placement: &Placement) -> Option<String> {
         let held: Vec<_> = placement.on_broker(self.id).map(|(_, partition)| partition).collect();
         let (progress, left) = (drain.progress(placement), counted(held.len(), "replica"));
@@ -205,22 +210,23 @@ impl Order<'_> {
                 Ok(placement) => return Ok(placement),
                 Err(_) if failures < FAILED_LOOKS_MAX => failures += 1,
                 Err(error) => {
-                    let hint = "the moves go on; repeat this command to follow them to their end";
+                    let hint = "the moves continue; repeat this command to monitor them until they finish";
                     return Err(refused(connect::message(&error), hint));
                 }
             }
         }
     }
 
-    /// Removes the throttle, which an earlier run may have set. Other moves keep theirs.
+    /// Removes the throttle, which an earlier run may have set. Other reassignments stay throttled.
     async fn remove_throttle(&self, drain: &Drain) {
         let again = "repeat this command later to remove it";
         match throttle::remove_ended(self.admin, &drain.partitions()).await {
             Ok(true) => {}
             Ok(false) => output::warn(format_args!(
-                "the throttle of earlier moves stays while others are under way; {again}"
+                "the throttle for earlier moves remains in place while other moves are in \
+                 progress; {again}"
             )),
-            Err(error) => output::warn(format_args!("a throttle may be left: {error}; {again}")),
+            Err(error) => output::warn(format_args!("a throttle may still be in place: {error}; {again}")),
         }
     }
 
@@ -231,11 +237,12 @@ impl Order<'_> {
         let voter_directory = self.voter_directory().await;
         match voter_directory {
             Some(Uuid::ZERO) => steps.push(
-                "mind the quorum: it votes by controller.quorum.voters, and a majority of those has to run".to_owned(),
+                "check the quorum: this node is listed in controller.quorum.voters, and a \
+                 majority of those voters must keep running".to_owned(),
             ),
             Some(directory) => steps.push(format!(
-                "take its vote: ottla metadata-quorum {connection} remove-controller --controller-id {id} \
-                 --controller-directory-id {directory}"
+                "remove it from the quorum: ottla metadata-quorum {connection} \
+                 remove-controller --controller-id {id} --controller-directory-id {directory}"
             )),
             None => {}
         }
@@ -243,15 +250,16 @@ impl Order<'_> {
             steps.push("stop it".to_owned());
         }
         if state.is_some() {
-            steps.push(format!("forget it: ottla cluster unregister {connection} --id {id}"));
+            steps.push(format!("unregister it: ottla cluster unregister {connection} --id {id}"));
         }
         if voter_directory.is_some_and(|directory| directory != Uuid::ZERO) {
             steps.push(format!(
-                "forget its controller: ottla cluster unregister-controller {connection} --id {id}"
+                "unregister its controller: ottla cluster unregister-controller {connection} \
+                 --id {id}"
             ));
         }
         if !steps.is_empty() {
-            output::line(format_args!("Next, to remove it for good:\n  {}", steps.join("\n  ")))?;
+            output::line(format_args!("Next, to remove it permanently:\n  {}", steps.join("\n  ")))?;
         }
         if placement.brokers.get(id).is_some_and(moves::Broker::is_cordoned) {
             output::line(format_args!(
@@ -261,7 +269,7 @@ impl Order<'_> {
         Ok(())
     }
 
-    /// The directory id under which the node votes; zero in a quorum whose voters cannot change.
+    /// Returns the node's directory ID if it is a voter. The ID is zero in a static quorum.
     async fn voter_directory(&self) -> Option<Uuid> {
         let quorum = within("DescribeQuorum", self.admin.describe_metadata_quorum()).await.ok()?;
         quorum.voters.iter().find(|voter| voter.id == self.id).map(|voter| voter.directory_id)
@@ -272,7 +280,7 @@ impl Order<'_> {
     }
 }
 
-/// The options of a command line that lead to the cluster.
+/// Returns the connection options from the command line, quoted for a shell.
 fn connection(arguments: &Arguments) -> String {
     let given = |name| Some(format!("--{name} {}", shell_word(arguments.text(name)?)));
     let options: Vec<_> =

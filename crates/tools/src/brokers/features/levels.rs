@@ -1,4 +1,4 @@
-//! Feature levels: which a release brings along, and what each of them needs.
+//! The default feature levels of each release, and the dependencies between features.
 
 use ottla_command_line::options::Stop;
 use ottla_command_line::output;
@@ -8,8 +8,8 @@ use ottla_metadata::version::{
     TRANSACTION_VERSION,
 };
 
-/// Features besides metadata.version, in the order in which Kafka lists them: for each level from 1 on, the
-/// metadata.version that first brings it along.
+/// The features other than `metadata.version`, in Kafka's order. For each level, starting at 1, the
+/// list gives the first `metadata.version` that enables it by default.
 const FEATURES: [(&str, &[i16]); 6] = [
     (KRAFT_VERSION, &[21]),
     (TRANSACTION_VERSION, &[24, 24]),
@@ -19,18 +19,18 @@ const FEATURES: [(&str, &[i16]); 6] = [
     (STREAMS_VERSION, &[29]),
 ];
 
-/// Eligible leader replicas need records that this level brought.
+/// The level that introduced the records needed for eligible leader replicas.
 const ELR_NEEDS: MetadataVersion = MetadataVersion(23);
 
-/// A name of a newer Kafka that `version-mapping` lists although it is not stable.
+/// A newer Kafka version that `version-mapping` lists even though it is unstable.
 const UNSTABLE: &str = "4.5-IV0";
 
-/// The level that a release brings along.
+/// Returns the default level of a feature in a release.
 fn default_level(since: &[i16], version: MetadataVersion) -> i16 {
     since.iter().filter(|since| version.0 >= **since).count() as i16
 }
 
-/// The level for a release, as `4.0`, `4.0.1` or `4.0-IV3`.
+/// Parses a release name such as `4.0`, `4.0.1` or `4.0-IV3`.
 fn release(name: &str, with_unstable: bool) -> Result<MetadataVersion, Stop> {
     let short: Vec<&str> = name.splitn(3, '.').take(2).collect();
     let short = short.join(".");
@@ -55,7 +55,7 @@ fn release(name: &str, with_unstable: bool) -> Result<MetadataVersion, Stop> {
     })
 }
 
-/// The level of every feature that a release brings along, `metadata.version` first.
+/// Returns the default level of every feature in a release, starting with `metadata.version`.
 pub fn levels_of_release(name: &str) -> Result<Vec<(&'static str, i16)>, Stop> {
     let version = release(name, true)?;
     let mut levels = vec![(METADATA_VERSION, version.0)];
@@ -64,7 +64,7 @@ pub fn levels_of_release(name: &str) -> Result<Vec<(&'static str, i16)>, Stop> {
     Ok(levels)
 }
 
-/// `version-mapping`.
+/// Runs `version-mapping`.
 pub fn print_mapping(name: Option<&str>) -> Result<(), Stop> {
     let version = match name {
         None => MetadataVersion::LATEST,
@@ -78,7 +78,7 @@ pub fn print_mapping(name: Option<&str>) -> Result<(), Stop> {
     Ok(())
 }
 
-/// `feature-dependencies`.
+/// Runs `feature-dependencies`.
 pub fn print_dependencies(wanted: &[String]) -> Result<(), Stop> {
     for setting in wanted {
         let Some((feature, level)) = setting.split_once('=') else {
@@ -117,18 +117,18 @@ pub fn print_dependencies(wanted: &[String]) -> Result<(), Stop> {
     Ok(())
 }
 
-/// Levels of a new cluster.
+/// The initial feature levels of a new cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FeatureLevels {
     pub metadata_version: MetadataVersion,
     pub kraft_version: i16,
-    /// The others above level 0, in order of their names.
+    /// All other features above level 0, sorted by name.
     pub others: Vec<(&'static str, i16)>,
 }
 
 impl FeatureLevels {
-    /// From `--release-version` and `--feature`; `is_dynamic` says whether the quorum's voters are kept
-    /// in the log.
+    /// Derives the levels from `--release-version` and `--feature`. `is_dynamic` is true if the
+    /// voter set is stored in the metadata log.
     pub fn choose(
         release_version: Option<&str>,
         settings: &[String],
@@ -178,7 +178,7 @@ impl FeatureLevels {
         Ok(Self { metadata_version, kraft_version, others })
     }
 
-    /// All levels that are written as records, metadata.version first.
+    /// Returns the levels that are written as metadata records, starting with `metadata.version`.
     pub fn recorded(&self) -> Vec<(&'static str, i16)> {
         let mut recorded = vec![(METADATA_VERSION, self.metadata_version.0)];
         recorded.extend_from_slice(&self.others);

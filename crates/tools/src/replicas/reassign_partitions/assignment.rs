@@ -1,23 +1,25 @@
-//! Proposes brokers for the replicas of a topic: Kafka's striped placement. Pure.
+//! Proposes a replica assignment for a topic, using Kafka's striped placement. Performs no I/O.
 //!
-//! Racks take turns, and within a rack its brokers do; the next partition begins one rack and one broker further
-//! on. Without racks all brokers are in one. The start is drawn, so that topics do not all begin at the same broker.
+//! Replicas are placed round-robin across racks, and round-robin across the brokers within each
+//! rack. Each partition starts one rack and one broker after the previous partition. Without rack
+//! information, all brokers form a single rack. The starting point is random, so that topics do not
+//! all start on the same broker.
 
 use std::collections::BTreeMap;
 
 use super::trouble::Trouble;
 
-/// A broker and its rack, if racks count.
+/// A broker, with its rack if placement is rack-aware.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Broker {
     pub(super) id: i32,
     pub(super) rack: Option<String>,
 }
 
-/// Draws a number below its argument, which is not zero.
+/// Returns a random number below its argument, which must not be zero.
 pub(super) type Draw<'a> = dyn Fn(usize) -> usize + 'a;
 
-/// Replicas of each partition.
+/// Returns the replicas for each partition.
 pub(super) fn assign(
     brokers: &[Broker],
     partitions: usize,
@@ -45,19 +47,20 @@ pub(super) fn assign(
     Ok((0..partitions).map(|_| stripes.next(factor, draw)).collect())
 }
 
-/// The brokers of one rack, walked in a ring.
+/// The brokers of one rack, used round-robin.
 #[derive(Debug)]
 struct Rack {
     brokers: Vec<i32>,
     start: usize,
-    /// Brokers that the present partition has taken.
+    /// The number of brokers already assigned to the current partition.
     taken: usize,
-    /// The partition that took last, counted since the last shuffle.
+    /// The last partition that used this rack, counted from the last shuffle.
     round: usize,
 }
 
 impl Rack {
-    /// The next broker for a partition; `None` once it has taken all.
+    /// Returns the next broker for a partition, or `None` if the partition already uses every
+    /// broker in the rack.
     fn next(&mut self, round: usize) -> Option<i32> {
         let count = self.brokers.len();
         if self.round != round {
@@ -77,7 +80,7 @@ impl Rack {
 struct Stripes {
     racks: Vec<Rack>,
     brokers: usize,
-    /// Partitions since the last shuffle.
+    /// The number of partitions placed since the last shuffle.
     round: usize,
     /// The rack that the next leader is in.
     first: usize,
@@ -99,7 +102,7 @@ impl Stripes {
         Self { racks, brokers: brokers.len(), round: 0, first }
     }
 
-    /// The replicas of the next partition; there are at least `factor` brokers.
+    /// Returns the replicas for the next partition. Requires at least `factor` brokers.
     fn next(&mut self, factor: usize, draw: &Draw<'_>) -> Vec<i32> {
         if self.round == self.brokers && self.brokers > 1 {
             self.shuffle(draw);
@@ -114,7 +117,7 @@ impl Stripes {
                 at = (at + 1) % count;
             }
         }
-        // The leader's rack is passed over once: it had its turn of the first round.
+        // Skip the leader's rack once, because it already has a replica in the first pass.
         let mut leaders = Some(at);
         at = begin;
         while replicas.len() < factor {
@@ -130,7 +133,8 @@ impl Stripes {
         replicas
     }
 
-    /// Every broker had its turn at leading: other orders now, lest the same assignments come again.
+    /// Shuffles the racks and brokers once every broker has been a leader, so that assignments do
+    /// not repeat.
     fn shuffle(&mut self, draw: &Draw<'_>) {
         shuffle(&mut self.racks, draw);
         for rack in &mut self.racks {
@@ -161,7 +165,8 @@ mod tests {
 
     #[test]
     fn racks_and_their_brokers_take_turns() {
-        // As Kafka's placer does it with all offsets at 0; of three racks, the middle one is small.
+        // These are the results of Kafka's placer with all offsets at 0. In the three-rack case,
+        // the middle rack is small.
         let cases: [(&[Option<&str>], usize, &[&[i32]]); 3] = [
             (&[None; 4], 3, &[&[0, 1, 2], &[1, 2, 3], &[2, 3, 0], &[3, 0, 1]]),
             (
@@ -199,7 +204,7 @@ mod tests {
                 leads[index(&replicas[0])] += 1;
             }
             assert_eq!(leads, [2; 6], "seed {seed}: {found:?}");
-            // More replicas than racks: still on brokers of their own.
+            // With more replicas than racks, each replica is still on a different broker.
             let found = assign(&brokers(&racks), 12, 5, &draw).expect("possible");
             assert!(found.iter().all(|of| of.iter().collect::<BTreeSet<_>>().len() == 5));
         }

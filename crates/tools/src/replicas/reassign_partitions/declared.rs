@@ -1,4 +1,4 @@
-//! The options of `kafka-reassign-partitions.sh`, and which go together.
+//! The options of `kafka-reassign-partitions.sh` and their valid combinations.
 
 use ottla_command_line::options::{Options, Parser, Stop};
 
@@ -27,7 +27,7 @@ const ALL: [&str; 20] = [
     "disallow-replication-factor-change",
 ];
 
-/// Required and allowed options of an action.
+/// Returns the required and the optional options of an action.
 fn belongings(action: &str) -> (&'static [&'static str], &'static [&'static str]) {
     match action {
         "verify" => (&["reassignment-json-file"], &["preserve-throttles"]),
@@ -50,7 +50,7 @@ fn belongings(action: &str) -> (&'static [&'static str], &'static [&'static str]
     }
 }
 
-/// The one action that is asked for, with all that it needs and nothing that it does not take.
+/// Returns the requested action, after checking its required and forbidden options.
 pub(super) fn action(options: &Options<'_>) -> Result<&'static str, Stop> {
     let asked: Vec<&'static str> =
         ACTIONS.into_iter().filter(|action| options.has(action)).collect();
@@ -87,7 +87,7 @@ pub(super) fn action(options: &Options<'_>) -> Result<&'static str, Stop> {
     }
 }
 
-/// All options.
+/// Declares all options.
 pub(super) fn parser() -> Parser {
     let mut parser = Parser::new();
     actions(&mut parser);

@@ -1,4 +1,4 @@
-//! `--execute` and `--cancel`: starting moves and ending them.
+//! `--execute` and `--cancel`: start and cancel reassignments.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,17 +16,18 @@ use super::trouble::Trouble;
 use super::verify::{Found, describe, directories_of, directory_states};
 use super::{throttle, verb::Limits};
 
-/// A replica may have to reach its broker before it can have a directory there. No event tells when it has: Kafka's
-/// tool asks again after `Time.sleep(100)` as well (`ReassignPartitionsCommand.executeMoves`).
+/// The retry interval for log directory moves. A replica must exist on its broker before it can be
+/// moved to a directory, and no event signals that. The Apache tool also retries after
+/// `Time.sleep(100)` (`ReassignPartitionsCommand.executeMoves`).
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
 
 /// Options of `--execute`.
 pub(super) struct Execution {
-    /// Beside moves that are under way.
+    /// Whether to proceed while other reassignments are in progress.
     pub(super) is_additional: bool,
     pub(super) allows_factor_change: bool,
     pub(super) limits: Limits,
-    /// Time that directories may take to begin.
+    /// How long to wait for log directory moves to start.
     pub(super) timeout: Duration,
 }
 
@@ -124,7 +125,7 @@ pub(super) async fn cancel(
         })
         .collect();
     if back.is_empty() {
-        // Kafka's tool ends no line here.
+        // The Apache tool prints no newline here.
         output::text("None of the specified partition moves are active.")?;
     } else {
         move_directories(admin, back, timeout).await?;
@@ -142,7 +143,7 @@ async fn check_brokers(admin: &Admin, wanted: &Assignments) -> Result<(), Troubl
     }
 }
 
-/// Present replicas of a plan's partitions; all of them must exist.
+/// Returns the current replicas of the plan's partitions, all of which must exist.
 async fn present(admin: &Admin, plan: &Plan) -> Result<Assignments, Trouble> {
     let keys = plan.keys();
     let mut topics: Vec<String> = keys.iter().map(|key| key.topic.to_string()).collect();
@@ -169,7 +170,7 @@ async fn present(admin: &Admin, plan: &Plan) -> Result<Assignments, Trouble> {
     Err(Trouble::Failed(format!("{class}: Unable to find partition: {missing}")))
 }
 
-/// Refusals of the controller, in order of the partitions.
+/// Submits the reassignments and returns the controller's errors, sorted by partition.
 async fn alter(
     admin: &Admin,
     wanted: &[(TopicPartition, Option<Vec<i32>>)],
@@ -184,7 +185,7 @@ async fn alter(
     Ok(refused.collect())
 }
 
-/// Has replicas move to directories of their brokers, those to come as soon as they are there.
+/// Starts log directory moves, retrying for replicas that do not exist on their broker yet.
 async fn move_directories(
     admin: &Admin,
     mut wanted: Vec<(Replica, String)>,

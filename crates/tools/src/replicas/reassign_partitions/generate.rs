@@ -1,4 +1,4 @@
-//! `--generate`: where partitions lie, and a proposal of where else they could.
+//! `--generate`: prints the current replica assignment and proposes a new one.
 
 use std::collections::BTreeMap;
 
@@ -46,7 +46,7 @@ pub(super) async fn generate(
     Ok(())
 }
 
-/// Replicas of the topics' partitions.
+/// Returns the current replica assignment of the topics.
 async fn placed(admin: &Admin, topics: &[String]) -> Result<Assignments, Trouble> {
     let mut present = Assignments::new();
     for (name, description) in describe(admin, topics).await? {
@@ -79,7 +79,7 @@ async fn brokers(admin: &Admin, wanted: &[i32], knows_racks: bool) -> Result<Vec
     Ok(found)
 }
 
-/// As many replicas of each topic as its first partition has.
+/// Proposes an assignment, using the replication factor of each topic's first partition.
 fn propose(
     admin: &Admin,
     present: &Assignments,

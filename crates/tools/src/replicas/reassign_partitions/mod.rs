@@ -1,13 +1,15 @@
-//! `ottla reassign-partitions`: what `kafka-reassign-partitions.sh` does.
+//! `ottla reassign-partitions`: the equivalent of `kafka-reassign-partitions.sh`.
 //!
 //! # Layout
-//! - `declared`: the options, and which go together
-//! - `verb`: which action
-//! - `plan`: the files: what is to move where
-//! - `assignment`: a proposal for where replicas could lie; `generate`: making and telling it
-//! - `execute`: starting and cancelling moves; `verify`: how far they are
-//! - `throttle`: limits while replicas move
-//! - `trouble`: error messages of this tool
+//! - `declared`: the options and their valid combinations
+//! - `verb`: the entry point, which dispatches to an action
+//! - `plan`: reassignment files
+//! - `assignment`: the placement algorithm
+//! - `generate`: proposing an assignment
+//! - `execute`: starting and canceling reassignments
+//! - `verify`: checking progress
+//! - `throttle`: replication throttles
+//! - `trouble`: the tool's errors
 
 mod assignment;
 mod declared;

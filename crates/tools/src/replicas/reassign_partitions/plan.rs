@@ -1,4 +1,4 @@
-//! Reassignment files, and the JSON that the tool prints. Pure.
+//! Parses reassignment files and formats the tool's JSON output. Performs no I/O.
 
 use ottla_client::TopicPartition;
 use serde_json::Value;
@@ -6,13 +6,13 @@ use serde_json::Value;
 use super::trouble::Trouble;
 use crate::json::{array, expected, field, integer, object, text};
 
-/// Stands for a directory of the broker's choice.
+/// Lets the broker choose the log directory.
 const ANY: &str = "any";
 
-/// Replicas of partitions, the first of each preferred.
+/// The replicas of each partition, with the preferred leader first.
 pub(super) type Assignments = Vec<(TopicPartition, Vec<i32>)>;
 
-/// A replica: its partition and its broker. Shown as Kafka shows it: `topic-0-1`.
+/// A partition's replica on a broker, displayed as `topic-0-1` as in Kafka.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Replica {
     pub(super) partition: TopicPartition,
@@ -20,7 +20,7 @@ pub(super) struct Replica {
 }
 
 impl Replica {
-    /// Brokers first.
+    /// Returns a sort key that orders by broker, then by partition.
     pub(super) fn order(&self) -> (i32, TopicPartition) {
         (self.broker, self.partition.clone())
     }
@@ -32,16 +32,16 @@ impl std::fmt::Display for Replica {
     }
 }
 
-/// Contents of a `--reassignment-json-file`, in its order.
+/// The contents of a `--reassignment-json-file`, in file order.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Plan {
     pub(super) assignments: Assignments,
-    /// Replicas that are to lie in a certain directory.
+    /// Replicas with a specific target log directory.
     pub(super) directories: Vec<(Replica, String)>,
 }
 
 impl Plan {
-    /// Reads a file's text.
+    /// Parses the contents of a file.
     pub(super) fn read(source: &str) -> Result<Self, Trouble> {
         let file: Value = serde_json::from_str(source).map_err(|error| malformed(&error))?;
         let mut plan = Self::default();
@@ -82,7 +82,7 @@ impl Plan {
         Ok(())
     }
 
-    /// Refuses plans that are empty, have no replicas, or name something twice.
+    /// Rejects plans that are empty or contain empty replica lists or duplicates.
     pub(super) fn check(&self) -> Result<(), Trouble> {
         if self.assignments.is_empty() {
             return Err(Trouble::failed("Partition reassignment list cannot be empty"));
@@ -117,7 +117,7 @@ impl Plan {
         )))
     }
 
-    /// The partitions, in order of their names.
+    /// Returns the partitions, sorted by name.
     pub(super) fn keys(&self) -> Vec<TopicPartition> {
         let mut keys: Vec<_> = self.assignments.iter().map(|(key, _)| key.clone()).collect();
         keys.sort();
@@ -126,7 +126,7 @@ impl Plan {
     }
 }
 
-/// The topics that a `--topics-to-move-json-file` names.
+/// Parses the topics in a `--topics-to-move-json-file`.
 pub(super) fn topics(source: &str) -> Result<Vec<String>, Trouble> {
     let file: Value = serde_json::from_str(source).map_err(|error| malformed(&error))?;
     let listed = versioned(&file, "topics").map_err(Trouble::Failed)?;
@@ -135,7 +135,7 @@ pub(super) fn topics(source: &str) -> Result<Vec<String>, Trouble> {
     entries.iter().map(name).collect::<Result<_, _>>().map_err(Trouble::Failed)
 }
 
-/// A list of version 1, the only one there is.
+/// Returns the field `list` after checking that the file has version 1, the only version.
 fn versioned<'a>(file: &'a Value, list: &str) -> Result<Option<&'a Value>, String> {
     let file = object(file)?;
     let version = file.get("version").map_or(Ok(1), integer)?;
@@ -145,7 +145,7 @@ fn versioned<'a>(file: &'a Value, list: &str) -> Result<Option<&'a Value>, Strin
     Ok(file.get(list))
 }
 
-/// Items that stand more than once.
+/// Returns the items that appear more than once.
 pub(super) fn repeated<T: PartialEq + Clone>(items: &[T]) -> Vec<T> {
     let mut repeated: Vec<T> = Vec::new();
     for (at, item) in items.iter().enumerate() {
@@ -160,8 +160,8 @@ pub(super) fn joined<T: ToString>(items: &[T], separator: &str) -> String {
     items.iter().map(ToString::to_string).collect::<Vec<_>>().join(separator)
 }
 
-/// Assignments as a file of them would have them, in order of their names, with the directories of those replicas
-/// that have one.
+/// Formats assignments as a reassignment file, sorted by partition, including each replica's log
+/// directory if it is known.
 pub(super) fn as_json(assignments: &Assignments, directories: &[(Replica, String)]) -> String {
     let mut sorted: Vec<&(TopicPartition, Vec<i32>)> = assignments.iter().collect();
     sorted.sort();
@@ -189,7 +189,7 @@ pub(super) fn as_json(assignments: &Assignments, directories: &[(Replica, String
     format!("{{\"version\":1,\"partitions\":[{}]}}", entries.join(","))
 }
 
-/// The place is written as by the parser of Apache's tool.
+/// Reports a syntax error, formatting its location as the Apache tool's parser does.
 fn malformed(error: &serde_json::Error) -> Trouble {
     let (line, column) = (error.line(), error.column());
     let message = error.to_string();

@@ -1,4 +1,4 @@
-//! Setting limits while replicas move and taking them away, with the lines that Kafka's tool prints.
+//! Sets and clears reassignment throttles, with the same output as the Apache tool.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use super::trouble::Trouble;
 
 const LOG_DIRS_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
 
-/// Limits what brokers send each other for these moves.
+/// Throttles inter-broker replication for these reassignments.
 pub(super) async fn limit_brokers(
     admin: &Admin,
     transfers: &Transfers,
@@ -25,7 +25,7 @@ pub(super) async fn limit_brokers(
     Ok(())
 }
 
-/// Limits what these brokers copy between their directories.
+/// Throttles moves between log directories on these brokers.
 pub(super) async fn limit_directories(
     admin: &Admin,
     brokers: BTreeSet<i32>,
@@ -36,7 +36,8 @@ pub(super) async fn limit_directories(
     Ok(())
 }
 
-/// Takes all limits away, of every broker: the sources of the moved records are not known.
+/// Clears the throttles on every broker, because the source brokers of the reassignment are no
+/// longer known.
 pub(super) async fn clear(admin: &Admin, targets: &Assignments) -> Result<(), Trouble> {
     let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
     let mut brokers: BTreeSet<i32> = cluster.nodes.iter().map(|node| node.node.id).collect();

@@ -1,18 +1,18 @@
-//! Failures, which this tool prints on standard output, as Kafka's does.
+//! The tool's errors. As in the Apache tool, they are printed to standard output.
 
 use ottla_client::{ApiError, Error};
 use ottla_command_line::failure::Failure;
 use ottla_command_line::mode::Mode;
 use ottla_command_line::options::Stop;
 
-/// Reason why the tool stops.
+/// The reason the tool stopped.
 #[derive(Debug)]
 pub(super) enum Trouble {
-    /// Printed as it is.
+    /// A message that is printed verbatim.
     Terse(String),
-    /// Printed as an error: the message of Java's exception.
+    /// The message of a Java exception, printed after `Error:`.
     Failed(String),
-    /// A wrong command line, or a closed standard output.
+    /// A usage error, or standard output was closed.
     Stopped(Stop),
 }
 

@@ -1,4 +1,4 @@
-//! The verb: which action, and what it needs.
+//! The subcommand's entry point, which dispatches to an action.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -14,14 +14,14 @@ use super::trouble::Trouble;
 use super::verify::{list, verify};
 use crate::json::ReassignmentFile;
 
-/// Bytes a second, where they are limited.
+/// Throttles in bytes per second, or `None` for no throttle.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limits {
     pub(super) between_brokers: Option<i64>,
     pub(super) between_directories: Option<i64>,
 }
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     end(reassign_partitions(arguments))
 }

@@ -1,4 +1,4 @@
-//! `--verify` and `--list`: how far moves are, between brokers and between directories.
+//! `--verify` and `--list`: show the progress of moves between brokers and between log directories.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use super::plan::{Assignments, Plan, Replica, joined};
 use super::throttle;
 use super::trouble::Trouble;
 
-/// Partitions of topics that one request describes.
+/// The maximum number of partitions per describe response.
 const PAGE: i32 = 2000;
 
 /// Runs `--verify`.
@@ -70,7 +70,7 @@ async fn partition_states(
         let at = usize::try_from(key.partition).unwrap_or(usize::MAX);
         replicas.and_then(|partitions| partitions.get(at).cloned()).unwrap_or_default()
     };
-    // A partition that is named twice counts as it is named last.
+    // If a partition is listed twice, the last entry wins.
     let mut sorted: BTreeMap<&TopicPartition, &Vec<i32>> = BTreeMap::new();
     sorted.extend(targets.iter().map(|(key, replicas)| (key, replicas)));
     let mut shown = vec!["Status of partition reassignment:".to_owned()];
@@ -91,7 +91,7 @@ async fn partition_states(
     Ok(shown)
 }
 
-/// Replicas of each topic's partitions; nothing for a topic that is not there.
+/// Returns the replicas of each topic's partitions, or `None` for a topic that does not exist.
 pub(super) async fn describe(
     admin: &Admin,
     topics: &[String],
@@ -119,20 +119,20 @@ pub(super) async fn describe(
     Ok(described)
 }
 
-/// A replica that is to lie in a directory, and where it does.
+/// A replica's target log directory and its actual location.
 pub(super) struct DirectoryState {
     pub(super) replica: Replica,
     wanted: String,
     pub(super) found: Found,
 }
 
-/// State of a replica in its directory.
+/// The actual location of a replica.
 pub(super) enum Found {
-    /// Unknown: a directory may be offline.
+    /// Not found, possibly because a log directory is offline.
     Nowhere,
-    /// Here, and it stays.
+    /// In this directory and not being moved.
     In(String),
-    /// On its way.
+    /// Being moved between directories.
     Moving { from: String, to: String },
 }
 
@@ -162,14 +162,15 @@ impl DirectoryState {
     }
 }
 
-/// A log on a broker: whether it is on its way to replace another, and its directory.
+/// A replica's log on a broker, with its directory. A future log is a copy that will replace the
+/// current log.
 struct Lying {
     replica: Replica,
     is_future: bool,
     path: String,
 }
 
-/// Replicas of these partitions by broker; brokers that are down have none.
+/// Returns the logs of these partitions on each broker, skipping brokers that are down.
 async fn lying(
     admin: &Admin,
     brokers: &BTreeSet<i32>,
@@ -192,7 +193,7 @@ async fn lying(
     Ok(found)
 }
 
-/// The directories in which replicas lie now.
+/// Returns the current log directory of each replica.
 pub(super) async fn directories_of(
     admin: &Admin,
     present: &Assignments,
@@ -204,7 +205,7 @@ pub(super) async fn directories_of(
     Ok(now.map(|log| (log.replica, log.path)).collect())
 }
 
-/// Places of replicas that have a wanted one, brokers first.
+/// Returns the location of each replica that has a target directory, sorted by broker.
 pub(super) async fn directory_states(
     admin: &Admin,
     wanted: &[(Replica, String)],

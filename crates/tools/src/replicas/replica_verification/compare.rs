@@ -1,9 +1,9 @@
-//! Comparison of one partition's replicas. Pure.
+//! Compares the replicas of one partition. Performs no I/O.
 
 use bytes::Bytes;
 use ottla_wire::records::{BatchError, Batches};
 
-/// One broker's copy of a partition, from the offset on that is compared.
+/// One broker's copy of a partition, starting at the offset being compared.
 #[derive(Clone, Debug)]
 pub(super) struct Replica {
     pub(super) broker: i32,
@@ -11,7 +11,7 @@ pub(super) struct Replica {
     pub(super) records: Bytes,
 }
 
-/// A difference between two replicas, each by its broker.
+/// A difference between two replicas, which are identified by broker ID.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Difference {
     /// Their next batches end at different offsets.
@@ -28,11 +28,11 @@ pub(super) struct Compared {
     pub(super) differences: Vec<Difference>,
 }
 
-/// Compares batch by batch, until a replica has no more or the next batch reaches its high watermark. Ends at the
-/// first difference of offsets, since nothing behind it can be matched.
+/// Compares batch by batch until a replica runs out of batches or reaches its high watermark. Stops
+/// at the first offset mismatch, because later batches cannot be paired up.
 ///
 /// # Errors
-/// A batch is damaged; with the broker that has it.
+/// Returns the broker ID and the error if a batch is corrupt.
 pub(super) fn compare(replicas: &[Replica], offset: i64) -> Result<Compared, (i32, BatchError)> {
     let mut compared = Compared { next_offset: offset, differences: Vec::new() };
     let mut all: Vec<Batches> =
@@ -71,7 +71,7 @@ mod tests {
 
     use super::*;
 
-    /// Batches with these values from these offsets on.
+    /// Builds a replica from batches, each given as a base offset and its values.
     fn replica(broker: i32, high_watermark: i64, batches: &[(i64, &[&str])]) -> Replica {
         let mut records = Vec::new();
         for (base_offset, values) in batches {

@@ -1,4 +1,4 @@
-//! Records of a broker's replicas, whether it leads them or follows.
+//! Fetches records from a broker's replicas, both leaders and followers.
 
 use std::collections::BTreeMap;
 
@@ -12,11 +12,11 @@ use ottla_wire::{Message, Uuid};
 
 use super::compare::Replica;
 
-/// The replica id of tools that look for mistakes: followers answer it too.
+/// The replica ID of debugging tools, whose fetches are also served by followers.
 const DEBUGGING: i32 = -2;
-/// The first version that names a replica by its state.
+/// The first Fetch version that carries the replica ID in `ReplicaState`.
 const STATE_FROM: i16 = 15;
-/// The first version with topics by id.
+/// The first Fetch version that uses topic IDs.
 const IDS_FROM: i16 = 13;
 
 /// Limits of a request.
@@ -26,10 +26,10 @@ pub(super) struct Limits {
     pub(super) wait_ms: i32,
 }
 
-/// A broker's answer for one partition.
+/// A broker's response for one partition.
 pub(super) type Part = (TopicPartition, Result<Replica, ErrorCode>);
 
-/// Reads partitions from the offsets that come with them; `ids` are those of their topics.
+/// Fetches each partition from its given offset. `ids` maps topic names to topic IDs.
 pub(super) async fn fetch(
     cluster: Cluster,
     broker: i32,
@@ -55,7 +55,7 @@ pub(super) async fn fetch(
     let request = FetchRequest {
         max_wait_ms: limits.wait_ms,
         min_bytes: 1,
-        // No session: each request names all partitions.
+        // No fetch session: each request lists all partitions.
         session_epoch: -1,
         topics: topics.collect(),
         ..FetchRequest::default()
@@ -70,7 +70,7 @@ pub(super) async fn fetch(
         }
         request
     };
-    // Followers answer consumers from version 11 on.
+    // Followers serve consumers starting with version 11.
     let versions = 11..=*<FetchRequest as Message>::VERSIONS.end();
     let (response, version) =
         cluster.attempt(&Target::Node(broker), &versions, &build, None).await?;

@@ -1,13 +1,13 @@
-//! `ottla replica-verification`: whether all replicas hold the same records, as `kafka-replica-verification.sh`
-//! checks it.
+//! `ottla replica-verification`: checks that all replicas hold the same records, like
+//! `kafka-replica-verification.sh`.
 //!
-//! Reads partitions from each of their brokers at once, again and again, and compares batch by batch up to the high
-//! watermark.
+//! The tool repeatedly fetches each partition from all of its brokers in parallel, and compares the
+//! batches up to the high watermark.
 //!
 //! # Layout
-//! - `verb`: the options, and the rounds
-//! - `fetch`: records of a broker's replicas
-//! - `compare`: batches of one partition (pure)
+//! - `verb`: the options and the main loop
+//! - `fetch`: fetching from a broker's replicas
+//! - `compare`: comparing the batches of one partition (no I/O)
 
 mod compare;
 mod fetch;

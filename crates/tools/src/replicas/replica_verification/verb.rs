@@ -1,4 +1,4 @@
-//! The options, and the rounds: fetch from all brokers, compare, report.
+//! The options and the main loop: fetch from all brokers, compare and report.
 
 use std::collections::{BTreeMap, HashSet};
 use std::process::ExitCode;
@@ -20,10 +20,10 @@ use crate::topic_filter::TopicFilter;
 
 const ABOUT: &str = "Validate that all replicas for a set of topics have the same data.";
 const CLASS: &str = "org.apache.kafka.tools.ReplicaVerificationTool";
-/// Partitions that a broker may describe at once.
+/// The maximum number of partitions per describe response.
 const PAGE: i32 = 2_000;
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     end(replica_verification(arguments))
 }
@@ -101,14 +101,14 @@ fn parser() -> Parser {
     parser
 }
 
-/// Progress with one partition.
+/// The verification progress of one partition.
 struct Progress {
     /// The offset that is verified next.
     offset: i64,
     replica_count: usize,
 }
 
-/// All partitions, and where their replicas lie.
+/// All partitions being verified, and the brokers that host their replicas.
 struct Verification {
     ids: BTreeMap<String, Uuid>,
     partitions: BTreeMap<TopicPartition, Progress>,
@@ -120,7 +120,8 @@ struct Verification {
 }
 
 impl Verification {
-    /// Returns `None`, and says so, if there is nothing to verify.
+    /// Looks up the partitions and their starting offsets. Prints an error and returns `None` if
+    /// there is nothing to verify.
     async fn begin(
         admin: &Admin,
         topics: &TopicFilter,
@@ -163,7 +164,7 @@ impl Verification {
         Ok(Some(begun))
     }
 
-    /// Verifies round after round. Returns once replicas have parted for good.
+    /// Verifies in a loop, and returns only once replicas have permanently diverged.
     async fn run(&mut self, admin: &Admin, limits: Limits, interval: Duration) -> Result<(), Stop> {
         let mut reported = Instant::now();
         let count = self.partitions.len();
@@ -173,7 +174,7 @@ impl Verification {
             for (key, progress) in &mut self.partitions {
                 let replicas = replicas.remove(key).unwrap_or_default();
                 let end = replicas.iter().map(|replica| replica.high_watermark).max();
-                // A broker that did not answer holds up its partitions.
+                // A partition makes no progress until all of its brokers respond.
                 if replicas.len() == progress.replica_count {
                     progress.offset = verify(key, &replicas, progress.offset)?;
                 }
@@ -194,7 +195,7 @@ impl Verification {
         }
     }
 
-    /// Asks all brokers at once.
+    /// Fetches from all brokers in parallel.
     async fn fetch(
         &mut self,
         admin: &Admin,
@@ -247,7 +248,7 @@ impl Verification {
     }
 }
 
-/// Prints the differences of a partition's replicas and returns the offset to go on with.
+/// Prints the differences between a partition's replicas and returns the next offset to verify.
 fn verify(key: &TopicPartition, replicas: &[Replica], offset: i64) -> Result<i64, Stop> {
     let compared = compare(replicas, offset).map_err(|(broker, error)| {
         Stop::refused(format_args!(

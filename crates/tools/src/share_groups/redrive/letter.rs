@@ -1,17 +1,17 @@
-//! Pure. Dead letters by the records that they name, and the record that is sent for one.
+//! Maps dead-letter records to their origin and builds the records to resend. Performs no I/O.
 
 use std::collections::BTreeMap;
 
 use ottla_client::{ConsumerRecord, ProducerRecord, TopicPartition};
 
-/// The dead letters of one group.
+/// The dead-letter records of one group.
 pub(super) struct Letters {
-    /// By the offsets of their records. A letter that a broker has written twice is here once.
+    /// Keyed by original partition and offset, which removes records that a broker wrote twice.
     pub by_partition: BTreeMap<TopicPartition, BTreeMap<i64, ConsumerRecord>>,
 }
 
 impl Letters {
-    /// Picks the letters of a group out of a topic that others may share.
+    /// Selects the records of `group`, since other groups may share the dead-letter topic.
     pub fn of(group: &str, records: Vec<ConsumerRecord>) -> Self {
         let mut by_partition = BTreeMap::<_, BTreeMap<_, _>>::new();
         for record in records {
@@ -34,14 +34,15 @@ fn origin(group: &str, letter: &ConsumerRecord) -> Option<(TopicPartition, i64)>
     (header("__dlq.errors.group")? == group).then_some((partition, offset))
 }
 
-/// The record to send: the original, which has its headers, or else the letter's copy.
+/// Returns the record to resend: preferably the original, which still has its headers, and
+/// otherwise the copy in the dead-letter record.
 pub(super) fn returned(
     partition: &TopicPartition,
     letter: ConsumerRecord,
     original: Option<ConsumerRecord>,
 ) -> Option<ProducerRecord> {
     let is_copy = letter.key.is_some() || letter.value.is_some();
-    // A topic that was created anew has other records at the same offsets.
+    // A recreated topic has different records at the same offsets.
     let is_same =
         |it: &ConsumerRecord| !is_copy || (it.key == letter.key && it.value == letter.value);
     let (key, value, headers) = match original.filter(is_same) {

@@ -1,4 +1,4 @@
-//! Records at given offsets, without a group.
+//! Reads records at specific offsets without joining a group.
 
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -10,7 +10,7 @@ use ottla_client::{Consumer, ConsumerConfig, ConsumerRecord, TopicPartition};
 use crate::consumer_groups::failure::Failure;
 
 const POLL: Duration = Duration::from_millis(100);
-/// Time for a partition to answer, that of a new leader's election included.
+/// The timeout for reading from a partition, long enough to cover a leader election.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Reads one partition at a time.
@@ -26,7 +26,7 @@ impl Reader {
         let config = ConsumerConfig {
             offset_reset: OffsetReset::Earliest,
             create_topics: false,
-            // A fetch ahead must not keep the next one waiting, which is for other offsets.
+            // A prefetch must not delay the next fetch, which is for different offsets.
             fetch_wait_max: Duration::from_millis(10),
             ..ConsumerConfig::new("", None)
         };
@@ -34,7 +34,8 @@ impl Reader {
         Self { consumer, polled: None, records: Vec::new() }
     }
 
-    /// The first records in a range of offsets that the partition has reached, and the offset to go on with.
+    /// Returns the first records in a range, and the offset at which to continue. The range must
+    /// not extend past the log end offset.
     pub async fn read(
         &mut self,
         partition: &TopicPartition,
@@ -45,7 +46,8 @@ impl Reader {
         Ok((records.cloned().collect(), end))
     }
 
-    /// The record at an offset that the partition has reached, unless it was removed.
+    /// Returns the record at `offset`, or `None` if it was removed. The offset must be below the
+    /// log end offset.
     pub async fn record(
         &mut self,
         partition: &TopicPartition,

@@ -228,7 +228,7 @@ impl<'a> Input<'a> {
         }
     }
 
-    /// Draws null, an empty array, or arbitrary bytes.
+    /// Randomly returns null, an empty array or arbitrary bytes.
     fn draw_bytes(&self) -> Option<Bytes> {
         let length = self.dice.pick(&[None, Some(0), Some(1), Some(8), Some(8), Some(200)])?;
         Some((0..length).map(|_| self.dice.below(256) as u8).collect())

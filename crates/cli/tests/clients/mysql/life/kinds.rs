@@ -1,4 +1,4 @@
-//! Types of columns that MariaDB and MySQL have.
+//! The column types of MariaDB and MySQL.
 
 use crate::life::{Kind, kind};
 

@@ -1,6 +1,8 @@
-//! MariaDB under random changes while worker, node and database are killed and its log is purged.
+//! Applies random changes to MariaDB while the worker, node and database are killed and the binary
+//! log is purged.
 //!
-//! `cargo xtask clients mariadb`. It goes on for `OTTLA_TEST_MINUTES`, and has two events without them.
+//! Run it with `cargo xtask clients mariadb`. It runs for `OTTLA_TEST_MINUTES`, or for two events
+//! if that is not set.
 
 mod kinds;
 
@@ -15,7 +17,7 @@ use crate::connect::wait;
 use crate::life::{self, Kind, Side, Subject, Table};
 use crate::node::Node;
 
-/// A value for people: long ones by their beginning and a hash.
+/// Formats a value for display, abbreviating a long value to a prefix and a hash.
 const SHOWN: &str = r"CREATE FUNCTION shown(v longtext CHARSET utf8mb4) RETURNS longtext CHARSET utf8mb4 DETERMINISTIC
     RETURN coalesce(if(length(v) > 40, concat(replace(left(v, 9), '\n', ' '), '...', md5(v)), replace(v, '\n', '\\n')), '-')";
 
@@ -47,7 +49,7 @@ impl Subject for Pair {
     }
 
     fn create(table: &Table) -> String {
-        // Partitions take no shapes, so this is a plain table too.
+        // Partitioned tables do not support geometry columns, so this is also a plain table.
         table.create() + ";"
     }
 
@@ -99,7 +101,7 @@ impl Subject for Pair {
         change();
         let logs = self.rows("FLUSH BINARY LOGS; SHOW BINARY LOGS");
         let last = logs.lines().last().and_then(|line| line.split('\t').next()).expect("a log");
-        // The server keeps a file until it does not need it after a crash.
+        // The server keeps a log file until it is no longer needed for crash recovery.
         let purge = format!("PURGE BINARY LOGS TO '{last}'; SHOW BINARY LOGS");
         wait(|| (self.rows(&purge).lines().count() == 1).then_some(()));
     }
@@ -118,7 +120,8 @@ fn values_of_every_kind_are_the_same_in_the_copy() {
 fn copies_are_equal_whatever_happens() {
     life::copies_are_equal(|dice| {
         let metadata = format!("--binlog-row-metadata={}", dice.pick(&["NO_LOG", "FULL"]));
-        // The copy keeps the columns that the original drops: more than a row would hold if they were all filled.
+        // The copy keeps the columns that the original drops, so its maximum row size can exceed
+        // InnoDB's limit.
         Database::mariadb(&[&metadata, "--innodb-strict-mode=0"]).map(Pair::of)
     });
 }

@@ -1,4 +1,4 @@
-//! Random changes of a table's columns and key, with the server as the judge of their outcome.
+//! Randomly alters a table's columns and key, and checks the tracked schema against the server's.
 
 use ottla_connect::api::json::Json;
 use tempfile::TempDir;
@@ -7,19 +7,20 @@ use super::{Database, Events, at, config, put};
 use crate::connect::Worker;
 use crate::node::Node;
 
-/// Statements that the server is to accept.
+/// The number of statements that the server must accept.
 const COUNT: usize = 30;
-/// Always the same: MariaDB accepts a few statements that contradict themselves, after which a table is forgotten.
+/// The seed is fixed, because MariaDB accepts a few self-contradictory statements after which the
+/// connector forgets the table.
 const SEED: u64 = 1;
 
-/// Columns in their order, with `?` behind those that take null; then the primary key.
+/// Lists the columns in order, with `?` after nullable columns, followed by the primary key.
 const DEFINITION: &str = "SELECT CONCAT(
     (SELECT GROUP_CONCAT(column_name, IF(is_nullable = 'YES', '?', '') ORDER BY ordinal_position)
        FROM information_schema.columns WHERE table_schema = 'inventory' AND table_name = 't'), ' ',
     (SELECT IFNULL(GROUP_CONCAT(column_name ORDER BY seq_in_index), '')
        FROM information_schema.statistics WHERE table_schema = 'inventory' AND table_name = 't'))";
 
-/// The same of an event.
+/// Returns the table definition from a schema change event, in the format of `DEFINITION`.
 fn definition(event: &Json) -> Option<String> {
     let payload = at(event, "value.payload");
     at(payload, "ddl").as_str().filter(|ddl| ddl.starts_with("ALTER"))?;
@@ -46,7 +47,7 @@ impl Random {
         choices[self.below(choices.len())]
     }
 
-    /// A clause for a table with these columns.
+    /// Returns a random `ALTER TABLE` clause for a table with these columns.
     fn clause(&mut self, columns: &[&str]) -> String {
         let (old, other) = (self.pick(columns), self.pick(columns));
         let new = self.pick(&["a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l"]);

@@ -1,4 +1,4 @@
-//! Copies that are broken off, and the changes before the next one.
+//! Tests interrupted snapshots, and changes made before the next snapshot.
 
 use ottla_connect::api::json::Json;
 use tempfile::TempDir;
@@ -7,16 +7,16 @@ use super::{Database, Events, at, config, put, request, summary};
 use crate::connect::Worker;
 use crate::node::Node;
 
-/// Settings with which a copy fails behind the rows of `a`.
+/// Settings that make a snapshot fail after the rows of `a`.
 const BROKEN: [(&str, &str); 2] = [
     ("snapshot.select.statement.overrides", "inventory.b"),
     ("snapshot.select.statement.overrides.inventory.b", "SELECT missing FROM inventory.b"),
 ];
-/// An offset whose file is gone.
+/// An offset in a log file that no longer exists.
 const LOST: &str =
     r#"{"offsets":[{"partition":{"server":"srv"},"offset":{"file":"mysql-bin.000000","pos":4}}]}"#;
 
-/// Operations and keys of the events of `a`, without tombstones: `r1 d1`.
+/// Returns the operations and keys of the events for `a`, excluding tombstones: `r1 d1`.
 fn story(events: &Events) -> String {
     let word = |event: &Json| {
         let operation = at(event, "value.payload.op").as_str()?;
@@ -38,7 +38,7 @@ async fn follow(mut database: Database) {
         "DELETE FROM a WHERE id < 3; ALTER TABLE a ADD n INT FIRST; INSERT INTO a VALUES (0, 2);
          UPDATE a SET id = 5 WHERE id = 3",
     );
-    // The place of the next copy lies in a file without transactions.
+    // The next snapshot's position is in a file without transactions.
     database.start_again();
     put(&worker, "srv", &config(&database, &node, "srv", &[("snapshot.mode", "when_needed")]));
     let mut events = Events::of(&node, "srv.inventory.a");
@@ -46,7 +46,8 @@ async fn follow(mut database: Database) {
     assert_eq!(story(&events), "r1 r2 r3 d1 d2 c2 d3 c5 r2 r4 r5");
     assert!(events.all.iter().any(|event| summary(event) == r#"a d {"id":1}"#));
 
-    // A worker was killed before it had committed an offset of its copy: the history knows of that one.
+    // Simulate a worker that was killed before it committed a snapshot offset, although the schema
+    // history records the snapshot.
     request(&worker, "PUT", "/connectors/srv/stop", None);
     worker.wait_for_states("srv", "STOPPED");
     let lost = Json::parse(LOST.as_bytes()).expect("JSON");

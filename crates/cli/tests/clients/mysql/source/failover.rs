@@ -33,7 +33,8 @@ async fn resume_on_another_server(database: &Database, node: &Node, worker: &Wor
     put(worker, "srv", &config(database, node, "srv", &[]));
     events.ids_until(worker, 1).await;
 
-    // The offset does not name its transaction, like those of Debezium and of earlier releases.
+    // Like offsets from Debezium and from earlier releases, this offset does not identify its
+    // transaction.
     stop(worker);
     let gtids = executed();
     database.sql("INSERT INTO t VALUES (2), (3); INSERT INTO t VALUES (4)");

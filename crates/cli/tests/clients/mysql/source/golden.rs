@@ -1,4 +1,5 @@
-//! Events, offsets and history beside those that Debezium has written: see `tests/golden/connect/mysql/Capture.java`.
+//! Compares events, offsets and schema history with Debezium's. See
+//! `tests/golden/connect/mysql/Capture.java`.
 
 use std::collections::BTreeMap;
 
@@ -10,24 +11,25 @@ use super::{Database, Events, at, config, put, request, summary};
 use crate::connect::{Worker, wait};
 use crate::node::Node;
 
-/// Ends of paths whose values differ between two runs, or between versions of a server.
+/// Suffixes of paths whose values vary between runs or server versions.
 const VOLATILE: [&str; 5] = ["ts_ms", "ts_us", "ts_ns", "source.pos", "source.thread"];
 
-/// Differences on purpose: the end of the path, and Debezium's value.
+/// Intentional differences, as a path suffix and Debezium's value.
 const DIFFERENT: [(&str, &str); 15] = [
     // The default of the field, which converters write in place of null.
     ("source.snapshot", "null"),
-    // A copy has them as the log has them.
+    // A snapshot formats these values the same way as the binary log.
     ("after.stamp3", r#""2024-02-29T10:34:56.1Z""#),
     ("after.stamp3", r#""2024-01-01T00:00:00Z""#),
     ("after.stamp6", r#""2024-02-29T10:34:56.00012Z""#),
     ("after.document", r#""{\"a\": {\"é\": -70000}, \"b\": [1, 2.5, \"x\\n\", null, true]}""#),
     // `REAL` has eight bytes.
     ("fields.2.type", r#""float""#),
-    // A quote in a default is one.
+    // An escaped quote in a default value is unescaped.
     ("default", r#""it''s""#),
     ("defaultValueExpression", r#""it''s""#),
-    // Each event of a statement about several tables has its own one, and names it in full.
+    // For a multi-table statement, each event describes one table and uses its fully qualified
+    // name.
     ("source.table", r#""pairs,former""#),
     ("source.table", r#""loose,former""#),
     ("source.table", r#""""#),
@@ -47,7 +49,7 @@ fn lines(name: &str) -> Vec<Json> {
     file(name).lines().map(|line| Json::parse(line.as_bytes()).expect("JSON")).collect()
 }
 
-/// All plain values by their paths.
+/// Collects all leaf values by path.
 fn flatten(path: &str, json: &Json, values: &mut BTreeMap<String, String>) {
     match json {
         Json::Object(members) if !members.is_empty() => {
@@ -80,7 +82,8 @@ fn differences(ours: &Json, theirs: &Json, is_mariadb: bool) -> Vec<String> {
         let is_known = |(end, value): &(&str, &str)| {
             path.ends_with(end) && other.is_some_and(|other| other == value)
         };
-        // Each MySQL has a UUID of its own; its connector calls `ON UPDATE` an increment.
+        // Each MySQL server has its own UUID, and Debezium's MySQL connector reports `ON UPDATE` as
+        // auto-increment.
         let is_of_mysql = ["source.gtid", "8.autoIncremented", "8.generated"]
             .iter()
             .any(|end| path.ends_with(end));
@@ -94,7 +97,7 @@ fn differences(ours: &Json, theirs: &Json, is_mariadb: bool) -> Vec<String> {
     paths.filter_map(difference).collect()
 }
 
-/// Events by their topics, in order.
+/// Sorts events by topic, preserving their order within each topic.
 fn by_topic(events: &[Json]) -> Vec<&Json> {
     let mut events: Vec<&Json> = events.iter().collect();
     events.sort_by_key(|event| at(event, "topic").as_str());
@@ -140,7 +143,7 @@ async fn events_of_mysql_are_those_of_debezium() {
     let (node, folder) = (Node::start(), TempDir::new().expect("a temporary directory"));
     let worker = Worker::start(&node, folder.path(), &[], &[]);
     compare(&database, &node, &worker, &lines("mysql.jsonl")).await;
-    // The next start asks for the log by its transactions.
+    // After a restart, the connector requests the log by GTID.
     let executed = Json::from(database.sql("SELECT @@gtid_executed")).to_string();
     wait(|| {
         worker.send("GET", "/connectors/golden/offsets", None).1.contains(&executed).then_some(())
@@ -151,7 +154,8 @@ async fn events_of_mysql_are_those_of_debezium() {
     events.expect(&worker, &[r#"uniques c {"note":"more","code":3}"#]).await;
     assert_eq!(events.all.len(), 4);
 
-    // A connector that begins behind purged transactions starts a second time. An index of expressions has a hidden column.
+    // Restart a connector that first started after transactions were purged. A functional index has
+    // a hidden column.
     database.sql("FLUSH BINARY LOGS; PURGE BINARY LOGS TO 'mysql-bin.000002'");
     put(&worker, "late", &config(&database, &node, "late", &[("snapshot.mode", "no_data")]));
     let offsets = || worker.send("GET", "/connectors/late/offsets", None).1;
@@ -175,7 +179,7 @@ async fn events_of_mariadb_are_those_of_debezium_whose_offsets_and_history_are_t
     compare(&database, &node, &worker, &golden).await;
     let producer = ProducerConfig::from_pairs([("bootstrap.servers", node.address.as_str())]);
     let producer = Producer::new(producer.expect("valid")).expect("an address");
-    // Debezium has stopped within the rows of a statement, or behind a change of columns.
+    // Debezium stopped either in the middle of a statement's rows or after a column change.
     for (name, last) in
         [("within", r#"pairs c {"a":2,"#), ("behind", r#"golden - "ALTER TABLE pairs ADD"#)]
     {

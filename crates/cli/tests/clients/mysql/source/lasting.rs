@@ -1,4 +1,5 @@
-//! The quick start of Debezium's tutorial, on servers with their default settings, and then over crashes.
+//! Runs the quick start from Debezium's tutorial on servers with default settings, and then injects
+//! crashes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +10,7 @@ use super::{Database, Events, at, config, put, request};
 use crate::connect::{Worker, committed, wait};
 use crate::node::Node;
 
-/// The request of the tutorial.
+/// The request from the tutorial.
 const TUTORIAL: &str = r#"{
   "name": "inventory-connector",
   "config": {
@@ -27,7 +28,7 @@ const TUTORIAL: &str = r#"{
   }
 }"#;
 
-/// Rows that the events leave, as the server's client prints them.
+/// Applies the events and formats the resulting rows as the server's client does.
 fn rows(events: &Events) -> String {
     let mut rows = BTreeMap::new();
     for event in events.all.iter().filter(|event| at(event, "key.payload.id").as_i64().is_some()) {
@@ -73,7 +74,8 @@ async fn follow(mut database: Database) {
     let offsets = || worker.send("GET", "/connectors/inventory-connector/offsets", None).1;
     wait(|| offsets().contains("server_id").then_some(()));
 
-    // Rows that are written while no worker runs have the columns of their time, though all of them look alike in the log.
+    // Rows written while no worker is running must use the schema at the time of the write,
+    // although they all look alike in the log.
     drop(worker);
     database.sql(
         "INSERT INTO customers VALUES (1, 'one', '1@');
@@ -90,7 +92,7 @@ async fn follow(mut database: Database) {
     ];
     events.expect(&worker, &expected).await;
 
-    // Server and worker are killed while a large transaction is on its way.
+    // The server and the worker are killed while a large transaction is being streamed.
     let digits = "(SELECT 0 n UNION SELECT 1 UNION SELECT 2 UNION SELECT 3 UNION SELECT 4)";
     database.sql(&format!(
         "INSERT INTO customers (email, name) SELECT 'x', CONCAT(a.n, b.n, c.n, d.n) FROM {digits} a, {digits} b, {digits} c, {digits} d"

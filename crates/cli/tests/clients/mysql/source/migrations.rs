@@ -1,4 +1,4 @@
-//! Online schema changes and time limits of the server during snapshots.
+//! Tests online schema changes and server-side time limits during snapshots.
 
 use tempfile::TempDir;
 
@@ -18,7 +18,8 @@ async fn cut_over_during_snapshots(database: Database) {
          SET GLOBAL {time_limit} = 1000000"
     ));
 
-    // The snapshot stays at the first table for as long as this session has the lock. It has a row only without a time limit.
+    // The snapshot blocks on the first table while this session holds the lock. The query returns a
+    // row only if there is no time limit.
     let mut gate = database.start_sql("DO GET_LOCK('gate', 0); DO SLEEP(600)");
     let gate_id = wait(|| database.session("info = 'DO SLEEP(600)'"));
     let select =

@@ -1,4 +1,5 @@
-//! Only committed rows have events: rollbacks, savepoints, large transactions and XA.
+//! Checks that only committed rows produce events, with rollbacks, savepoints, large transactions
+//! and XA.
 
 use tempfile::TempDir;
 
@@ -48,7 +49,7 @@ async fn follow(database: Database) {
     database
         .sql("XA START 'b'; INSERT INTO t (id) VALUES (7); XA END 'b'; XA COMMIT 'b' ONE PHASE");
 
-    // The outcome of these transactions comes after a restart.
+    // These transactions are completed after a restart.
     database.sql(&prepare("'c', 'branch', 7", &large_inserts(9)));
     database.sql(&prepare("'d'", "INSERT INTO t (id) VALUES (-6)"));
     database.sql(&prepare("'e'", "INSERT INTO t (id) VALUES (12)"));

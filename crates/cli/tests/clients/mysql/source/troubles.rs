@@ -1,4 +1,4 @@
-//! Tables that are unknown, logs that are gone, and unusual tables.
+//! Tests unknown tables, purged logs and unusual tables.
 
 use tempfile::TempDir;
 
@@ -6,7 +6,7 @@ use super::{Database, Events, at, config, put, request};
 use crate::connect::{Worker, wait};
 use crate::node::Node;
 
-/// Waits until the task has failed with these words, and without the password.
+/// Waits until the task fails with an error that contains `words` but not the password.
 fn fails(worker: &Worker, name: &str, words: &[&str]) {
     let status = || worker.send("GET", &format!("/connectors/{name}/status"), None).1;
     let status = wait(|| {
@@ -15,7 +15,7 @@ fn fails(worker: &Worker, name: &str, words: &[&str]) {
     assert!(words.iter().all(|word| status.contains(word)) && !status.contains("dbz"), "{status}");
 }
 
-/// Waits until the offset is behind all transactions.
+/// Waits until the offset is past all transactions.
 fn catches_up(worker: &Worker, name: &str, database: &Database) {
     let gtids = format!("\"{}\"", database.sql("SELECT @@gtid_binlog_pos"));
     let offsets = || worker.send("GET", &format!("/connectors/{name}/offsets"), None).1;
@@ -36,7 +36,7 @@ async fn failures_name_the_setting_that_ends_them() {
     set(&[("snapshot.locking.mode", "none")]);
     events.expect(&worker, &[r#"t r {"id":1}"#]).await;
 
-    // A change of columns that is not in the log.
+    // A column change that is not written to the log.
     database.sql("SET sql_log_bin = 0; ALTER TABLE t ADD a INT; SET sql_log_bin = 1; INSERT INTO t VALUES (2, 2)");
     fails(
         &worker,
@@ -47,7 +47,7 @@ async fn failures_name_the_setting_that_ends_them() {
     events.expect(&worker, &[r#"t c {"id":2,"a":2}"#]).await;
     catches_up(&worker, "srv", &database);
 
-    // A history that is gone.
+    // A missing schema history.
     let anew = ("schema.history.internal.kafka.topic", "history-anew");
     set(&[anew]);
     fails(
@@ -59,7 +59,7 @@ async fn failures_name_the_setting_that_ends_them() {
     set(&[anew, ("snapshot.mode", "recovery")]);
     events.expect(&worker, &[r#"t c {"id":3,"a":3}"#]).await;
 
-    // One row that lacks values; and names in the log stand in for a definition.
+    // A row with missing values. Column names in the log also substitute for a table definition.
     set(&[anew]);
     database.sql("SET binlog_row_image = MINIMAL; UPDATE t SET a = 0 WHERE id = 3");
     fails(&worker, "srv", &["column inventory.t.a: the log lacks its value"]);
@@ -70,7 +70,8 @@ async fn failures_name_the_setting_that_ends_them() {
     );
     events.expect(&worker, &[r#"t c {"id":4,"b":4000000000,"c":"y"}"#]).await;
 
-    // The offset follows a log with nothing for the connector, until the server purges what it has not read.
+    // The offset advances through a log with no relevant events, until the server purges events
+    // that have not been read.
     database.sql(
         "CREATE DATABASE other; CREATE TABLE other.t (id INT); INSERT INTO other.t VALUES (1)",
     );
@@ -102,7 +103,7 @@ async fn unusual_tables_and_users_are_read() {
          CREATE TABLE t (id INT PRIMARY KEY, u UUID, six INET6, four INET4, note TEXT UNIQUE, f FLOAT INVISIBLE);
          INSERT INTO t (id, u, six, four, note, f) VALUES (1, {own}), (9, NULL, NULL, NULL, NULL, NULL)"
     ));
-    // A user without the right to lock all tables locks those that are read.
+    // A user without the global lock privilege locks only the captured tables.
     let hosted = [
         ("database.user", "hosted"),
         ("database.password", "h"),
@@ -132,7 +133,7 @@ async fn unusual_tables_and_users_are_read() {
     assert!(has("value.payload.source.query", r#""UPDATE t SET id = 2 WHERE id = 1""#));
     assert!(!has("value.payload.after.id", "9"));
 
-    // Without a copy, the oldest log has all definitions.
+    // Without a snapshot, all table definitions come from the oldest log.
     put(&worker, "old", &config(&database, &node, "old", &[("snapshot.mode", "never")]));
     Events::of(&node, "old").expect(&worker, &expected).await;
     worker.stop();

@@ -1,4 +1,4 @@
-//! PostgreSQL's types of columns.
+//! The column types of PostgreSQL.
 
 use crate::life::{Kind, kind};
 

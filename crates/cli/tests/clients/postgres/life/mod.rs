@@ -1,6 +1,8 @@
-//! PostgreSQL under random changes while worker, node and database are killed and the slot is lost.
+//! Applies random changes to PostgreSQL while the worker, node and database are killed and the slot
+//! is dropped.
 //!
-//! `cargo xtask clients postgres`. It goes on for `OTTLA_TEST_MINUTES`, and is left out without them.
+//! Run it with `cargo xtask clients postgres`. It runs for `OTTLA_TEST_MINUTES`, and is skipped if
+//! that is not set.
 
 mod kinds;
 
@@ -14,7 +16,7 @@ use crate::connect::wait;
 use crate::life::{self, Kind, Side, Subject, Table};
 use crate::node::Node;
 
-/// A value for people: long ones by their beginning and a hash.
+/// Formats a value for display, abbreviating a long value to a prefix and a hash.
 const SHOWN: &str = "CREATE FUNCTION shown(text) RETURNS text LANGUAGE sql IMMUTABLE AS $$ \
      SELECT coalesce(CASE WHEN length($1) > 40 THEN left($1, 9) || '...' || md5($1) ELSE replace($1, E'\\n', '\\n') END, '-') $$";
 
@@ -47,7 +49,8 @@ impl Subject for Pair {
         format!("ON CONFLICT ({}) DO {set}", table.key.join(", "))
     }
 
-    /// Large values lie beside their row as they are, and updates of others do not send them.
+    /// Stores large values out of line and uncompressed, so that updates to other columns do not
+    /// include them.
     fn storage(table: &str, column: &str, kind: &Kind) -> Option<String> {
         let is_large = |value: &&str| ["repeat", "fill"].iter().any(|word| value.contains(word));
         let is_large = kind.values.iter().any(is_large);
