@@ -1,18 +1,18 @@
-//! Reasons why a file, a schema or a row is refused.
+//! Errors for invalid files, schemas and rows.
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// A schema that the format cannot hold.
-    #[error("field {path} cannot be a column of Parquet: {reason}")]
+    /// A schema that the format cannot represent.
+    #[error("field {path} cannot be a Parquet column: {reason}")]
     Schema { path: String, reason: &'static str },
-    /// A row that does not fit the schema. The file is as it was before, and takes further rows.
+    /// A row that does not match the schema. The file is unchanged and can accept more rows.
     #[error("field {path} does not fit its column: {reason}")]
     Row { path: String, reason: &'static str },
-    /// A file that is damaged, too large for the reader's bound, or uses what is not read here.
+    /// A file that is corrupt, exceeds the reader's size limit, or uses an unsupported feature.
     #[error("the file cannot be read: {0}")]
     Unreadable(String),
-    /// A failure of an encoder or a compressor. The file is lost.
+    /// Encoding or compression failed. The file must be discarded.
     #[error("the file cannot be written: {0}")]
     Unwritable(String),
 }
@@ -26,7 +26,7 @@ impl Error {
         Self::Unwritable(reason.to_string())
     }
 
-    /// The same error, seen from the field that holds the one at fault.
+    /// Prepends the name of the enclosing field to the error's path.
     pub(crate) fn within(mut self, name: &str) -> Self {
         if let Self::Schema { path, .. } | Self::Row { path, .. } = &mut self {
             *path = if path.is_empty() { name.to_owned() } else { format!("{name}.{path}") };

@@ -1,12 +1,13 @@
-//! Pure. Files of rows for other systems: Avro's container and Parquet.
+//! Pure. Reads and writes Avro container files and Parquet files for use by other systems.
 //!
-//! A writer hands out the bytes that are finished as it goes, so a file need not fit in memory. Those bytes follow from the
-//! input alone: not from the time, from chance, or from the moments at which they are taken.
+//! Writers return completed bytes incrementally, so a file need not fit in memory. The output is
+//! deterministic: it depends only on the input, and not on the clock, on randomness, or on when the
+//! bytes are taken.
 //!
 //! # Layout
-//! - [`avro`]: object container files of datums that the caller encodes
-//! - [`parquet`]: schemas, rows, and files of them
-//! - `error`: why a file, a schema or a row is refused
+//! - [`avro`]: object container files, with datums encoded by the caller
+//! - [`parquet`]: Parquet schemas, rows and files
+//! - `error`: errors for invalid files, schemas and rows
 
 pub mod avro;
 mod error;

@@ -1,4 +1,4 @@
-//! Schemas by subject and by id. What cannot change is asked for once.
+//! Registers schemas and looks them up by subject or ID. Immutable results are cached.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -23,7 +23,7 @@ use crate::details::{Answer, SchemaDetails};
 
 const CONTENT: &str = "application/vnd.schemaregistry.v1+json";
 
-/// A schema with what it refers to.
+/// A schema and its references.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Schema {
@@ -38,7 +38,7 @@ pub struct Schema {
 }
 
 impl Schema {
-    /// A schema without references.
+    /// Creates a schema without references.
     pub fn new(schema_type: SchemaType, schema: impl Into<String>) -> Self {
         Self { schema_type, schema: schema.into(), references: Vec::new() }
     }
@@ -66,7 +66,7 @@ pub enum ClientError {
     /// The registry did not respond.
     #[error(transparent)]
     Http(#[from] HttpError),
-    /// The registry's own code and message.
+    /// The registry returned an error response.
     #[error("{message}; error code: {code}")]
     Refused {
         /// The error code, such as 40401 for an unknown subject.
@@ -75,12 +75,13 @@ pub enum ClientError {
         message: String,
     },
     /// The response is not the expected JSON.
-    #[error("the registry's response is not understood: {0}")]
+    #[error("cannot parse the registry's response: {0}")]
     Response(#[from] serde_json::Error),
 }
 
 impl ClientError {
-    /// Returns true if the registry may answer the same request later: it is away, or does not reach its brokers.
+    /// Returns true if a retry may succeed, because the registry is unreachable or cannot reach its
+    /// brokers.
     #[must_use]
     pub fn is_outage(&self) -> bool {
         match self {
@@ -93,16 +94,16 @@ impl ClientError {
 
 #[derive(Default)]
 struct Cache {
-    /// By id, and by the subject that says in which context the id is.
+    /// Keyed by ID and by the subject that determines the ID's context.
     schemas: HashMap<(SchemaId, String), Arc<SchemaDetails>>,
-    /// By subject and schema, and whether it was normalized.
+    /// Keyed by subject, schema and the `normalize` flag.
     sent: HashMap<(String, Schema, bool), Arc<SchemaDetails>>,
     versions: HashMap<(String, i32), Version>,
-    /// By subject and the properties that its metadata must have.
+    /// Keyed by subject and required metadata properties.
     latest: HashMap<(String, Properties), Latest>,
 }
 
-/// Properties of metadata.
+/// Schema metadata properties.
 type Properties = BTreeMap<String, String>;
 
 #[derive(Clone)]
@@ -114,12 +115,12 @@ struct Version {
 /// A subject's latest version.
 #[derive(Clone)]
 struct Latest {
-    /// Time when it was asked for.
+    /// When the version was fetched.
     asked: Instant,
     version: Version,
 }
 
-/// Client of a schema registry. Share one among serializers in an `Arc`.
+/// A schema registry client. Wrap it in an `Arc` to share it between serializers.
 pub struct RegistryClient {
     config: RegistryClientConfig,
     addresses: Vec<Address>,
@@ -127,7 +128,7 @@ pub struct RegistryClient {
     /// Index of the address that responded last.
     current: AtomicUsize,
     cache: Mutex<Cache>,
-    /// Warns once that nothing can be learnt about associations.
+    /// Ensures that a rejected association lookup is logged only once.
     warned: Once,
 }
 
@@ -149,7 +150,10 @@ struct Refusal {
 }
 
 impl RegistryClient {
-    /// A client for these settings. Nothing is sent yet.
+    /// Creates a client without contacting the registry.
+    ///
+    /// # Errors
+    /// Fails if no URL is set, or if a URL, the token or the TLS configuration is invalid.
     pub fn new(config: RegistryClientConfig) -> Result<Self, ConfigError> {
         let addresses = config.addresses()?;
         if addresses.is_empty() {
@@ -170,7 +174,7 @@ impl RegistryClient {
         })
     }
 
-    /// Registers a schema, unless the subject has it, and returns its id.
+    /// Registers a schema under `subject` if it is not registered yet, and returns its ID.
     pub async fn register(
         &self,
         subject: &str,
@@ -181,7 +185,7 @@ impl RegistryClient {
         Ok(id_of(&details))
     }
 
-    /// The id of a schema that a subject has.
+    /// Returns the ID of a schema that is already registered under `subject`.
     pub async fn id_of(
         &self,
         subject: &str,
@@ -192,7 +196,8 @@ impl RegistryClient {
         Ok(id_of(&details))
     }
 
-    /// Registers a schema, unless the subject has it, and returns it as the registry has it: with its GUID and its rules.
+    /// Registers a schema under `subject` if it is not registered yet, and returns its details,
+    /// including its GUID and rules.
     pub async fn registered(
         &self,
         subject: &str,
@@ -203,7 +208,7 @@ impl RegistryClient {
         self.sent(subject, schema, normalize, &path).await
     }
 
-    /// A schema that a subject has, as the registry has it.
+    /// Returns the details of a schema that is already registered under `subject`.
     pub async fn looked_up(
         &self,
         subject: &str,
@@ -231,7 +236,7 @@ impl RegistryClient {
         Ok(details)
     }
 
-    /// Deletes a subject. Its schemas stay readable by their ids.
+    /// Soft-deletes a subject. Its schemas can still be fetched by ID.
     pub async fn delete_subject(&self, subject: &str) -> Result<(), ClientError> {
         let path = format!("/subjects/{}", escaped(subject));
         let _versions: Vec<i32> = self.send(Method::DELETE, &path, Vec::new()).await?;
@@ -242,7 +247,7 @@ impl RegistryClient {
         Ok(())
     }
 
-    /// The version under which a subject has a schema.
+    /// Returns the version of `schema` in `subject`.
     pub async fn version_of(&self, subject: &str, schema: &Schema) -> Result<i32, ClientError> {
         let path = format!("/subjects/{}?deleted=true", escaped(subject));
         let Number { version } =
@@ -250,12 +255,12 @@ impl RegistryClient {
         Ok(version)
     }
 
-    /// The schema of an id. Ids belong to a context, which is that of `subject`.
+    /// Returns the schema with this ID. The ID is resolved in the context of `subject`.
     pub async fn schema(&self, id: i32, subject: &str) -> Result<Arc<Schema>, ClientError> {
         Ok(Arc::clone(&self.details(SchemaId::Id(id), subject).await?.schema))
     }
 
-    /// The schema of an id with all that belongs to it. GUIDs are the same in all contexts.
+    /// Returns the details of the schema with this ID or GUID. A GUID is the same in all contexts.
     pub async fn details(
         &self,
         id: SchemaId,
@@ -276,17 +281,17 @@ impl RegistryClient {
         Ok(details)
     }
 
-    /// The latest version of a subject.
+    /// Returns the latest version of a subject.
     pub async fn latest(&self, subject: &str) -> Result<Arc<RegisteredSchema>, ClientError> {
         Ok(self.newest(subject, &Properties::new()).await?.registered)
     }
 
-    /// The latest version of a subject with all that belongs to it.
+    /// Returns the details of the latest version of a subject.
     pub async fn latest_details(&self, subject: &str) -> Result<Arc<SchemaDetails>, ClientError> {
         self.latest_with_metadata(subject, &BTreeMap::new()).await
     }
 
-    /// The latest version of a subject whose metadata has these properties.
+    /// Returns the latest version of a subject whose metadata contains `properties`.
     pub async fn latest_with_metadata(
         &self,
         subject: &str,
@@ -326,7 +331,8 @@ impl RegistryClient {
         Ok(Version { registered, details: Arc::new(details) })
     }
 
-    /// One version of a subject, also if it was deleted: other schemas may refer to it.
+    /// Returns a version of a subject, even if it is soft-deleted, because other schemas may
+    /// reference it.
     pub async fn version(
         &self,
         subject: &str,
@@ -335,7 +341,7 @@ impl RegistryClient {
         Ok(self.numbered(subject, version).await?.registered)
     }
 
-    /// The same with all that belongs to it.
+    /// Returns the details of a version of a subject, even if it is soft-deleted.
     pub async fn version_details(
         &self,
         subject: &str,
@@ -355,8 +361,9 @@ impl RegistryClient {
         Ok(version)
     }
 
-    /// Subjects that the registry associates with a topic's keys or values. `cluster` is `-` for any, `kind` is `key` or
-    /// `value`. Registries without associations have none, and so have gateways that refuse the question.
+    /// Returns the subjects associated with a topic's keys or values. A `cluster` of `-` matches
+    /// any cluster, and `kind` is `key` or `value`. The result is empty if the registry does not
+    /// support associations or a gateway denies the request.
     pub async fn subjects_of_topic(
         &self,
         cluster: &str,
@@ -379,7 +386,8 @@ impl RegistryClient {
                     tracing::warn!(
                         code,
                         reason = message,
-                        "the registry refuses to tell which subjects belong to topics: they are named by the rule"
+                        "the registry rejected the lookup of topic associations; using the \
+                         fallback subject name strategy"
                     );
                 });
                 Ok(Vec::new())
@@ -388,7 +396,7 @@ impl RegistryClient {
         }
     }
 
-    /// All schemas that references lead to, each behind those that it needs itself.
+    /// Returns all transitively referenced schemas, each after its own dependencies.
     pub async fn dependencies(
         &self,
         references: &[Reference],
@@ -422,14 +430,15 @@ impl RegistryClient {
         self.send(Method::GET, path, Vec::new()).await
     }
 
-    /// Time for which the latest version of a subject is remembered; `None` is forever.
+    /// Returns how long the latest version of a subject is cached. `None` means forever.
     #[must_use]
     pub fn latest_ttl(&self) -> Option<Duration> {
         self.config.latest_ttl
     }
 
-    /// Asks the instances in turn until one responds. One that cannot do its work is passed over too, unless it may have
-    /// done it and another one would refuse to do it again.
+    /// Tries each registry instance in turn until one responds. A server error also moves on to the
+    /// next instance, except for a DELETE, which may have taken effect and would then fail if
+    /// repeated.
     async fn send<T: DeserializeOwned>(
         &self,
         method: Method,
@@ -451,21 +460,21 @@ impl RegistryClient {
                         && method != Method::DELETE =>
                 {
                     let status = response.status().as_u16();
-                    tracing::debug!(status, "asking the next instance of the registry");
+                    tracing::debug!(status, "trying the next registry instance");
                 }
                 Ok(response) => {
                     self.current.store(index, Ordering::Relaxed);
                     return read(response.status(), response.body());
                 }
                 Err(error) if is_last => return Err(error.into()),
-                Err(error) => tracing::debug!(%error, "asking the next instance of the registry"),
+                Err(error) => tracing::debug!(%error, "trying the next registry instance"),
             }
             attempt += 1;
         }
     }
 }
 
-/// Status of an answer with this code, which may have further digits.
+/// Returns the HTTP status for a registry error code, such as 404 for 40401.
 fn status_of(code: u32) -> u32 {
     if code < 1_000 { code } else { code / 100 }
 }

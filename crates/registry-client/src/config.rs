@@ -1,4 +1,4 @@
-//! Settings of the client, by the names that Confluent's serializers use.
+//! Client settings, with the same property names as Confluent's serializers.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,7 +10,7 @@ use ottla_security::jaas::LoginModule;
 use ottla_tls::{ClientTls, TlsError};
 use percent_encoding::percent_decode_str;
 
-/// A property that cannot be used.
+/// An invalid or missing property.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct ConfigError(pub String);
@@ -18,21 +18,24 @@ pub struct ConfigError(pub String);
 /// Settings of a [`RegistryClient`](crate::RegistryClient).
 #[derive(Clone)]
 pub struct RegistryClientConfig {
-    /// `schema.registry.url`: addresses of the registry's instances. Each can have a path and `user:password@`.
+    /// `schema.registry.url`: URLs of the registry instances. Each may include a path and
+    /// `user:password@`.
     pub urls: Vec<String>,
-    /// `basic.auth.user.info`: `user:password`, for addresses without their own.
+    /// `basic.auth.user.info`: `user:password`, used for URLs that contain no credentials.
     pub user_info: Option<String>,
-    /// `bearer.auth.token`: in place of name and password.
+    /// `bearer.auth.token`: a token to use instead of a username and password.
     pub token: Option<String>,
-    /// `schema.registry.ssl.…`: certificates for addresses with `https://`. Without them those of the system count.
+    /// `schema.registry.ssl.…`: TLS settings for `https://` URLs. `None` uses the system trust
+    /// store.
     pub tls: Option<ClientTls>,
-    /// `http.read.timeout.ms`: limit for a request with its connection.
+    /// `http.read.timeout.ms`: request timeout, including the time to connect.
     pub timeout: Duration,
-    /// `latest.cache.ttl.sec`: time for which the latest version of a subject is remembered; `None` is forever.
+    /// `latest.cache.ttl.sec`: how long the latest version of a subject is cached. `None` means
+    /// forever.
     pub latest_ttl: Option<Duration>,
 }
 
-/// Shows no secrets: an address can have a password too.
+/// Omits secrets, including passwords embedded in URLs.
 impl fmt::Debug for RegistryClientConfig {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let hosts = self.urls.iter().map(|url| url.rsplit('@').next().unwrap_or_default());
@@ -48,13 +51,13 @@ impl fmt::Debug for RegistryClientConfig {
 /// An instance of a registry.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Address {
-    /// Begins with `http://` or `https://`, and has no slash at its end.
+    /// Starts with `http://` or `https://`, and has no trailing slash.
     pub(crate) url: String,
     pub(crate) authorization: Option<HeaderValue>,
 }
 
 impl RegistryClientConfig {
-    /// Defaults for these addresses, separated by commas.
+    /// Creates the default configuration for a comma-separated list of URLs.
     #[must_use]
     pub fn new(urls: &str) -> Self {
         let urls = urls.split(',').map(str::trim).filter(|url| !url.is_empty());
@@ -68,10 +71,12 @@ impl RegistryClientConfig {
         }
     }
 
-    /// Reads Confluent's properties. Others are passed over: they belong to serializers and clients.
+    /// Parses Confluent's properties. Unknown properties are ignored, because they may be meant for
+    /// serializers or Kafka clients.
     ///
     /// # Errors
-    /// When there is no `schema.registry.url`, a value is not understood, or certificates cannot be read.
+    /// Fails if `schema.registry.url` is missing, a value is invalid, or certificates cannot be
+    /// read.
     pub fn from_properties(values: &BTreeMap<String, String>) -> Result<Self, ConfigError> {
         let text = |key: &str| values.get(key).map(String::as_str);
         let urls = text("schema.registry.url").unwrap_or_default();
@@ -108,7 +113,8 @@ impl RegistryClientConfig {
     }
 }
 
-/// `user:password` from the place that `basic.auth.credentials.source` names. Addresses have their own.
+/// Returns `user:password` from the source selected by `basic.auth.credentials.source`. Returns
+/// `None` for `URL`, where each URL carries its own credentials.
 fn user_info(values: &BTreeMap<String, String>) -> Result<Option<String>, ConfigError> {
     let text = |key: &str| values.get(key).filter(|text| !text.is_empty()).cloned();
     let refused = |message: String| Err(ConfigError(message));
@@ -134,7 +140,7 @@ fn user_info(values: &BTreeMap<String, String>) -> Result<Option<String>, Config
             }
         }
         other => refused(format!(
-            "basic.auth.credentials.source is URL, USER_INFO or SASL_INHERIT, not {other}"
+            "basic.auth.credentials.source must be URL, USER_INFO or SASL_INHERIT, not {other}"
         )),
     }
 }
@@ -150,12 +156,12 @@ fn token(values: &BTreeMap<String, String>) -> Result<Option<String>, ConfigErro
             Err(ConfigError(message.to_owned()))
         }
         (Some(other), _) => {
-            Err(ConfigError(format!("bearer.auth.credentials.source is STATIC_TOKEN, not {other}")))
+            Err(ConfigError(format!("bearer.auth.credentials.source must be STATIC_TOKEN, not {other}")))
         }
     }
 }
 
-/// A setting of TLS.
+/// Returns the value of a TLS setting.
 fn ssl(values: &BTreeMap<String, String>, key: &str) -> Option<String> {
     const HOST_NAMES: &str = "ssl.endpoint.identification.algorithm";
     let value = values.get(&format!("schema.registry.{key}"))?;
@@ -171,17 +177,17 @@ fn ssl(values: &BTreeMap<String, String>, key: &str) -> Option<String> {
 fn number(values: &BTreeMap<String, String>, key: &str) -> Result<Option<i64>, ConfigError> {
     let text = values.get(key).map(|text| text.trim());
     let number = text.map(|text| {
-        text.parse().map_err(|_| ConfigError(format!("{key} is a whole number, not {text}")))
+        text.parse().map_err(|_| ConfigError(format!("{key} must be an integer, not {text}")))
     });
     number.transpose()
 }
 
-/// Reads an address. `usual` is the authorization of those without a name of their own.
+/// Parses a URL. `usual` is the `Authorization` header to use if the URL contains no credentials.
 fn address(url: &str, usual: Option<&HeaderValue>) -> Result<Address, ConfigError> {
     let (scheme, rest) = url.split_once("://").unwrap_or(("http", url));
     if !matches!(scheme, "http" | "https") {
         let message =
-            format!("schema.registry.url begins with http:// or https://, not {scheme}://");
+            format!("schema.registry.url must start with http:// or https://, not {scheme}://");
         return Err(ConfigError(message));
     }
     let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));

@@ -1,4 +1,4 @@
-//! Answers of a registry about schemas.
+//! Registry responses that describe a schema.
 
 use std::sync::Arc;
 
@@ -9,7 +9,8 @@ use serde::de::Error as _;
 
 use crate::client::{ClientError, RegisteredSchema, Schema};
 
-/// A schema with what belongs to it. Registries before 8.0 tell no GUID, and less about what was just registered.
+/// A schema with its IDs, metadata and rules. Registries older than 8.0 return no GUID, and return
+/// fewer fields in response to a registration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SchemaDetails {
@@ -27,7 +28,7 @@ pub struct SchemaDetails {
     pub rule_set: Option<RuleSet>,
 }
 
-/// The answer as it comes. Members may be missing or null.
+/// The raw response. Any field may be missing or null.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Answer {
@@ -42,7 +43,7 @@ pub(crate) struct Answer {
 }
 
 impl Answer {
-    /// The schema that was asked for.
+    /// Converts the response to a fetch, which must contain the schema.
     pub(crate) fn found(self) -> Result<SchemaDetails, ClientError> {
         match self.schema {
             Some(_) => Ok(self.or(&Schema::default())),
@@ -50,7 +51,7 @@ impl Answer {
         }
     }
 
-    /// The schema that was sent, as the registry has it.
+    /// Converts the response to a registration or lookup of `sent`, which must contain the ID.
     pub(crate) fn of_sent(self, sent: &Schema) -> Result<SchemaDetails, ClientError> {
         match self.id {
             Some(_) => Ok(self.or(sent)),
@@ -79,13 +80,13 @@ impl Answer {
 }
 
 impl SchemaDetails {
-    /// The same under an id that is known from elsewhere.
+    /// Sets the schema ID, for callers that obtained it separately.
     #[must_use]
     pub fn with_id(self, id: i32) -> Self {
         Self { id: Some(id), ..self }
     }
 
-    /// The same as a version of a subject.
+    /// Converts the details to a subject version. Fails if the ID or version is missing.
     pub(crate) fn version_of_subject(&self) -> Result<RegisteredSchema, ClientError> {
         match (self.id, self.version) {
             (Some(id), Some(version)) => {

@@ -1,4 +1,4 @@
-//! One request on a connection of its own.
+//! One-off HTTP requests, each on a new connection.
 
 use std::io;
 use std::time::Duration;
@@ -10,7 +10,8 @@ use ottla_tls::ClientTls;
 
 pub use ottla_http_client::{HttpError, OpenBody, Stream, connect};
 
-/// Sends a request to `host:port` and reads the whole response. The request's URI has the path alone.
+/// Sends a request to `host:port` and reads the whole response. The request URI contains only the
+/// path and query.
 pub async fn exchange(
     authority: &str,
     request: Request<Bytes>,
@@ -19,7 +20,7 @@ pub async fn exchange(
     exchange_over(None, authority, request, timeout).await
 }
 
-/// The same over HTTPS, if there is TLS.
+/// Like `exchange`, but uses HTTPS if `tls` is set.
 pub async fn exchange_over(
     tls: Option<&ClientTls>,
     authority: &str,
@@ -30,10 +31,11 @@ pub async fn exchange_over(
     HttpClient::new(tls.cloned()).exchange(request, timeout).await
 }
 
-/// Sends a request to `host:port`, over HTTPS if there is TLS. The limit is for the head of the response.
+/// Sends a request to `host:port`, using HTTPS if `tls` is set. The timeout applies until the
+/// response headers arrive.
 ///
 /// # Errors
-/// There is no response.
+/// Fails if no response is received.
 pub async fn open_over(
     tls: Option<&ClientTls>,
     authority: &str,
@@ -44,7 +46,7 @@ pub async fn open_over(
     HttpClient::new(tls.cloned()).open(request, timeout).await
 }
 
-/// Completes the URI of a request.
+/// Adds the scheme and authority to the request URI.
 fn addressed(
     is_secure: bool,
     authority: &str,

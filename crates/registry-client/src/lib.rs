@@ -1,13 +1,14 @@
-//! Client of a schema registry: Ottla's, Confluent's, or another with the same interface.
+//! A client for Ottla's schema registry, Confluent Schema Registry, or any registry with the same
+//! REST API.
 //!
 //! # Cargo features
-//! - `tls` (default): registries with `https` URLs. It needs a C compiler.
+//! - `tls` (default): supports registries with `https` URLs. Requires a C compiler.
 //!
 //! # Layout
-//! - [`config`]: Confluent's properties
-//! - [`client`]: schemas by subject and by id, cached
-//! - `details`: what belongs to a schema
-//! - [`http`]: one request to a server, on its own connection
+//! - [`config`]: Confluent-compatible properties
+//! - [`client`]: cached schema lookups by subject and by ID
+//! - `details`: a schema's IDs, metadata and rules
+//! - [`http`]: one-off HTTP requests
 
 #![warn(missing_docs)]
 

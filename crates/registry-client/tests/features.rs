@@ -1,4 +1,4 @@
-//! A build without the Cargo feature `tls`. Run with `--no-default-features`.
+//! Tests a build without the `tls` Cargo feature. Run with `--no-default-features`.
 #![cfg(not(feature = "tls"))]
 
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! Settings of the registry, by the names in Confluent's `schema-registry.properties`.
+//! Registry settings, with the property names of Confluent's `schema-registry.properties`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,35 +15,37 @@ use crate::keys::KEYS;
 /// Settings of one instance.
 #[derive(Clone, Debug)]
 pub struct RegistryConfig {
-    /// `kafkastore.bootstrap.servers` and other `kafkastore.` keys of clients.
+    /// `kafkastore.bootstrap.servers` and the other Kafka client settings prefixed with
+    /// `kafkastore.`.
     pub client: ClientConfig,
     /// `listeners`: `host:port`, or `https://host:port`.
     pub listeners: Vec<String>,
-    /// Certificates, users, and sites whose pages may read answers.
+    /// TLS, authentication and CORS settings.
     pub http: HttpConfig,
-    /// `inter.instance.protocol=https`: other instances reach this one by a listener with HTTPS.
+    /// `inter.instance.protocol=https`: other instances connect to this instance over HTTPS.
     pub is_reached_by_https: bool,
     /// `ssl.…`: certificates for requests to other instances.
     pub client_tls: Option<ClientTls>,
     /// `kafkastore.topic`.
     pub topic: String,
-    /// `kafkastore.topic.replication.factor`; fewer when there are fewer brokers.
+    /// `kafkastore.topic.replication.factor`, capped at the number of brokers.
     pub replication_factor: i16,
-    /// `kafkastore.init.timeout.ms`: limit for creating and reading the topic.
+    /// `kafkastore.init.timeout.ms`: timeout for creating and reading the topic.
     pub start_timeout: Duration,
-    /// `schema.compatibility.level`, where no setting says otherwise.
+    /// `schema.compatibility.level`: the default compatibility level.
     pub compatibility_level: Level,
     /// `mode.mutability`: modes can be changed.
     pub modes_are_mutable: bool,
-    /// `schema.registry.group.id`: names the registry to its clients and, with the topic, its writers.
+    /// `schema.registry.group.id`: the election group and the registry's cluster ID. Together with
+    /// the topic name, it also forms the writers' transactional ID.
     pub group_id: String,
-    /// `host.name`: by which other instances reach this one; the listener's name without one.
+    /// `host.name`: the host advertised to other instances. Defaults to the listener's host.
     pub host_name: Option<String>,
-    /// `host.port`; the listener's port without one.
+    /// `host.port`: the port advertised to other instances. Defaults to the listener's port.
     pub host_port: Option<u16>,
-    /// `leader.eligibility`: this instance may write for all.
+    /// `leader.eligibility`: whether this instance can become the leader.
     pub may_write: bool,
-    /// `leader.read.timeout.ms`: limit for a change that another instance carries out.
+    /// `leader.read.timeout.ms`: timeout for a request that is forwarded to the leader.
     pub forward_timeout: Duration,
     /// `kafkagroup.session.timeout.ms`.
     pub group_session_timeout: Duration,
@@ -53,14 +55,14 @@ pub struct RegistryConfig {
     pub group_rebalance_timeout: Duration,
 }
 
-/// Beginning of the registry's own keys about its topic, and of those of its clients.
+/// The prefix of both the registry's topic settings and its Kafka client settings.
 const OF_CLIENT: &str = "kafkastore.";
 
-/// Where the registry listens unless it is configured: on this machine alone.
+/// The default listener, which accepts only local connections.
 pub const DEFAULT_LISTENER: &str = "localhost:8081";
 
 impl RegistryConfig {
-    /// Defaults, for a registry in front of these brokers.
+    /// Creates the default configuration for a registry that uses these brokers.
     #[must_use]
     pub fn new(bootstrap_servers: &str) -> Self {
         let client_id = "schema-registry".to_owned();
@@ -68,11 +70,11 @@ impl RegistryConfig {
         Self::of_values(&Values::read(&BTreeMap::new(), KEYS), client)
     }
 
-    /// Reads Confluent's properties. The second value lists a warning for each
-    /// key that is unknown or has no effect.
+    /// Parses Confluent's properties. Also returns a warning for each setting that is unknown or
+    /// has no effect.
     ///
     /// # Errors
-    /// When a value cannot be used.
+    /// Fails if a value is invalid.
     pub fn from_properties(
         values: &BTreeMap<String, String>,
     ) -> Result<(Self, Vec<String>), StartError> {
@@ -108,7 +110,7 @@ impl RegistryConfig {
         Ok((config, notices.iter().map(Notice::to_string).chain(warnings).collect()))
     }
 
-    /// Settings without those of listeners.
+    /// Reads the settings that do not depend on the listeners.
     fn of_values(given: &Values, client: ClientConfig) -> Self {
         let text = |key: &str| given.text(key).filter(|text| !text.is_empty());
         let level = text("avro.compatibility.level").or(text("schema.compatibility.level"));
@@ -139,7 +141,7 @@ fn is_secure(listener: &str) -> bool {
     listener.starts_with("https://")
 }
 
-/// `inter.instance.protocol`. Without it a listener without TLS goes before.
+/// Evaluates `inter.instance.protocol`. If it is unset, a plain HTTP listener is preferred.
 fn is_reached_by_https(given: &Values, listeners: &[String]) -> Result<bool, StartError> {
     const KEY: &str = "inter.instance.protocol";
     let named = [KEY, "schema.registry.inter.instance.protocol"];
@@ -158,7 +160,8 @@ fn is_reached_by_https(given: &Values, listeners: &[String]) -> Result<bool, Sta
     Err(StartError::new(format!("invalid value for {KEY}"), problem))
 }
 
-/// Reads the settings of the clients, which are those of Kafka's clients behind `kafkastore.`, with warnings.
+/// Parses the Kafka client settings prefixed with `kafkastore.`, and returns them with any
+/// warnings.
 fn client(
     values: &BTreeMap<String, String>,
 ) -> Result<(ClientConfig, impl Iterator<Item = String>), StartError> {
@@ -168,7 +171,8 @@ fn client(
     let mut values: BTreeMap<String, String> = of_client.collect();
     let servers = values.entry("bootstrap.servers".to_owned());
     let servers = servers.or_insert_with(|| "localhost:9092".to_owned());
-    // Confluent's addresses have a security protocol in front, which is a key of its own for clients.
+    // Confluent prefixes each address with the security protocol, which the Kafka client takes as a
+    // separate setting.
     let mut protocol = None;
     let addresses = servers.split(',').map(|server| match server.trim().split_once("://") {
         Some((name, address)) => {

@@ -1,7 +1,9 @@
-//! The one instance that writes, elected among those that share a topic by the group membership of the client.
+//! Leader election among the registry instances that share a topic, using Kafka's group membership
+//! protocol.
 //!
-//! Elections are for speed: instances that take turns in writing stop each other's transactions. That no id is given
-//! twice does not depend on them.
+//! Only the leader normally writes, and other instances forward writes to it. This is an
+//! optimization: instances that wrote in turn would keep fencing each other's transactions. The
+//! uniqueness of schema IDs depends on that fencing (see `writer`), not on the election.
 
 mod protocol;
 
@@ -23,31 +25,32 @@ use protocol::{Assignment, PROTOCOL, PROTOCOL_TYPE, elect_each};
 
 pub(crate) use protocol::Identity;
 
-/// Pause after the group could not be reached.
+/// Backoff after a failure to reach the group coordinator.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// Longest wait for the outcome of the first election. A new group waits some seconds for members.
+/// Timeout for the first election. A new group delays its first rebalance by a few seconds.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The instance that writes.
+/// The instance that handles writes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Leader {
-    /// This one. Also when addresses do not tell instances apart, so that each has to write for itself.
+    /// This instance. Also used if instances advertise the same address, in which case each handles
+    /// its own writes.
     Here,
     There(Identity),
-    /// None of the members may write.
+    /// No member is eligible to lead.
     Nobody,
 }
 
 /// The outcome of the last election.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Term {
-    /// Grows with each change of the leader.
+    /// Incremented on every leader change.
     pub(crate) number: u64,
     pub(crate) leader: Leader,
 }
 
-/// This instance as a member of the group.
+/// This instance's membership in the election group.
 pub(crate) struct Election {
     term: watch::Receiver<Option<Term>>,
     stop: watch::Sender<bool>,
@@ -55,7 +58,7 @@ pub(crate) struct Election {
 }
 
 impl Election {
-    /// Joins the group, which continues in the background.
+    /// Joins the group, and maintains the membership in a background task.
     pub(crate) fn join(cluster: Cluster, config: &RegistryConfig, identity: &Identity) -> Self {
         let (term, outcome) = watch::channel(None);
         let (stop, stopping) = watch::channel(false);
@@ -72,12 +75,12 @@ impl Election {
         Self { term: outcome, stop, member: Mutex::new(Some(following)) }
     }
 
-    /// Returns true if this instance is the one that writes, as far as it knows.
+    /// Returns true if this instance believes that it is the leader.
     pub(crate) fn is_leader(&self) -> bool {
         self.term.borrow().as_ref().is_some_and(|term| term.leader == Leader::Here)
     }
 
-    /// The outcome of the last election. Waits for the first.
+    /// Returns the result of the latest election, waiting for the first election if necessary.
     pub(crate) async fn term(&self) -> Result<Term, Refusal> {
         let mut term = self.term.clone();
         let known = tokio::time::timeout(ELECTION_TIMEOUT, term.wait_for(Option::is_some)).await;
@@ -87,7 +90,7 @@ impl Election {
         }
     }
 
-    /// Waits until `leader` is no longer the instance that writes.
+    /// Waits until `leader` has lost leadership.
     pub(crate) async fn ended(&self, leader: &Identity) {
         let authority = leader.authority();
         let is_other = |term: &Option<Term>| match term {
@@ -96,12 +99,12 @@ impl Election {
             None => false,
         };
         if self.term.clone().wait_for(is_other).await.is_err() {
-            // This instance is being stopped, and learns of no election any more.
+            // This instance is shutting down and will see no further elections.
             std::future::pending::<()>().await;
         }
     }
 
-    /// Leaves the group, so that another instance is elected at once.
+    /// Leaves the group, so that another instance is elected immediately.
     pub(crate) async fn leave(&self) {
         self.stop.send_replace(true);
         let member = self.member.lock().take();
@@ -112,7 +115,7 @@ impl Election {
     }
 }
 
-/// This instance's part in elections.
+/// The group protocol handler for elections.
 struct Protocol(Arc<Mutex<Identity>>);
 
 impl GroupProtocolHandler for Protocol {
@@ -143,9 +146,9 @@ fn encoded(message: &impl serde::Serialize) -> Bytes {
     serde_json::to_vec(message).expect("texts and numbers have a JSON form").into()
 }
 
-/// Waits until the instance is being stopped.
+/// Waits until shutdown begins.
 async fn stopped(stop: &mut watch::Receiver<bool>) {
-    // The sender is gone when the instance is.
+    // A dropped sender also means shutdown.
     let _ = stop.wait_for(|stop| *stop).await;
 }
 
@@ -174,7 +177,7 @@ async fn follow(
                 term.send_if_modified(|term| {
                     let is_new = term.as_ref().is_none_or(|term| term.leader != leader);
                     if is_new {
-                        tracing::info!(?leader, "elected the instance that writes schemas");
+                        tracing::info!(?leader, "elected the schema registry leader");
                         let number = term.as_ref().map_or(0, |term| term.number) + 1;
                         *term = Some(Term { number, leader });
                     }

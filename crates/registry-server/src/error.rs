@@ -1,10 +1,10 @@
-//! Failures, and refusals as HTTP shows them.
+//! Startup errors and HTTP error responses.
 
 use ottla_client::Error;
 pub use ottla_http_server::StartError;
 use ottla_registry::state::{RegistryError, RequestError};
 
-/// A request that was not carried out: HTTP status, Confluent's error code, message.
+/// An error response, with an HTTP status, Confluent's error code and a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Refusal {
     pub(crate) status: u16,
@@ -13,13 +13,13 @@ pub(crate) struct Refusal {
     pub(crate) repeat: Repeat,
 }
 
-/// Whether the same request can be tried again, perhaps by another instance.
+/// Whether a failed request can be retried, possibly on another instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Repeat {
     Never,
-    /// It may have been carried out, so only if it says what is to be.
+    /// The request may have taken effect, so retry only if it is idempotent.
     IfSame,
-    /// It was not carried out.
+    /// The request did not take effect.
     Always,
 }
 
@@ -33,7 +33,7 @@ const FORWARDING_FAILED: u32 = 50003;
 const UNKNOWN_LEADER: u32 = 50004;
 
 impl Refusal {
-    /// A refusal whose code is its status.
+    /// Creates an error whose code equals its HTTP status.
     pub(crate) fn plain(status: u16, message: impl Into<String>) -> Self {
         Self { status, code: status.into(), message: message.into(), repeat: Repeat::Never }
     }

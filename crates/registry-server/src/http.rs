@@ -1,11 +1,12 @@
-//! The HTTP interface.
+//! The REST API.
 //!
 //! # Layout
-//! - `call`: a request's parameters and body; `reply`: JSON and its content types
-//! - `front`: what a request has to pass first
-//! - `forward`: changes, which go to the instance that writes
+//! - `call`: request parameters and bodies
+//! - `reply`: JSON responses and content negotiation
+//! - `front`: origin checks and authentication
+//! - `forward`: forwards writes to the leader
 //! - `schemas`, `subjects`, `tags`, `settings`, `associations`, `server_metadata`: the endpoints
-//! - `entity`: schemas as clients see them
+//! - `entity`: the JSON representation of schemas
 
 mod associations;
 mod call;
@@ -41,7 +42,8 @@ use front::Front;
 
 type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// Largest body of a request. A record of Kafka has no more by default, and a schema has to fit into one.
+/// Maximum size of a request body. A schema must fit in one record, and this is Kafka's default
+/// record size limit.
 const REQUEST_BYTES_MAX: usize = 1024 * 1024;
 
 /// State that all endpoints share.
@@ -66,7 +68,7 @@ impl App {
     }
 }
 
-/// A schema registry that listens.
+/// A running schema registry server.
 pub struct RegistryServer {
     /// The bound addresses.
     pub addresses: Vec<SocketAddr>,
@@ -75,12 +77,14 @@ pub struct RegistryServer {
 }
 
 impl RegistryServer {
-    /// Binds the listeners. The topic is read with the first request, and costs nothing before.
+    /// Binds the listeners. The topic is not read until the first request, so an unused registry
+    /// costs nothing.
     ///
-    /// Its futures are boxed: so their code is compiled here, and optimised as this crate is.
+    /// The futures are boxed so that their code is compiled in this crate, at this crate's
+    /// optimization level.
     ///
     /// # Errors
-    /// When an address cannot be bound.
+    /// Fails if an address cannot be bound.
     pub fn start(config: RegistryConfig) -> Boxed<'static, Result<Self, StartError>> {
         Box::pin(Self::listen(config))
     }
@@ -93,7 +97,7 @@ impl RegistryServer {
                 StartError::new(problem, error).hint(hint)
             };
             let address = Address::parse(listener)
-                .ok_or_else(|| failed(&"another protocol is not served", "http and https are"))?;
+                .ok_or_else(|| failed(&"unsupported protocol", "use http or https"))?;
             let bound = HttpListener::bind(&address, config.http.https.as_ref()).await;
             listeners.push((address, bound.map_err(|error| failed(&error, "choose a free port"))?));
         }
@@ -110,15 +114,15 @@ impl RegistryServer {
         Ok(Self { addresses, app, servers })
     }
 
-    /// Addresses with their protocol, such as `http://127.0.0.1:8081`.
+    /// Returns the listener URLs, such as `http://127.0.0.1:8081`.
     pub fn urls(&self) -> Vec<String> {
         self.servers.iter().map(HttpServer::url).collect()
     }
 
-    /// Reads the topic now, and joins the instances that share it.
+    /// Loads the topic immediately and joins the election group.
     ///
     /// # Errors
-    /// When it cannot be read, or would lose schemas.
+    /// Fails if the topic cannot be read, or is configured in a way that would lose schemas.
     pub fn load(&self) -> Boxed<'_, Result<(), StartError>> {
         Box::pin(async {
             self.app.service().await?.election().await;
@@ -128,7 +132,7 @@ impl RegistryServer {
 }
 
 impl RegistryServer {
-    /// Stops listening, and finishes the change that is under way.
+    /// Closes the listeners and waits for any write in progress.
     pub fn stop(self) -> Boxed<'static, ()> {
         Box::pin(async move {
             self.servers.iter().for_each(HttpServer::close);
@@ -139,8 +143,8 @@ impl RegistryServer {
     }
 }
 
-/// The name and port by which other instances reach this one: those of the last listener with the protocol for them, as
-/// in Confluent's registry.
+/// Returns the identity to advertise to other instances. As in Confluent Schema Registry, it
+/// defaults to the last listener that uses the inter-instance protocol.
 fn identity(config: &RegistryConfig, listeners: &[(Address, HttpListener)]) -> Identity {
     let is_wanted = |one: &&(Address, HttpListener)| one.0.is_secure == config.is_reached_by_https;
     let listener = listeners.iter().rfind(is_wanted).or(listeners.last());
@@ -160,7 +164,7 @@ fn routes(app: Arc<App>, front: Front) -> Router {
         .layer(from_fn_with_state(front, front::check))
 }
 
-/// Requests that are answered from what this instance has read.
+/// Returns the routes that are served from this instance's local state.
 fn reads(app: &Arc<App>) -> Router<Arc<App>> {
     Router::new()
         .route("/", get(server_metadata::root).post(server_metadata::root))
@@ -199,7 +203,7 @@ fn reads(app: &Arc<App>) -> Router<Arc<App>> {
         .route_layer(from_fn_with_state(Arc::clone(app), forward::look_again))
 }
 
-/// Requests that change the state.
+/// Returns the routes that change the state.
 fn changes(app: &Arc<App>) -> Router<Arc<App>> {
     Router::new()
         .route("/contexts/{context}", delete(subjects::delete_context))
@@ -226,7 +230,7 @@ fn changes(app: &Arc<App>) -> Router<Arc<App>> {
         .route_layer(from_fn_with_state(Arc::clone(app), forward::to_writer))
 }
 
-/// The context of a path that begins with `/contexts/.name/`: names without a context are in this one.
+/// The context from a `/contexts/.name/` path prefix, in which unqualified names are resolved.
 #[derive(Clone)]
 struct PathContext(String);
 

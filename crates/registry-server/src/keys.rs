@@ -1,4 +1,4 @@
-//! Keys of the registry, by Confluent's names.
+//! The table of registry settings, with Confluent's names.
 
 use ottla_http_server::confluent::{NO_LIMITS, NO_NAMES, guard};
 use ottla_registry::compatibility::Level;
@@ -6,17 +6,17 @@ use ottla_settings::Kind::{Boolean, Class, Int, List, Long, Password, Short, Str
 use ottla_settings::{Key, Rule, Value};
 
 const NO_JVM: &str = "there is no JVM";
-const ONE_LISTENER: &str = "instances reach each other by inter.instance.protocol";
-const TOPIC: &str = "the topic is read and written with the settings of its clients";
-const MEDIA_TYPE: &str = "answers are JSON";
-const TASKS: &str = "each request is a task of one scheduler that uses all cores";
+const ONE_LISTENER: &str = "inter.instance.protocol selects the listener for traffic between instances";
+const TOPIC: &str = "the Kafka client settings control how the topic is read and written";
+const MEDIA_TYPE: &str = "responses are always JSON";
+const TASKS: &str = "requests run as tasks on a shared scheduler that uses all cores";
 const IN_MEMORY: &str = "all schemas are in memory";
-const CLEAR: &str = "metadata of schemas is kept as it is given; hint: keep secrets out of it";
-const ROLES: &str = "subjects have no permissions of their own; hint: remove the key, and set \
-         authentication.method=BASIC with authentication.roles for those who may send \
-         requests";
+const CLEAR: &str = "schema metadata is stored unencrypted; hint: keep secrets out of it";
+const ROLES: &str = "per-subject permissions are not supported; hint: remove the setting, and restrict access with \
+     authentication.method=BASIC and authentication.roles";
 const HEADER: &str =
-    "it is not set by itself; hint: set response.http.headers.config with this header instead";
+    "the header is not added automatically; hint: set response.http.headers.config with this \
+     header instead";
 
 fn level(_: &str, value: &Value) -> Result<(), String> {
     match value {
@@ -31,28 +31,28 @@ const fn time(name: &'static str, default: &'static str, doc: &'static str) -> K
     Key::new(name, Int, doc).or(default).rule(Rule::AtLeast(0))
 }
 
-/// Every key but those of HTTP and of the clients of `kafkastore.`.
+/// All settings except the shared HTTP settings and the `kafkastore.` client settings.
 pub const KEYS: &[Key] = &[
-    Key::new("listeners", List, "Addresses for requests, with http:// or https://.")
+    Key::new("listeners", List, "Addresses to listen on, starting with http:// or https://.")
         .rule(Rule::AnyItems)
         .or("http://localhost:8081"),
-    Key::new("port", Int, "Port of localhost, where there are no listeners.")
+    Key::new("port", Int, "Port to listen on at localhost if listeners is not set.")
         .rule(Rule::Between(0, 65_535)),
     Key::new(
         "host.name",
         Text,
-        "Name by which other instances reach this one; the listener's name without it.",
+        "Host name advertised to other instances. Defaults to the listener's host.",
     ),
     Key::new(
         "host.port",
         Int,
-        "Port by which other instances reach this one; the listener's without it.",
+        "Port advertised to other instances. Defaults to the listener's port.",
     )
     .rule(Rule::Between(0, 65_535)),
     Key::new(
         "inter.instance.protocol",
         Text,
-        "Protocol between instances; http without it, if there is such a listener.",
+        "Protocol between instances. Defaults to http if there is an HTTP listener.",
     ),
     Key::new(
         "schema.registry.inter.instance.protocol",
@@ -62,50 +62,50 @@ pub const KEYS: &[Key] = &[
     Key::new(
         "schema.registry.group.id",
         Text,
-        "Group in which instances elect the one that writes.",
+        "Group in which the instances elect a leader.",
     )
     .or("schema-registry"),
-    Key::new("leader.eligibility", Boolean, "This instance may be elected.").or("true"),
+    Key::new("leader.eligibility", Boolean, "Whether this instance can become the leader.").or("true"),
     Key::new(
         "master.eligibility",
         Boolean,
-        "Older name of leader.eligibility, which goes before it.",
+        "Older name of leader.eligibility. Takes precedence if both are set.",
     ),
     time(
         "leader.read.timeout.ms",
         "60000",
-        "Limit for a change that another instance carries out.",
+        "Timeout for a request that is forwarded to the leader.",
     ),
     time(
         "kafkagroup.session.timeout.ms",
         "10000",
-        "Silence of the elected instance after which another one is elected.",
+        "Time without a heartbeat from the leader before a new leader is elected.",
     ),
-    time("kafkagroup.heartbeat.interval.ms", "3000", "Interval of the heartbeats in the group."),
-    time("kafkagroup.rebalance.timeout.ms", "300000", "Limit for an election."),
+    time("kafkagroup.heartbeat.interval.ms", "3000", "Interval between heartbeats to the group coordinator."),
+    time("kafkagroup.rebalance.timeout.ms", "300000", "Timeout for a leader election."),
     Key::new(
         "schema.compatibility.level",
         Text,
-        "Compatibility of subjects without a setting of their own.",
+        "Default compatibility level of subjects.",
     )
     .or("backward")
     .rule(Rule::Own(level)),
     Key::new(
         "avro.compatibility.level",
         Text,
-        "Older name of schema.compatibility.level, which goes before it.",
+        "Older name of schema.compatibility.level. Takes precedence if both are set.",
     )
     .or("")
     .rule(Rule::Own(level)),
-    Key::new("mode.mutability", Boolean, "Modes of subjects can be changed.").or("true"),
-    Key::new("kafkastore.topic", Text, "Topic with the schemas.").or("_schemas"),
+    Key::new("mode.mutability", Boolean, "Whether modes can be changed.").or("true"),
+    Key::new("kafkastore.topic", Text, "Topic that stores the schemas.").or("_schemas"),
     Key::new(
         "kafkastore.topic.replication.factor",
         Short,
-        "Replicas of that topic; fewer if there are fewer brokers.",
+        "Replication factor of the schemas topic, capped at the number of brokers.",
     )
     .or("3"),
-    time("kafkastore.init.timeout.ms", "60000", "Limit for creating and reading the topic."),
+    time("kafkastore.init.timeout.ms", "60000", "Timeout for creating and reading the schemas topic."),
     Key::unused("kafkastore.checkpoint.dir", Text, "/tmp", IN_MEMORY),
     Key::unused("kafkastore.checkpoint.version", Int, "0", IN_MEMORY),
     Key::unused("kafkastore.connection.url", Text, "", "there is no ZooKeeper"),
@@ -130,21 +130,21 @@ pub const KEYS: &[Key] = &[
         "leader.election.delay",
         Boolean,
         "false",
-        "an instance is elected once it has read the topic",
+        "an instance always reads the topic before it joins the election",
     ),
-    Key::unused("leader.election.sticky", Boolean, "false", "the group elects"),
-    Key::unused("inter.instance.headers.whitelist", List, "", "only the login goes along"),
+    Key::unused("leader.election.sticky", Boolean, "false", "the current leader is always preferred"),
+    Key::unused("inter.instance.headers.whitelist", List, "", "only the credentials are forwarded"),
     Key::unused("inter.instance.listener.name", Text, "", ONE_LISTENER),
     Key::unused("listener.protocol.map", List, "", ONE_LISTENER),
-    Key::unused("associations.enable", Boolean, "true", "/associations is always served"),
+    Key::unused("associations.enable", Boolean, "true", "/associations is always enabled"),
     Key::unused(
         "enable.store.health.check",
         Boolean,
         "false",
-        "answers say when the topic cannot be reached",
+        "responses report when the topic is unreachable",
     ),
     Key::unused("metadata.encoder.old.secret", Password, "", CLEAR),
-    // The second value is the one in the file that comes with Confluent's registry.
+    // The second value is the placeholder in Confluent's sample configuration file.
     Key::unused("metadata.encoder.secret", Password, "", CLEAR)
         .idle(&["REPLACE_ME_WITH_HIGH_ENTROPY_STRING"]),
     Key::unused("metadata.encoder.topic", Text, "_schema_encoders", "metadata is not encrypted"),
@@ -155,34 +155,34 @@ pub const KEYS: &[Key] = &[
         "schema.canonicalize.on.consume",
         List,
         "",
-        "schemas are found whatever layout their text has",
+        "schemas are matched regardless of their formatting",
     ),
     Key::unused("schema.providers", List, "", NO_JVM),
     Key::unused(
         "schema.providers.json.fetch.remote.schemas",
         Boolean,
         "false",
-        "nothing is fetched",
+        "remote schemas are never fetched",
     )
     .idle(&["true"]),
     Key::unused("schema.validate.new.schemas", Boolean, "true", "new schemas are always checked"),
-    Key::unused("size.limit.filter.enabled", Boolean, "true", "a request always has at most 1 MiB")
+    Key::unused("size.limit.filter.enabled", Boolean, "true", "requests are always limited to 1 MiB")
         .idle(&["false"]),
     Key::unused(
         "size.limit.filter.max.request.body.size",
         Int,
         "1048576",
-        "a request always has at most 1 MiB",
+        "requests are always limited to 1 MiB",
     ),
-    Key::unused("compression.enable", Boolean, "false", "answers are not compressed")
+    Key::unused("compression.enable", Boolean, "false", "responses are not compressed")
         .idle(&["true"]),
-    Key::unused("debug", Boolean, "false", "the log has its own levels"),
+    Key::unused("debug", Boolean, "false", "log levels are configured separately"),
     Key::unused("http2.enabled", Boolean, "true", "clients choose the version"),
     Key::unused(
         "idle.timeout.ms",
         Long,
         "30000",
-        "silent connections end after a time of their own",
+        "idle connections are closed after a fixed timeout",
     ),
     Key::unused("metric.reporters", List, "", NO_JVM),
     Key::unused("metrics.jmx.prefix", Text, "kafka.schema.registry", NO_JVM),
@@ -190,20 +190,20 @@ pub const KEYS: &[Key] = &[
         "proxy.protocol.enabled",
         Boolean,
         "false",
-        "connections begin with their requests",
+        "the PROXY protocol is not supported",
     ),
     Key::unused(
         "request.logger.name",
         Text,
         "io.confluent.rest-utils.requests",
-        "the log has its own levels",
+        "log levels are configured separately",
     ),
     Key::unused("request.queue.capacity", Int, "2147483647", TASKS),
     Key::unused(
         "request.timeout.ms",
         Long,
         "600000",
-        "a request ends with the time limits of its parts",
+        "each step of a request has its own timeout",
     ),
     Key::unused(
         "response.mediatype.default",
@@ -217,7 +217,7 @@ pub const KEYS: &[Key] = &[
         "application/vnd.schemaregistry.v1+json",
         MEDIA_TYPE,
     ),
-    Key::unused("shutdown.graceful.ms", Int, "5000", "a stop waits for requests that run"),
+    Key::unused("shutdown.graceful.ms", Int, "5000", "shutdown waits for requests in progress"),
     Key::unused("thread.pool.max", Int, "200", TASKS),
     Key::unused("thread.pool.min", Int, "8", TASKS),
     Key::refused("connector.connection.limit", Int, "0", NO_LIMITS),
@@ -235,21 +235,21 @@ pub const KEYS: &[Key] = &[
         "csrf.prevention.enable",
         Boolean,
         "false",
-        "there are no tokens against requests of other sites; hint: remove the key: pages of \
-         sites that access.control.allow.origin does not name cannot send JSON",
+        "CSRF tokens are not supported; hint: remove the setting: origins that are not listed \
+         in access.control.allow.origin cannot send JSON",
     ),
     Key::refused(
         "schema.reject.empty.subject",
         Boolean,
         "false",
-        "a subject may have an empty name; hint: remove the key",
+        "a subject may have an empty name; hint: remove the setting",
     ),
     Key::refused(
         "schema.validate.fields",
         Boolean,
         "false",
-        "names of fields are not compared with the reserved ones of the metadata; hint: \
-         remove the key, and check them before schemas are registered",
+        "this setting does not enable the check for reserved field names; hint: remove the \
+         setting, and set validateFields with PUT /config",
     ),
     Key::refused("confluent.schema.registry.auth.mechanism", Text, "", ROLES),
     Key::refused(

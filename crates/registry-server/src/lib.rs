@@ -1,15 +1,19 @@
-//! A schema registry: Confluent's HTTP interface over subjects that are kept in the topic `_schemas`.
+//! A schema registry server with Confluent's REST API, which stores its state in the `_schemas`
+//! topic.
 //!
-//! Several instances can share the topic. The state itself and every decision about it are in `ottla-registry`.
+//! Several instances can share the topic. The state machine and all of its decisions are in
+//! `ottla-registry`.
 //!
 //! # Layout
-//! - [`config`]: Confluent's properties; [`keys`]: their table
-//! - `topic`: `_schemas`, created and checked
-//! - `store`: the state, which follows the topic; `writer`: changes of it
-//! - `election`: the instance that writes for all
-//! - `service`: these parts together, started by the first request
-//! - [`http`]: the interface
-//! - [`error`]: failures, and refusals as HTTP shows them
+//! - [`config`]: parses Confluent's properties
+//! - [`keys`]: the table of settings
+//! - `topic`: creates and validates `_schemas`
+//! - `store`: the in-memory state, built by consuming the topic
+//! - `writer`: transactional writes
+//! - `election`: leader election
+//! - `service`: combines these components, and starts on the first request
+//! - [`http`]: the REST API
+//! - [`error`]: startup errors and HTTP error responses
 pub mod config;
 mod election;
 pub mod error;

@@ -1,4 +1,4 @@
-//! The parts of a registry behind its interface.
+//! Combines the store, the writer and the election into the backend of the REST API.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::store::Store;
 use crate::topic;
 use crate::writer::{Decided, Writer};
 
-/// Longest wait for a change that is under way when the instance is stopped.
+/// How long shutdown waits for a write in progress.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) struct Service {
@@ -25,10 +25,11 @@ pub(crate) struct Service {
     pub(crate) cluster_id: String,
     /// How other instances reach this one.
     pub(crate) identity: Identity,
-    /// Reaches other instances.
+    /// The client for requests to other instances.
     pub(crate) http: HttpClient,
     cluster: Cluster,
-    /// Joined for the first change: most registries on a developer's machine only answer questions.
+    /// Joined on the first write, because a registry on a developer's machine often serves only
+    /// reads.
     election: OnceCell<Election>,
     writer: Arc<Mutex<Writer>>,
 }
@@ -70,22 +71,22 @@ impl Service {
         })
     }
 
-    /// This instance's place in the group of those that share the topic.
+    /// Returns this instance's membership in the election group, joining the group if necessary.
     pub(crate) async fn election(&self) -> &Election {
         let join = async || Election::join(self.cluster.clone(), &self.config, &self.identity);
         self.election.get_or_init(join).await
     }
 
-    /// Returns true if this instance writes, so that it knows every schema.
+    /// Returns true if this instance is the leader and therefore knows every schema.
     pub(crate) fn is_leader(&self) -> bool {
         self.election.get().is_some_and(Election::is_leader)
     }
 
-    /// Ends the writing of this instance.
+    /// Stops the writer and leaves the election group.
     pub(crate) async fn stop(&self) {
         match tokio::time::timeout(STOP_TIMEOUT, self.writer.lock()).await {
             Ok(mut writer) => writer.stop().await,
-            // It is made as a whole or not at all, whatever happens to this instance.
+            // The write is a transaction, so it is atomic even if this instance exits.
             Err(_) => {
                 tracing::warn!("stopped while a change was not yet acknowledged by the brokers")
             }
@@ -95,8 +96,8 @@ impl Service {
         }
     }
 
-    /// Changes the state. Changes are carried out one after another, to their end even when nobody waits for the answer
-    /// any more.
+    /// Executes a write. Writes run one at a time, and run to completion even if the caller is
+    /// canceled.
     pub(crate) async fn write<T: Send + 'static>(
         &self,
         decide: impl FnOnce(&Registry) -> Decided<T> + Send + 'static,

@@ -1,4 +1,5 @@
-//! The state, which follows the topic: records become visible here when they are committed there.
+//! The in-memory state, built by consuming the topic. Records become visible once they are
+//! committed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,17 +13,17 @@ use parking_lot::RwLock;
 
 use crate::config::RegistryConfig;
 
-/// Longest wait for records that are committed already.
+/// Timeout for reading records that are already committed.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Subjects, schemas and settings as far as the topic was read.
+/// Subjects, schemas and settings, as of the last consumed record.
 pub(crate) struct Store {
     registry: Arc<RwLock<Registry>>,
     follower: Follower,
 }
 
 impl Store {
-    /// Begins to read the topic. Nothing of it is applied yet.
+    /// Starts consuming the topic, without waiting for any records to be applied.
     pub(crate) async fn follow(topic: StateTopic, config: &RegistryConfig) -> Result<Self, Error> {
         let defaults =
             Config { compatibility_level: Some(config.compatibility_level), ..Config::default() };
@@ -32,27 +33,28 @@ impl Store {
         Ok(Self { registry, follower: Follower::start(topic, apply).await? })
     }
 
-    /// Answers a question about the state.
+    /// Runs a query on the state.
     pub(crate) fn read<T>(&self, question: impl FnOnce(&Registry) -> T) -> T {
         question(&self.registry.read())
     }
 
-    /// Offset up to which the topic was read.
+    /// Returns the offset up to which the topic has been applied.
     pub(crate) fn position(&self) -> Positions {
         self.follower.positions()
     }
 
-    /// Waits until everything is applied that was committed before the call.
+    /// Waits until all records committed before this call have been applied.
     pub(crate) async fn catch_up(&self) -> Result<(), Error> {
         self.applied_to(self.committed_end().await?).await
     }
 
-    /// Waits until everything is applied that was written before the call, and so until each transaction has ended.
+    /// Waits until the store has reached the current end of the topic, which requires all open
+    /// transactions to complete.
     pub(crate) async fn settle(&self) -> Result<(), Error> {
         self.within_limit(self.follower.read_to_end(IsolationLevel::ReadUncommitted)).await
     }
 
-    /// Offset behind the records that were committed.
+    /// Returns the last stable offset of the topic.
     pub(crate) async fn committed_end(&self) -> Result<Positions, Error> {
         self.follower.topic.known_ends(IsolationLevel::ReadCommitted).await
     }
@@ -72,7 +74,8 @@ impl Store {
         })
     }
 
-    /// Writes records that nobody sees before the end of their transaction. Returns the position behind them.
+    /// Produces records in the current transaction. They stay invisible until it commits. Returns
+    /// the offset after the last record.
     pub(crate) async fn write(
         &self,
         producer: &Producer,

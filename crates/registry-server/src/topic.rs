@@ -1,4 +1,4 @@
-//! The topic that keeps the state: one partition, compacted.
+//! The schemas topic, which must be compacted and have a single partition.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,8 @@ use crate::error::StartError;
 
 const POLICY: &str = "cleanup.policy";
 
-/// Creates the topic unless it exists, and refuses one that would lose schemas.
+/// Creates the topic if it does not exist. Rejects an existing topic whose configuration would lose
+/// schemas.
 pub(crate) async fn prepare(
     admin: &Admin,
     config: &RegistryConfig,
@@ -41,8 +42,8 @@ pub(crate) async fn prepare(
     let count = found.partitions.len();
     if count > 1 {
         let problem = format!("the topic {topic} has {count} partitions");
-        return Err(StartError::new(problem, "changes in several partitions have no order")
-            .hint("name another topic in kafkastore.topic, or delete this one if it is empty"));
+        return Err(StartError::new(problem, "changes cannot be ordered across several partitions")
+            .hint("set kafkastore.topic to another topic, or delete this one if it is empty"));
     }
     let configs = ottla_service::configs(admin, topic, &[POLICY]).await.map_err(unreachable)?;
     let policy = configs.get(POLICY).map_or("", String::as_str);

@@ -1,7 +1,14 @@
-//! Changes of the state.
+//! Writes changes to the schemas topic.
 //!
-//! Writers share a transactional id, so that one that begins to write stops the one before. Decisions are therefore made
-//! on all that was written, and no id is given twice, whatever other instances do.
+//! All instances use the same transactional ID. Before its first write, an instance initializes
+//! transactions, which fences the previous writer, and then reads the topic to its end. It decides
+//! each request on that state, writes the records in one transaction, and waits for them to be
+//! applied before it decides the next request.
+//!
+//! If another instance starts writing in the meantime, this instance is fenced and its commit
+//! fails. Every committed decision is therefore based on all earlier writes, and no ID is assigned
+//! twice, even if several instances believe that they are the leader. After a failed write or a
+//! leader change, the producer is discarded and the next write starts over with fencing.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,34 +20,34 @@ use crate::config::RegistryConfig;
 use crate::error::{Refusal, Repeat};
 use crate::store::Store;
 
-/// Longest time for one change.
+/// Timeout for a single write.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Time without a change after which the producer is replaced by a new one. Brokers forget transactional ids and producers
-/// that are silent for days.
+/// Idle time after which the producer is recreated. Brokers expire transactional IDs and producers
+/// that have been inactive for days.
 const IDLE_MAX: Duration = Duration::from_mins(10);
 
-/// An answer, and the records that have to be written before it is given.
+/// A response, and the records that must be committed before it is sent.
 pub(crate) type Decided<T> = Result<(T, Vec<Entry>), RequestError>;
 
 pub(crate) struct Writer {
     store: Arc<Store>,
     config: ProducerConfig,
-    /// The producer since this instance writes.
+    /// The producer, once this instance has started writing.
     active: Option<Active>,
     is_stopped: bool,
 }
 
 struct Active {
     producer: Producer,
-    /// The term in which it began.
+    /// The term in which the producer was created.
     term: u64,
     used: Instant,
 }
 
 impl Active {
     fn is_valid(&self, term: u64) -> bool {
-        // In another term other instances may have written, among them some without transactions.
+        // If the term has changed, other instances may have written, possibly without transactions.
         self.term == term && self.used.elapsed() < IDLE_MAX
     }
 }
@@ -54,14 +61,14 @@ impl Writer {
             delivery_timeout: CHANGE_TIMEOUT,
             transactional_id: Some(format!("{}-{}", config.group_id, config.topic)),
             transaction_timeout: CHANGE_TIMEOUT,
-            // The topic would come back without compaction.
+            // Auto-creation would recreate a deleted topic without compaction.
             create_topics: false,
             ..ProducerConfig::new("")
         };
         Self { store, config: producer, active: None, is_stopped: false }
     }
 
-    /// Carries out a change. It is visible in the store when this returns.
+    /// Decides and commits a write. The change is visible in the store when this returns.
     pub(crate) async fn write<T: Send + 'static>(
         &mut self,
         term: u64,
@@ -78,8 +85,8 @@ impl Writer {
         }
         let (answer, entries) = self.decide(decide).await?;
         if !entries.is_empty() {
-            // Put back once the store has the records: after a failure the next change begins with what was really
-            // written.
+            // The producer is put back only after the store has applied the records. After a
+            // failure, the next write therefore first reads what was actually written.
             let active =
                 self.active.take().expect("a producer is there before anything is written");
             self.append(&active.producer, &entries).await?;
@@ -88,17 +95,17 @@ impl Writer {
         Ok(answer)
     }
 
-    /// Closes the producer. Later changes are refused.
+    /// Closes the producer. Later writes are rejected.
     pub(crate) async fn stop(&mut self) {
         self.is_stopped = true;
         if let Some(Active { producer, .. }) = self.active.take()
             && let Err(error) = producer.close(CHANGE_TIMEOUT).await
         {
-            tracing::warn!(%error, "the producer of schemas could not be closed");
+            tracing::warn!(%error, "cannot close the producer for the schemas topic");
         }
     }
 
-    /// Stops other writers, and reads what they wrote.
+    /// Fences other writers and catches up with their writes.
     async fn begin(&self) -> Result<Producer, Error> {
         let producer = Producer::new(self.config.clone())?;
         producer.init_transactions().await?;
@@ -106,7 +113,7 @@ impl Writer {
         Ok(producer)
     }
 
-    /// Schemas are compared on a thread where they keep no other request waiting.
+    /// Runs `decide` on a blocking thread, so that schema comparisons do not delay other requests.
     async fn decide<T: Send + 'static>(
         &self,
         decide: impl FnOnce(&Registry) -> Decided<T> + Send + 'static,
@@ -140,7 +147,7 @@ impl Writer {
     }
 }
 
-/// Refusal of a change that another instance interrupted, or the cluster.
+/// Converts a write failure, caused by fencing or by the cluster, to an error response.
 fn interrupted(error: Error, repeat: Repeat) -> Refusal {
     let is_too_large = error.kind() == ErrorKind::RecordTooLarge
         || error.code() == Some(ErrorCode::MessageTooLarge);
@@ -148,9 +155,9 @@ fn interrupted(error: Error, repeat: Repeat) -> Refusal {
         return Refusal::too_large();
     }
     if ottla_service::is_deleted(&error) {
-        tracing::error!(%error, "a change of the schemas was rejected");
+        tracing::error!(%error, "a write to the schemas topic was rejected");
         return Refusal::from(error);
     }
-    tracing::info!(%error, "a change of the schemas was interrupted");
+    tracing::info!(%error, "a write to the schemas topic was interrupted");
     Refusal { repeat, ..Refusal::from(error) }
 }

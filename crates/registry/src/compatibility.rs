@@ -1,10 +1,10 @@
-//! Compatibility of a new schema with the older ones of its subject.
+//! Checks a new schema for compatibility with earlier versions of its subject.
 //!
 //! # Layout
-//! - [`avro`]: as Apache Avro decides it
-//! - [`json`], [`protobuf`]: every difference, with Confluent's names for them
-//! - [`reserved`]: names that no field may have
-//! - [`change`]: what a difference is, and whether it matters
+//! - [`avro`]: Apache Avro's schema resolution rules
+//! - [`json`], [`protobuf`]: schema diffs, using Confluent's names for the differences
+//! - [`reserved`]: reserved field names
+//! - [`change`]: kinds of differences, and whether each breaks compatibility
 
 pub mod avro;
 pub mod change;
@@ -20,16 +20,16 @@ pub use change::Policy;
 
 use crate::schema::ParsedSchema;
 
-/// Which data has to stay readable.
+/// A compatibility level.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum Level {
     None,
-    /// The new schema reads what the latest one wrote.
+    /// The new schema can read data written with the latest registered schema.
     #[default]
     Backward,
     BackwardTransitive,
-    /// The latest schema reads what the new one writes.
+    /// The latest registered schema can read data written with the new schema.
     Forward,
     ForwardTransitive,
     Full,
@@ -60,13 +60,13 @@ impl Level {
         }
     }
 
-    /// The level of that name, in any case.
+    /// Parses a level name, ignoring case.
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|level| level.name().eq_ignore_ascii_case(name))
     }
 
-    /// Returns true if all older schemas count, not only the latest one.
+    /// Returns true if the level checks all earlier versions, not only the latest.
     #[must_use]
     pub fn is_transitive(self) -> bool {
         matches!(self, Self::BackwardTransitive | Self::ForwardTransitive | Self::FullTransitive)
@@ -90,10 +90,10 @@ impl fmt::Display for Level {
     }
 }
 
-/// Reasons against `update` behind `previous` at a level, in the words that clients are shown. None when it may
-/// follow.
+/// Returns the client-facing messages that explain why `update` is incompatible with `previous` at
+/// `level`. The result is empty if the schemas are compatible.
 ///
-/// For a transitive level the caller asks for each of the older schemas, the latest first.
+/// For a transitive level, call this once for each earlier version, newest first.
 #[must_use]
 pub fn check(
     level: Level,
@@ -117,7 +117,7 @@ pub fn check(
     messages
 }
 
-/// Reasons why the first schema cannot read what the second one writes.
+/// Returns the reasons why `reader` cannot read data written with `writer`.
 fn unreadable(
     (reader, reader_name): (&ParsedSchema, &str),
     (writer, writer_name): (&ParsedSchema, &str),
@@ -154,7 +154,8 @@ mod tests {
 
     #[test]
     fn level_decides_which_schema_has_to_read_the_other() {
-        // A field without a default: data with it can be read without, not the reverse.
+        // The field has no default, so a schema without it can read data that has it, but not the
+        // reverse.
         for (level, added, removed) in [
             (Level::None, 0, 0),
             (Level::Backward, 1, 0),

@@ -1,27 +1,29 @@
-//! The limit on the memory that decoding one key or value takes.
+//! Limits the memory used to decode a single key or value.
 //!
-//! A few bytes can stand for very much: one byte of Avro can name a long enum symbol, and `{}` can stand for a record with
-//! thousands of null fields. Decoders therefore count the bytes that they produce, not the bytes that they read.
+//! A small input can expand enormously: one byte of Avro can select a long enum symbol, and `{}`
+//! can represent a record with thousands of null fields. Decoders therefore count the bytes that
+//! they produce, not the bytes that they read.
 //!
 //! # Layout
-//! - `protobuf`: decoding of Protobuf messages within the limit
+//! - `protobuf`: decodes Protobuf messages within the limit
 //!
-//! Avro is limited by its [`Reader`](crate::schema::avro::binary::Reader).
+//! For Avro, the [`Reader`](crate::schema::avro::binary::Reader) enforces the limit.
 
 mod protobuf;
 
 pub use self::protobuf::decode_message;
 
-/// The bytes that any record may decode to.
+/// The decoded size allowed for any record.
 const BASE_BYTES: usize = 64 << 20;
 
-/// The further bytes that a record may decode to for each of its own bytes.
+/// The additional decoded bytes allowed per input byte.
 const BYTES_PER_INPUT_BYTE: usize = 4;
 
-/// The bytes that no record may exceed.
+/// The upper bound on the decoded size, regardless of the input size.
 const BYTES_MAX: usize = 256 << 20;
 
-/// The bytes that each value counts as, including nulls and containers, in addition to its string or binary content.
+/// The bytes charged per value, including nulls and containers, in addition to any string or binary
+/// content.
 pub const VALUE_BYTES: usize = 32;
 
 /// Data that decodes to more than its [`Budget`].
@@ -53,13 +55,15 @@ impl Budget {
         Self { left: limit, limit }
     }
 
-    /// Checks that a JSON text can be parsed within the limit, and returns the budget for converting the parsed value.
+    /// Checks that a JSON document can be parsed within the limit, and returns the budget for
+    /// converting the parsed value.
     ///
     /// # Errors
-    /// The text has too many values.
+    /// Fails if the document has too many values.
     pub fn for_json(text: &[u8]) -> Result<Self, TooLarge> {
         let budget = Self::for_input(text.len());
-        // A value takes at least two bytes with its separator, so short texts need no count.
+        // A value and its separator take at least two bytes, so a short document cannot exceed the
+        // limit.
         if text.len().saturating_mul(VALUE_BYTES / 2 + 1) > budget.limit {
             let mut parsing = budget.clone();
             parsing.spend(text.len())?;
@@ -68,7 +72,7 @@ impl Budget {
         Ok(budget)
     }
 
-    /// Returns a budget for data that has passed the limit before.
+    /// Returns an unlimited budget, for data that has already been checked.
     #[must_use]
     pub fn unlimited() -> Self {
         Self { left: usize::MAX, limit: usize::MAX }
@@ -93,7 +97,7 @@ impl Budget {
     }
 }
 
-/// Counts the values and the names of members in a JSON text.
+/// Counts the values and member names in a JSON document.
 fn count_json_values(text: &[u8]) -> usize {
     let mut count = 1;
     let mut is_in_string = false;

@@ -1,24 +1,25 @@
-//! Ids of schemas beside data, as Confluent's serializers write them: in front of the data, or in a header of the record.
-//! In Protobuf the path to a message follows the id.
+//! Confluent's wire format for schema IDs. The ID is either a prefix of the payload or a record
+//! header. For Protobuf, the message indexes follow the ID.
 
 use std::fmt;
 
 use crate::state::content::Guid;
 
-/// Header with the id of a key's schema.
+/// The header that carries the schema ID of the key.
 pub const KEY_HEADER: &str = "__key_schema_id";
-/// Header with the id of a value's schema.
+/// The header that carries the schema ID of the value.
 pub const VALUE_HEADER: &str = "__value_schema_id";
 
-/// First byte in front of an id.
+/// Magic byte that precedes a numeric ID.
 const ID: u8 = 0;
-/// First byte in front of a GUID.
+/// Magic byte that precedes a GUID.
 const GUID: u8 = 1;
 
-/// Messages inside messages that an index can name.
+/// Maximum number of message indexes, one per level of nesting.
 const INDEXES_MAX: usize = 100;
 
-/// Name of a schema in a record: its id in one registry, or its GUID, which is the same in all of them.
+/// Identifies a record's schema, either by a registry-specific ID or by a GUID that is the same in
+/// every registry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum SchemaId {
     Id(i32),
@@ -35,7 +36,7 @@ impl fmt::Display for SchemaId {
 }
 
 impl SchemaId {
-    /// Appends the id with the byte that tells its kind.
+    /// Appends the magic byte and the ID.
     pub fn write(self, out: &mut Vec<u8>) {
         match self {
             Self::Id(id) => {
@@ -49,7 +50,7 @@ impl SchemaId {
         }
     }
 
-    /// Splits an id off bytes; `None` if they do not begin with one.
+    /// Splits `bytes` into an ID and the remainder. Returns `None` if they do not start with an ID.
     #[must_use]
     pub fn split(bytes: &[u8]) -> Option<(Self, &[u8])> {
         match bytes.split_first()? {
@@ -66,17 +67,18 @@ impl SchemaId {
     }
 }
 
-/// Data of a key or a value, apart from the id of its schema.
+/// A serialized key or value, split into its schema ID and payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Framed<'a> {
     pub id: SchemaId,
-    /// Bytes behind the id in a header.
+    /// The bytes that follow the ID, if the ID is stored outside the payload.
     behind_id: Option<&'a [u8]>,
     data: &'a [u8],
 }
 
 impl<'a> Framed<'a> {
-    /// Finds the id in the record's header for it, or else in front of the data. `None` if it is in neither.
+    /// Reads the ID from `header` if there is one, and otherwise from the start of `bytes`. Returns
+    /// `None` if the ID is missing or invalid.
     #[must_use]
     pub fn read(header: Option<&'a [u8]>, bytes: &'a [u8]) -> Option<Self> {
         let (id, rest) = SchemaId::split(header.unwrap_or(bytes))?;
@@ -86,19 +88,21 @@ impl<'a> Framed<'a> {
         })
     }
 
-    /// Data with an id that is known from elsewhere, as are the indexes of a Protobuf message.
+    /// Wraps a payload whose schema ID and encoded Protobuf message indexes are supplied
+    /// separately.
     #[must_use]
     pub fn known(id: SchemaId, indexes: &'a [u8], data: &'a [u8]) -> Self {
         Self { id, behind_id: Some(indexes), data }
     }
 
-    /// The data in Avro or JSON.
+    /// Returns the Avro or JSON payload.
     #[must_use]
     pub fn data(self) -> &'a [u8] {
         self.data
     }
 
-    /// The path to a Protobuf message, and the message. `None` if the path is broken.
+    /// Returns the Protobuf message indexes and the encoded message, or `None` if the indexes are
+    /// invalid.
     #[must_use]
     pub fn message(self) -> Option<(Vec<usize>, &'a [u8])> {
         match self.behind_id {
@@ -108,9 +112,10 @@ impl<'a> Framed<'a> {
     }
 }
 
-/// Appends the path to a message: its index in the file, then among the messages inside that one, and so on.
+/// Appends Protobuf message indexes: the index of the top-level message in the file, then the index
+/// at each level of nesting.
 pub fn write_indexes(indexes: &[usize], out: &mut Vec<u8>) {
-    // The first message, which most schemas mean, takes a single byte.
+    // The first message, which is the common case, is encoded as a single byte.
     if indexes == [0] {
         out.push(0);
         return;
@@ -119,7 +124,8 @@ pub fn write_indexes(indexes: &[usize], out: &mut Vec<u8>) {
     indexes.iter().for_each(|index| write_number(*index as i64, out));
 }
 
-/// Splits a path to a message off the data; `None` if there is none.
+/// Splits `bytes` into the message indexes and the payload. Returns `None` if the indexes are
+/// invalid.
 #[must_use]
 pub fn read_indexes(mut bytes: &[u8]) -> Option<(Vec<usize>, &[u8])> {
     let count = usize::try_from(read_number(&mut bytes)?).ok()?;
@@ -136,7 +142,7 @@ pub fn read_indexes(mut bytes: &[u8]) -> Option<(Vec<usize>, &[u8])> {
     Some((indexes, bytes))
 }
 
-/// Appends a number in as few bytes as it needs, those near zero in one.
+/// Appends a zigzag-encoded varint.
 pub fn write_number(number: i64, out: &mut Vec<u8>) {
     let mut rest = ((number << 1) ^ (number >> 63)).cast_unsigned();
     while rest >= 0x80 {
@@ -146,7 +152,8 @@ pub fn write_number(number: i64, out: &mut Vec<u8>) {
     out.push(rest as u8);
 }
 
-/// Takes such a number off `bytes`; `None` if they end in it or it is too long.
+/// Reads a zigzag-encoded varint and advances `bytes`. Returns `None` if the varint is truncated or
+/// too long.
 pub fn read_number(bytes: &mut &[u8]) -> Option<i64> {
     let mut number = 0_u64;
     for shift in (0..64).step_by(7) {
@@ -174,7 +181,7 @@ mod tests {
             let bytes = [&header[..], b"data"].concat();
             let in_front = Framed::read(None, &bytes).expect("an id");
             assert_eq!((in_front.id, in_front.data()), (id, &b"data"[..]));
-            // What stands in the header counts, whatever the data begin with.
+            // The header takes precedence over anything at the start of the payload.
             let in_header = Framed::read(Some(&header), &[0, 0, 0, 0, 9]).expect("an id");
             assert_eq!((in_header.id, in_header.data()), (id, &[0, 0, 0, 0, 9][..]));
             write_indexes(&[1, 0], &mut header);

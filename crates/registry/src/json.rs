@@ -1,7 +1,8 @@
-//! JSON that keeps the order of its members, as schemas are shown in the order in which they were written.
+//! A JSON value that preserves member order, so that schemas are returned in the order they were
+//! written.
 //!
-//! Unlike `ottla_java::json`, two objects are equal if their members are, in any order, and members are found by their hash:
-//! schemas are compared, and have many of them.
+//! Unlike in `ottla_java::json`, object equality ignores member order and members are stored in a
+//! hash map, because schemas have many members and need to be compared.
 
 use std::fmt;
 
@@ -10,7 +11,7 @@ use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde::ser::{Serialize, Serializer};
 use serde_json::Number;
 
-/// Members of an object in the order of the text. Equality does not look at the order.
+/// The members of an object, in source order. Equality ignores the order.
 pub type Members = IndexMap<String, Json>;
 
 /// A JSON value.
@@ -25,10 +26,10 @@ pub enum Json {
 }
 
 impl Json {
-    /// Parses one value.
+    /// Parses a single JSON value.
     ///
     /// # Errors
-    /// When `text` is not JSON, or more than one value.
+    /// Fails if `text` is invalid JSON or contains more than one value.
     pub fn parse(text: &str) -> Result<Self, serde_json::Error> {
         serde_json::from_str(text)
     }
@@ -57,7 +58,7 @@ impl Json {
         }
     }
 
-    /// The same value with the members of every object in the order of their names.
+    /// Recursively sorts the members of every object by name.
     #[must_use]
     pub fn sorted(self) -> Self {
         match self {
@@ -79,7 +80,7 @@ impl From<&str> for Json {
     }
 }
 
-/// Compact text, without any space.
+/// Formats the value as compact JSON, without whitespace.
 impl fmt::Display for Json {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&serde_json::to_string(self).map_err(|_| fmt::Error)?)

@@ -1,14 +1,14 @@
-//! Pure. Schemas of Kafka's records, behaving as Confluent's Schema Registry.
+//! Pure. Schemas for Kafka records, compatible with Confluent Schema Registry.
 //!
 //! # Layout
-//! - [`schema`]: Avro, JSON Schema and Protobuf: parsed, canonical, normalized
+//! - [`schema`]: parsing, canonical form and normalization of Avro, JSON Schema and Protobuf
 //! - [`model`]: the types of all three formats, with references, unions and logical types resolved
-//! - [`decoding`]: the limit on the memory that decoding a record takes
-//! - [`compatibility`]: whether a schema may follow another, and why not
-//! - [`state`]: subjects, versions and ids over the records of `_schemas`
-//! - [`framing`]: ids of schemas beside data
-//! - [`rules`]: rules of schemas that clients would run
-//! - [`json`]: JSON that keeps the order of its members
+//! - [`decoding`]: the memory limit for decoding a record
+//! - [`compatibility`]: compatibility checks between schema versions
+//! - [`state`]: subjects, versions and IDs, built from the records of `_schemas`
+//! - [`framing`]: the wire format of schema IDs
+//! - [`rules`]: data contract rules that clients are expected to run
+//! - [`json`]: JSON that preserves member order
 pub mod compatibility;
 pub mod decoding;
 pub mod framing;

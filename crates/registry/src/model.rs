@@ -1,15 +1,16 @@
-//! One model for the types of Avro, JSON Schema and Protobuf.
+//! A common type model for Avro, JSON Schema and Protobuf.
 //!
-//! A [`Model`] is a graph of types in which references are followed, combinations of JSON Schemas are merged, and logical
-//! types are recognized. SQL, Iceberg tables and Connect's converters map their own types from it. The model knows none of them.
+//! A [`Model`] is a graph of types in which references are resolved, combined JSON Schemas are
+//! merged, and logical types are recognized. SQL, Iceberg tables and Connect's converters derive
+//! their own types from it. The model depends on none of them.
 //!
-//! A type can contain itself, and a small model can expand to a very large tree. Code that walks a model therefore keeps track
-//! of the types that it is inside of, and limits what it produces.
+//! A type can be recursive, and a small model can expand to a very large tree. Code that walks a
+//! model must therefore track the enclosing types and limit the size of its output.
 //!
 //! # Layout
-//! - `avro`, `json`, `protobuf`: the model of a schema in each format
+//! - `avro`, `json`, `protobuf`: build the model for each format
 //! - `logical`: the table of logical types
-//! - `branches`: the branches of a union that hold a JSON value
+//! - `branches`: selects the union branches for a JSON value
 
 mod avro;
 mod branches;
@@ -118,8 +119,8 @@ pub struct Field {
     /// The type of the first declaration, if a JSON Schema declares the member several times. Otherwise it equals `id`.
     pub first_declared: TypeId,
     pub presence: Presence,
-    /// True if only conditional subschemas of a JSON Schema declare the member, even if it is required. A valid value can then
-    /// have another type than `id`.
+    /// True if only conditional subschemas of a JSON Schema declare the member, even if it is
+    /// required. A valid value can then have a type other than `id`.
     pub has_conditional_type: bool,
     /// The index and the name of the Protobuf `oneof` that contains the field.
     pub oneof: Option<(usize, String)>,
@@ -160,7 +161,7 @@ impl Model {
         self.types.iter()
     }
 
-    /// Returns the id by which a type is recognized when it occurs inside itself.
+    /// Returns the ID that identifies a type when detecting recursion.
     #[must_use]
     pub fn origin(&self, id: TypeId) -> TypeId {
         self.get(id).origin.unwrap_or(id)
@@ -178,7 +179,8 @@ impl Model {
         branches.iter().copied().filter(|branch| !self.is_null(*branch)).collect()
     }
 
-    /// Unwraps unions of one type and null. Returns the type inside them, and whether a union on the way allows null.
+    /// Unwraps unions that have a single non-null branch. Returns the inner type, and whether any
+    /// of the unions allows null.
     #[must_use]
     pub fn unwrap_nullable(&self, mut id: TypeId) -> (TypeId, bool) {
         let mut is_nullable = false;

@@ -1,26 +1,27 @@
-//! Rules of schemas that clients run: conditions, changes and encryption of data. None runs here. Data for which one is meant
-//! is refused, as Confluent's clients refuse it where the rule's executor is missing. Pure.
+//! Data contract rules, which clients run to validate, transform or encrypt data. Ottla executes no
+//! rules. It rejects data to which a rule applies, as Confluent's clients do when the rule's
+//! executor is missing. Pure.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::state::content::{Rule, RuleSet};
 
-/// Header of a dead letter with the name of the rule that refused it.
+/// The header in which a dead-letter record names the rule that rejected it.
 pub const FAILED_RULE_HEADER: &str = "__rule.name";
 
 const EXECUTORS: &str = "rule.executors.";
-/// Stands for all rules in settings.
+/// The scope name that applies a setting to all rules.
 const ANY_RULE: &str = "_default_";
 const ENVIRONMENT: &str = "execution.environment";
 const ENVIRONMENTS: [&str; 5] = ["ALL", "CLIENT", "GATEWAY", "SERVER", "NONE"];
 
-/// Work with data that rules can be meant for.
+/// An operation that rules can apply to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Work {
     Write,
     Read,
-    /// Data of an earlier version for a later one.
+    /// Migration of data from an earlier schema version to a later version.
     Upgrade,
     Downgrade,
 }
@@ -35,7 +36,7 @@ impl Work {
         }
     }
 
-    /// Rules of a set in the order in which they run.
+    /// Returns the rules of `set` in execution order.
     fn rules(self, set: &RuleSet) -> Vec<&Rule> {
         let (domain, encoding) = (set.domain_rules.iter(), set.encoding_rules.iter());
         match self {
@@ -47,15 +48,15 @@ impl Work {
     }
 }
 
-/// Settings of rules, by the names that Confluent's clients have for them.
+/// Rule settings, with the same property names as Confluent's clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RuleSettings {
-    /// Values by the rest of their keys, behind `rule.executors.`.
+    /// Property values by name, without the `rule.executors.` prefix.
     executors: BTreeMap<String, String>,
     environment: Option<String>,
 }
 
-/// A rule that would have to run. Displayed as the reason for the refusal.
+/// A rule that applies but cannot be executed. Its `Display` output is the error message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MissedRule {
     pub name: String,
@@ -69,10 +70,10 @@ impl fmt::Display for MissedRule {
 }
 
 impl RuleSettings {
-    /// Reads properties. Others are passed over.
+    /// Parses the rule properties. Other properties are ignored.
     ///
     /// # Errors
-    /// `execution.environment` is none; the text says which there are.
+    /// Fails if `execution.environment` is invalid. The message lists the valid values.
     pub fn from_properties(values: &BTreeMap<String, String>) -> Result<Self, String> {
         let executors = values.iter().filter_map(|(key, value)| {
             Some((key.strip_prefix(EXECUTORS)?.to_owned(), value.trim().to_owned()))
@@ -82,13 +83,13 @@ impl RuleSettings {
         if let Some(name) =
             environment.as_ref().filter(|name| !ENVIRONMENTS.contains(&name.as_str()))
         {
-            return Err(format!("{ENVIRONMENT} is one of {}, not {name}", ENVIRONMENTS.join(", ")));
+            return Err(format!("{ENVIRONMENT} must be one of {}, not {name}", ENVIRONMENTS.join(", ")));
         }
         Ok(Self { executors: executors.collect(), environment })
     }
 
-    /// Rules that would have to run for this work. Those that are disabled, meant for other work, or whose failure is to be
-    /// passed over are not among them.
+    /// Returns the rules that would have to run for `work`. Excludes rules that are disabled, apply
+    /// to other operations, or whose failures are ignored.
     #[must_use]
     pub fn missed(&self, set: Option<&RuleSet>, work: Work) -> Vec<MissedRule> {
         let Some(set) = set else { return Vec::new() };
@@ -124,7 +125,7 @@ impl RuleSettings {
         is_elsewhere || rule.disabled
     }
 
-    /// A setting of a rule, of its type or of all.
+    /// Looks up a setting by rule name, then by rule type, then in the defaults.
     fn setting(&self, rule: &Rule, suffix: &str) -> Option<&str> {
         let rule_type = format!("_{}_", rule.rule_type.as_deref().unwrap_or_default());
         let scopes = [rule.name.as_deref().unwrap_or_default(), &rule_type, ANY_RULE];
@@ -134,7 +135,7 @@ impl RuleSettings {
     }
 }
 
-/// The action for this work, where a rule of both ways has one for each.
+/// Returns the action for `work`. A bidirectional rule can list one action per direction.
 fn action_for<'a>(action: &'a str, rule: &Rule, work: Work) -> &'a str {
     let has_both = matches!(rule.mode.as_deref().unwrap_or("WRITEREAD"), "WRITEREAD" | "UPDOWN");
     match action.split_once(',') {

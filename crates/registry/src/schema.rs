@@ -1,12 +1,12 @@
-//! Schemas in the three formats: parsed, in their canonical text, and normalized.
+//! Parsing, canonical form and normalization of the three schema formats.
 //!
-//! Two schemas are identical when their canonical texts and references are. Normalization removes differences
-//! that mean nothing, such as the order of members, before that text is taken.
+//! Two schemas are identical if their canonical text and references are equal. Normalization first
+//! removes insignificant differences, such as the order of members.
 //!
 //! # Layout
-//! - [`avro`]: Avro, with the text that Apache's library writes
+//! - [`avro`]: Avro, printed as Apache Avro prints it
 //! - [`json_schema`]: JSON Schema, drafts 4 to 2020-12
-//! - [`protobuf`]: files of Protocol Buffers
+//! - [`protobuf`]: Protobuf files
 //! - [`tags`]: tags on records and fields
 
 pub mod avro;
@@ -18,7 +18,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The formats of schemas, by the names that clients send.
+/// A schema format, serialized with the name that clients use.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum SchemaType {
@@ -38,7 +38,7 @@ impl SchemaType {
         }
     }
 
-    /// The format of that name, or none for a format that is not known.
+    /// Parses a format name. Returns `None` if it is unknown.
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
         [Self::Avro, Self::Json, Self::Protobuf].into_iter().find(|format| format.name() == name)
@@ -51,18 +51,19 @@ impl fmt::Display for SchemaType {
     }
 }
 
-/// A schema that another one refers to, with its text.
+/// A referenced schema and its text.
 ///
-/// A list of these has every schema that is reached, each behind those that it needs itself.
+/// A list of dependencies contains all transitively referenced schemas, each after its own
+/// dependencies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Dependency {
-    /// The name by which a schema refers to it: a file for Protobuf, a URI for JSON Schema, a full name for
+    /// The reference name: a file name for Protobuf, a URI for JSON Schema, or a full name for
     /// Avro.
     pub name: String,
     pub schema: String,
 }
 
-/// A text that is no schema of its format. Displayed as the reason.
+/// The reason why a schema is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct InvalidSchema(pub String);
@@ -73,7 +74,7 @@ impl InvalidSchema {
     }
 }
 
-/// A schema whose text was understood.
+/// A successfully parsed schema.
 #[derive(Clone, Debug)]
 pub enum ParsedSchema {
     Avro(avro::AvroSchema),
@@ -82,13 +83,13 @@ pub enum ParsedSchema {
 }
 
 impl ParsedSchema {
-    /// Parses `text`, which may use what is in `dependencies`.
+    /// Parses `text`, resolving its references against `dependencies`.
     ///
-    /// A schema that is about to be registered is `new`: its names, default values and types are checked, which older
-    /// schemas may fail.
+    /// Set `new` for a schema that is about to be registered. This validates names, default values
+    /// and types, which existing schemas may not satisfy.
     ///
     /// # Errors
-    /// When the text is not a schema of that format, or refers to something that is not there.
+    /// Fails if the text is not a valid schema of this format, or a reference cannot be resolved.
     pub fn parse(
         schema_type: SchemaType,
         text: &str,
@@ -113,7 +114,8 @@ impl ParsedSchema {
         }
     }
 
-    /// The text that is stored and returned: without what the format does not keep, such as spaces.
+    /// Returns the text that the registry stores and serves. It drops anything that the format does
+    /// not preserve, such as whitespace.
     #[must_use]
     pub fn canonical_text(&self) -> String {
         match self {
@@ -123,7 +125,7 @@ impl ParsedSchema {
         }
     }
 
-    /// The canonical text that all schemas of the same meaning share.
+    /// Returns the normalized text, which is the same for all equivalent schemas.
     #[must_use]
     pub fn normalized_text(&self) -> String {
         match self {
@@ -133,7 +135,8 @@ impl ParsedSchema {
         }
     }
 
-    /// The text by which version 0.1.0 stored such a schema, where that differs from today's.
+    /// Returns the text that Ottla 0.1.0 stored for this schema, for formats whose canonical text
+    /// has changed since.
     #[must_use]
     pub fn earlier_text(&self, is_normalized: bool) -> Option<String> {
         match self {
@@ -142,7 +145,7 @@ impl ParsedSchema {
         }
     }
 
-    /// Returns true if the schema's records have a field of that name at their top.
+    /// Returns true if the schema has a top-level field named `name`.
     #[must_use]
     pub fn has_top_level_field(&self, name: &str) -> bool {
         match self {

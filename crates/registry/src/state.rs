@@ -1,17 +1,22 @@
-//! Subjects, versions and ids, as a state machine over the records of the topic `_schemas`.
+//! Subjects, versions and IDs, as a state machine over the records of the `_schemas` topic.
 //!
-//! A [`Registry`] is an [`ottla_machine::Machine`]: it decides requests, and only records change it. Reads ask
-//! it directly.
+//! A [`Registry`] is an [`ottla_machine::Machine`]. It turns requests into records, and its state
+//! changes only when records are applied. Reads query it directly.
 //!
 //! # Layout
-//! - [`request`]: requests that change something, and their answers
-//! - [`registry`]: the state and questions to it
-//! - `register`: registration, lookup, compatibility with a subject; `delete`: deletion
+//! - [`request`]: write requests and their responses
+//! - [`registry`]: the state and its queries
+//! - `register`: registration, lookup and compatibility checks
+//! - `delete`: soft and hard deletion
 //! - [`settings`]: modes and compatibility levels
-//! - [`record`]: the records and their format; [`entry`]: with the kinds that came later
-//! - [`written`]: keys in the bytes of other programs, and times
-//! - [`associations`]: subjects of topics; [`tags`]: new versions with other tags
-//! - [`content`]: a schema without its places; [`subject`]: names and contexts; [`error`]: refusals
+//! - [`record`]: subject, config and mode records, and their format
+//! - [`entry`]: all record types, including contexts and associations
+//! - [`written`]: record timestamps, and keys that other implementations encoded differently
+//! - [`associations`]: associations between topics and subjects
+//! - [`tags`]: registers new versions with modified tags
+//! - [`content`]: the content of a schema, independent of any subject
+//! - [`subject`]: subject names and contexts
+//! - [`error`]: error codes and messages
 
 pub mod associations;
 pub mod content;

@@ -1,4 +1,4 @@
-//! Subjects that belong to topics, or are borrowed by them.
+//! Tests strong and weak associations between topics and subjects.
 
 use ottla_registry::state::associations::{
     AssociationFilter, AssociationRequest, AssociationsRequest, Lifecycle, Operation,
@@ -54,7 +54,7 @@ impl State {
         Ok(())
     }
 
-    /// Subjects of the associations that began or changed, or the number of the refusal.
+    /// Returns the subjects of the created or updated associations, or the error code.
     fn associate(
         &mut self,
         request: AssociationsRequest,
@@ -86,7 +86,7 @@ fn strong_association_brings_its_schema_and_takes_it_along() {
     let made = state.associate(of_topic("orders", both()), true);
     assert_eq!(made, Ok(vec![":.lkc:orders-key".to_owned(), ":.lkc:orders-value".to_owned()]));
     assert_eq!(state.subjects(), [":.lkc:orders-key", ":.lkc:orders-value"]);
-    // The same request again changes nothing, another schema is refused.
+    // Repeating the request changes nothing, and a different schema is rejected.
     assert_eq!(state.associate(of_topic("orders", both()), true), Ok(Vec::new()));
     let other = vec![wanted("value", None, Some("\"double\""))];
     assert_eq!(state.associate(of_topic("orders", other), true), Err(40903));

@@ -1,4 +1,4 @@
-//! Compares with the verdicts of Apache Avro in `tests/golden/registry`.
+//! Compares results with those of Apache Avro, which are recorded in `tests/golden/registry`.
 
 use std::path::Path;
 
@@ -32,7 +32,7 @@ fn pairs_are_judged_as_by_apache_avro() {
             &parse(&pair[2].to_string()).unwrap(),
         );
         let found_texts: Vec<String> = found.iter().map(ToString::to_string).collect();
-        // Where a field stands for several, the library gives up without a list.
+        // If a field matches several fields, Apache Avro fails without listing incompatibilities.
         let expected: Vec<String> = match verdict.get("incompatibilities") {
             None => {
                 assert!(

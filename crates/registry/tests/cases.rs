@@ -1,6 +1,6 @@
-//! Runs the cases of the folder that `REGISTRY_CASES` names, from the project's root: pairs of schemas with the
-//! differences and the verdict that Confluent's registry finds. The folder is not part of the project; without
-//! it there is nothing to run.
+//! Runs the cases in the directory named by `REGISTRY_CASES`, relative to the project root. Each
+//! case is a pair of schemas with the differences and verdict that Confluent Schema Registry
+//! reports. The directory is not part of the repository, and no cases run without it.
 
 use std::path::{Path, PathBuf};
 
@@ -117,7 +117,7 @@ fn differences(case: &Value, folder: &Path, policy: Policy) -> Result<Difference
     Ok(found)
 }
 
-/// The text of a schema, or of the file that a case names instead, if it is in the folder.
+/// Returns a case's inline schema, or the contents of the file that it names, if that file exists.
 fn text_of(schema: &Value, folder: &Path) -> Option<String> {
     match schema.as_str() {
         None => Some(schema.to_string()),
@@ -126,7 +126,7 @@ fn text_of(schema: &Value, folder: &Path) -> Option<String> {
     }
 }
 
-/// Dependencies without a text are well known.
+/// Returns a case's dependencies, skipping well-known files, which have no text.
 fn dependencies_of(list: &Value) -> Vec<Dependency> {
     let texts = list.as_array().into_iter().flatten().filter_map(|one| {
         Some(Dependency {

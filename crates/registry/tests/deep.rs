@@ -1,4 +1,4 @@
-//! Schemas whose parts refer to each other in long chains, on the small stack that a test has.
+//! Tests long chains of references within a schema, on the small stack of a test thread.
 
 use ottla_registry::compatibility::{Level, Policy, check};
 use ottla_registry::schema::{ParsedSchema, SchemaType};
@@ -54,7 +54,7 @@ fn avro_records_in_a_long_chain_are_read_when_each_is_declared_before_its_use() 
     assert!(
         check(Level::Backward, Policy::Strict, &backwards("long"), &backwards("int")).is_empty()
     );
-    // Written where they are first used, these would be inside each other.
+    // Each type is printed at its first use, so these types would be deeply nested.
     let forwards: Vec<String> = chain("int").into_iter().rev().collect();
     let refusal = parse(SchemaType::Avro, &together(&forwards)).unwrap_err();
     assert!(refusal.contains("nested too deeply"), "{refusal}");
@@ -109,7 +109,7 @@ fn protobuf_options_are_nested_as_deeply_as_messages() {
     assert!(parse(SchemaType::Protobuf, &option(33)).is_err());
 }
 
-/// Time for which this thread had a processor, in nanoseconds.
+/// Returns this thread's CPU time in nanoseconds.
 #[cfg(target_os = "linux")]
 fn processor_ns() -> u64 {
     let times = std::fs::read_to_string("/proc/thread-self/schedstat").expect("readable");
@@ -122,7 +122,7 @@ fn protobuf_schemas_are_read_in_a_time_that_grows_as_they_do() {
     const FEW: usize = 5_000;
     let many = |count: usize, part: fn(usize) -> String| (0..count).map(part).collect::<String>();
     let kinds: [(&str, fn(usize) -> String, &str); 6] = [
-        // Smaller numbers of fields are reserved.
+        // Field numbers just below 20,000 are reserved.
         ("message A {", |n| format!("optional int32 a{n} = {};", n + 20_000), "}"),
         ("", |n| format!("message A{n} {{}}"), ""),
         ("", |n| format!("message A{n} {{}} extend A{n} {{ optional int32 a = 1; }}"), ""),

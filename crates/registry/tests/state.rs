@@ -1,5 +1,5 @@
-//! Requests to a registry, one after another, with what each is answered. Records go through their bytes on the
-//! way.
+//! Runs sequences of requests against a registry and checks each response. Records are encoded and
+//! decoded before they are applied.
 
 use std::collections::BTreeMap;
 
@@ -14,9 +14,9 @@ use ottla_registry::state::{
 };
 
 const A: &str = r#"{"type":"record","name":"R","fields":[{"name":"a","type":"int"}]}"#;
-/// Reads what was written with `A`.
+/// Backward compatible with `A`.
 const A_B: &str = r#"{"type":"record","name":"R","fields":[{"name":"a","type":"int"},{"name":"b","type":"int","default":0}]}"#;
-/// Does not read what was written with `A`.
+/// Not backward compatible with `A`.
 const A_C: &str = r#"{"type":"record","name":"R","fields":[{"name":"a","type":"int"},{"name":"c","type":"int"}]}"#;
 
 fn avro(schema: &str) -> SchemaRequest {
@@ -64,7 +64,7 @@ fn mode(subject: Option<&str>, mode: Mode) -> Request {
     Request::SetMode { subject: subject.map(Subject::parse), mode, force: false }
 }
 
-/// Carries out a request. Registrations answer `id/version`, refusals their code.
+/// Executes a request. Returns `id/version` for a registration, and the error code for a failure.
 fn run(registry: &mut Registry, request: Request) -> String {
     match registry.decide_request(request) {
         Err(refusal) => refusal.number().to_string(),
@@ -175,7 +175,8 @@ fn deletion_has_two_steps() {
         (delete("s", true), "40405"),
         (delete("s", false), "[2]"),
         (delete("s", false), "40404"),
-        // The number of a deleted version is not given again, its id is. The new version takes the place of the deleted one.
+        // The ID of a soft-deleted version is reused, but its version number is not. The new
+        // version replaces the deleted version.
         (register("s", A), "1/3"),
         (delete_version("s", 1, true), "40402"),
         (delete("s", false), "[3]"),
@@ -229,7 +230,7 @@ fn referenced_schema_is_not_deleted() {
         (delete("r", false), "42206"),
         (delete("u", false), "[1]"),
         (delete("r", false), "[1]"),
-        // What was deleted can come back, until it is deleted for good.
+        // A soft-deleted schema can be restored until it is hard-deleted.
         (delete("r", true), "42206"),
     ]);
     assert_eq!(registry.schema(".", 2).unwrap().0.schema, uses);
@@ -243,7 +244,7 @@ fn mode_decides_who_gives_ids() {
         (register("s", A), "42205"),
         (import("s", A, 7, 3), "7/3"),
         (import("s", A_B, 7, 4), "42205"),
-        // What is incompatible elsewhere is here, too.
+        // Imports are not checked for compatibility.
         (import("s", A_C, 9, 4), "9/4"),
         (mode(Some("s"), Mode::Readonly), "done"),
         (register("s", A_B), "42205"),
@@ -269,7 +270,8 @@ fn settings_come_from_the_nearest_scope() {
         (level(Some(":.eu:"), Level::Forward), "done"),
         (level(Some(":.eu:s"), Level::None), "done"),
     ]);
-    // The settings of all are those of the default context; another context has its own, or those of `.__GLOBAL`.
+    // The global settings apply only to the default context. Another context uses its own settings
+    // or those of `.__GLOBAL`.
     for (subject, expected) in [
         ("s", Some(Level::Full)),
         (":.eu:t", Some(Level::Forward)),
@@ -326,13 +328,13 @@ fn reserved_fields_stay_unused() {
         (reserving(A_B, "b, x"), "409"),
         (reserving(A, "b"), "409"),
         (reserving(A, "b,x,y"), "2/2"),
-        // Without metadata that of the version before stays.
+        // A request without metadata inherits the previous version's metadata.
         (register("s", A), "2/2"),
         (register("s", A_B), "409"),
     ]);
 }
 
-/// A change of a subject's settings as a client sends it.
+/// Builds a request that updates a subject's settings from JSON.
 fn change(subject: &str, members: &str) -> Request {
     let members = serde_json::from_str(members).expect("an object");
     let change = ConfigChange::new(members).expect("valid settings");
@@ -349,7 +351,7 @@ fn names_are_reserved_whatever_the_level() {
     };
     check(vec![
         (change("s", r#"{"validateFields":true,"compatibilityLevel":"NONE"}"#), "done"),
-        // The first schema has nothing before it and is checked, too.
+        // The first schema is also checked, although it has no predecessor.
         (reserving("s", A_B, "b"), "409"),
         (reserving("s", A, "b"), "1/1"),
         (reserving("s", A_B, "b"), "409"),
@@ -528,7 +530,7 @@ fn newer_version_repeats_text_and_tells_its_number() {
         (of(avro(""), None), "42201"),
         (of(avro(A), Some(3)), "42201"),
         (of(avro(A), Some(-1)), "1/1"),
-        // The same schema without the number in its metadata is the same version.
+        // The same schema without the version property matches the same version.
         (register("s", A), "1/1"),
         (of(with_rules, None), "2/2"),
     ]);
@@ -549,7 +551,7 @@ fn incompatible_schema_can_be_forced() {
     ]);
 }
 
-/// Carries out a request with all of its records, and answers its refusal's number.
+/// Executes a request and applies all of its entries. Returns the error code on failure.
 fn carry_out(registry: &mut Registry, request: Request) -> Result<Response, u32> {
     let (response, entries) = registry.decide_change(request).map_err(|error| error.number)?;
     apply(registry, &entries);
@@ -628,7 +630,7 @@ fn lost_answers_about_tags_make_no_second_version() {
     let (response, entries) = tagged(&registry, "PUBLIC");
     assert_eq!(registry.without_repetition(response, entries).0, registered(3, 3));
 
-    // Tags may come with the schema, too.
+    // Tags can also be set in the registration request.
     let Request::Register { subject, schema, id, version } = register("s", A) else {
         panic!("it is a registration");
     };
@@ -647,7 +649,7 @@ fn unknown_records_are_passed_over() {
     );
     assert!(Entry::decode(br#"{"keytype":"LATER","magic":0}"#, Some(b"{}")).unwrap().is_none());
     assert!(Record::decode(b"no JSON", None).is_err());
-    // Newer registries write more than this one reads.
+    // Newer registries write fields that Ottla ignores.
     let value = br#"{"subject":"s","version":1,"id":1,"guid":"x","schemaType":"JSON","schema":"{}","deleted":false,"ts":1}"#;
     let key = br#"{"keytype":"SCHEMA","subject":"s","version":1,"magic":1}"#;
     assert!(matches!(
@@ -656,7 +658,7 @@ fn unknown_records_are_passed_over() {
     ));
 }
 
-/// Applies records as they stand in a topic: key and value.
+/// Applies raw key-value records, as if read from the topic.
 fn topic(registry: &mut Registry, records: &[(&str, Option<&str>)]) {
     for (key, value) in records {
         let entry = Entry::decode(key.as_bytes(), value.map(str::as_bytes)).expect("readable");
@@ -666,7 +668,7 @@ fn topic(registry: &mut Registry, records: &[(&str, Option<&str>)]) {
     }
 }
 
-/// Carries out a request, and returns the keys that it ends.
+/// Executes a request, and returns the keys that it writes tombstones for.
 fn ended(registry: &mut Registry, request: Request) -> Vec<String> {
     let (_, entries) = registry.decide_change(request).expect("allowed");
     let mut written: Vec<(Vec<u8>, Option<Vec<u8>>)> =
@@ -705,7 +707,7 @@ fn deletions_end_the_very_keys_that_other_programs_wrote() {
         assert!(keys.iter().any(|key| key == old), "{old} is missing in {keys:?}");
     }
     assert!(registry.unfinished_keys().is_empty());
-    // The next schema takes the same key, and needs no tombstone.
+    // The next schema reuses the key and needs no tombstone.
     assert_eq!(ended(&mut registry, register("s", A)), Vec::<String>::new());
 }
 
@@ -735,7 +737,7 @@ fn schemas_are_found_in_the_text_of_other_programs_and_of_version_0_1_0() {
         version: None,
     };
     let mut registry = Registry::default();
-    // Avro with its members in another order, and Protobuf in the layout of version 0.1.0.
+    // Avro with a different member order, and Protobuf in the 0.1.0 format.
     let avro_text = r#"{"fields":[{"type":"int","name":"a"}],"name":"R","type":"record"}"#;
     let value = |id: i32, kind: &str, schema: &str| {
         let value = serde_json::json!({
@@ -786,7 +788,7 @@ fn schemas_of_two_types_with_one_text_are_both_found() {
         registry.lookup(&Subject::parse(subject), schema, false).is_ok()
     };
     assert!(!find("JSON", SchemaType::Json, r#"{"type":"number"}"#));
-    // It is stored in another layout than Avro's own.
+    // The stored text is not in Avro's canonical form.
     assert!(find("AVRO", SchemaType::Avro, "\"string\""));
 }
 
@@ -837,16 +839,16 @@ fn ids_and_versions_of_records_that_cannot_be_read_are_not_given_again() {
     registry.apply_unread(key, Some(value));
     assert_eq!((registry.last_id(".eu"), registry.last_id(".")), (7, 0));
     assert!(registry.subjects(true).next().is_none());
-    // Its key would be that of the new schema, and compaction would drop the record.
+    // Reusing the version would reuse the key, and compaction would drop the unreadable record.
     let mut other = registry.clone();
     assert_eq!(run(&mut registry, register(":.eu:s", A)), "8/2");
     assert_eq!(run(&mut registry, register(":.eu:t", A)), "8/1");
     run(&mut other, mode(Some(":.eu:s"), Mode::Import));
     assert_eq!(run(&mut other, import(":.eu:s", A, 9, 1)), "42205");
-    // One without an id holds its version all the same.
+    // A record without a readable ID still reserves its version.
     other.apply_unread(&key.map(|byte| if byte == b'1' { b'3' } else { byte }), Some(b"?"));
     assert_eq!(run(&mut other, import(":.eu:s", A, 9, 2)), "9/2");
-    // A later record under the key ends it.
+    // A later record with the same key releases the version.
     topic(&mut other, &[(std::str::from_utf8(key).expect("text"), None)]);
     assert_eq!(run(&mut other, import(":.eu:s", A, 9, 1)), "9/1");
 }
@@ -854,7 +856,7 @@ fn ids_and_versions_of_records_that_cannot_be_read_are_not_given_again() {
 #[test]
 fn schemas_keep_their_ids_when_they_are_imported_again_after_an_upgrade() {
     let mut registry = Registry::default();
-    // The layout of version 0.1.0.
+    // The 0.1.0 format.
     let earlier = "syntax = \"proto2\";\n\nmessage A {}\n\nmessage N {}\n";
     let value = serde_json::json!({
         "subject": "a", "version": 1, "id": 2, "schemaType": "PROTOBUF", "schema": earlier, "deleted": false,
@@ -883,7 +885,7 @@ fn unreadable_records_keep_their_ids_and_versions() {
         format!(r#"{{"keytype":"SCHEMA","subject":"s","version":{version},"magic":1}}"#)
     };
     let mut registry = check(vec![(register("s", A), "1/1")]);
-    // Of a format that is not known, with the id 7, and one without a legible id.
+    // One record with an unknown format and ID 7, and one without a readable ID.
     let strange = r#"{"subject":"s","version":2,"id":7,"schemaType":"OWN","schema":"?"}"#;
     for (version, value) in [(2, strange), (3, r#"{"id":"#)] {
         assert!(Entry::decode(key(version).as_bytes(), Some(value.as_bytes())).is_err());
@@ -902,7 +904,7 @@ fn unreadable_records_keep_their_ids_and_versions() {
         apply(&mut registry, &entries);
         topic.extend(entries.iter().map(Entry::encode));
     }
-    // Compaction has left these alone behind the record without an id, which comes first.
+    // After compaction, only these records follow the record without an ID.
     let mut restarted = Registry::default();
     restarted.apply_unread(key(3).as_bytes(), Some(b"?"));
     for (key, value) in &topic {
@@ -944,7 +946,7 @@ fn schema_with_several_ids_has_the_same_one_in_every_order_of_records() {
         assert_eq!(run(&mut registry, register("d", "\"int\"")), "3/1");
         assert_eq!(run(&mut registry, delete("d", false)), "[1]");
         assert_eq!(run(&mut registry, delete("b", false)), "[1]");
-        // What is deleted keeps its id until it is gone for good.
+        // A soft-deleted schema keeps its ID until it is hard-deleted.
         assert_eq!(run(&mut registry, register("e", "\"int\"")), "3/1");
     }
 }
@@ -994,7 +996,7 @@ fn old_avro_schemas_may_have_names_that_are_refused_today() {
     assert_eq!((found.0, found.1.id), (1, 1));
     assert_eq!(run(&mut registry, register("s", &old)), "1/1");
     assert_eq!(run(&mut registry, register("u", &old)), "42201");
-    // Namespaces do not count in comparisons, so the schema can have a better one from now on.
+    // Compatibility checks ignore namespaces, so the schema can switch to a valid namespace.
     let more = r#",{"name":"b","type":"int"}"#;
     assert_eq!(run(&mut registry, register("t", &text("my_app", "Order", more))), "409");
     assert_eq!(run(&mut registry, register("t", &text("my_app", "Order", ""))), "3/2");

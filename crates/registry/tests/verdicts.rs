@@ -1,10 +1,10 @@
-//! Verdicts on changes of JSON Schemas and Protobuf files, as Confluent's registry gives them. The other way round counts
-//! as well: a level may ask for it.
+//! Checks that compatibility verdicts for JSON Schema and Protobuf match Confluent's. Both
+//! directions are tested, because a compatibility level may require either.
 
 use ottla_registry::compatibility::{Level, Policy, check};
 use ottla_registry::schema::{ParsedSchema, SchemaType};
 
-/// Checks whether a reader with the second schema may read data of the first, and the reverse.
+/// Checks whether the second schema can read data written with the first, and vice versa.
 fn judge(kind: SchemaType, rows: &[(&str, &str, bool, bool)]) {
     for (old, new, forth, back) in rows {
         let parse = |text: &str| {

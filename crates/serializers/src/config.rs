@@ -1,4 +1,4 @@
-//! Settings of serializers, and the subjects that schemas are registered under.
+//! Serializer settings and subject name strategies.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,20 +14,20 @@ pub enum Field {
     Value,
 }
 
-/// The name of the subject for a record's schema.
+/// Determines the subject under which a record's schema is registered.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SubjectNameStrategy {
-    /// `orders-value`: one schema for each topic.
+    /// `orders-value`: one schema per topic.
     #[default]
     TopicName,
-    /// `com.acme.Order`: the name of the record, whatever the topic.
+    /// `com.acme.Order`: the record name, regardless of the topic.
     RecordName,
-    /// `orders-com.acme.Order`.
+    /// `orders-com.acme.Order`: the topic name followed by the record name.
     TopicRecordName,
 }
 
 impl SubjectNameStrategy {
-    /// The strategy of one of Confluent's Java classes.
+    /// Returns the strategy that corresponds to a Confluent Java class name.
     pub(crate) fn of_class(class: &str) -> Option<Self> {
         let name = class.rsplit('.').next().unwrap_or(class);
         Some(match name {
@@ -40,7 +40,7 @@ impl SubjectNameStrategy {
 }
 
 impl Field {
-    /// The subject of a topic's keys or values.
+    /// Returns the default subject for the keys or values of `topic`.
     #[must_use]
     pub fn subject(self, topic: &str) -> String {
         match self {
@@ -55,19 +55,20 @@ impl Field {
 pub struct SerializerConfig {
     /// Whether the serializer writes keys or values.
     pub field: Field,
-    /// `auto.register.schemas`: registers the schema before its first record.
+    /// `auto.register.schemas`: registers the schema before the first record is written.
     pub auto_register: bool,
-    /// `use.latest.version`: writes with the subject's latest schema. Without effect while schemas are registered
-    /// automatically.
+    /// `use.latest.version`: writes with the subject's latest schema. Ignored if `auto_register` is
+    /// set.
     pub use_latest: bool,
-    /// `normalize.schemas`: finds schemas that mean the same.
+    /// `normalize.schemas`: normalizes schemas on registration and lookup, so that equivalent
+    /// schemas match.
     pub normalize: bool,
     /// `key.subject.name.strategy`, `value.subject.name.strategy`.
     pub subject_name: SubjectNameStrategy,
 }
 
 impl SerializerConfig {
-    /// Confluent's defaults.
+    /// Creates a configuration with Confluent's defaults.
     #[must_use]
     pub fn new(field: Field) -> Self {
         Self {
@@ -79,17 +80,17 @@ impl SerializerConfig {
         }
     }
 
-    /// Time after which a schema to write with is looked for again; `None` if it stays.
+    /// Returns how often the writer schema is looked up again, or `None` if it is never refreshed.
     #[must_use]
     pub fn refresh_interval(&self, registry: &RegistryClient) -> Option<Duration> {
         let follows_latest = self.use_latest && !self.auto_register;
         registry.latest_ttl().filter(|_| follows_latest)
     }
 
-    /// Reads Confluent's properties. Others are passed over.
+    /// Parses Confluent's serializer properties. Unknown properties are ignored.
     ///
     /// # Errors
-    /// When a value is not understood.
+    /// Fails if a value is invalid.
     pub fn from_properties(
         field: Field,
         values: &BTreeMap<String, String>,
@@ -99,7 +100,7 @@ impl SerializerConfig {
             None => Ok(default),
             Some(text) if text.eq_ignore_ascii_case("true") => Ok(true),
             Some(text) if text.eq_ignore_ascii_case("false") => Ok(false),
-            Some(text) => Err(ConfigError(format!("{key} is true or false, not {text}"))),
+            Some(text) => Err(ConfigError(format!("{key} must be true or false, not {text}"))),
         };
         let key = match field {
             Field::Key => "key.subject.name.strategy",
@@ -108,7 +109,7 @@ impl SerializerConfig {
         let subject_name = values.get(key).map(|class| {
             SubjectNameStrategy::of_class(class).ok_or_else(|| {
                 let known = "TopicNameStrategy, RecordNameStrategy or TopicRecordNameStrategy";
-                ConfigError(format!("{key} is {known}, not {class}"))
+                ConfigError(format!("{key} must be {known}, not {class}"))
             })
         });
         Ok(Self {

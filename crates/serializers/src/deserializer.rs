@@ -1,4 +1,4 @@
-//! Bytes into values.
+//! Deserializes record keys and values.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -18,12 +18,13 @@ use crate::schema::ReaderSchema;
 use crate::settings::ReaderSettings;
 use crate::{framing, protobuf};
 
-/// Reads values of every format, each with the schema that it was written with.
+/// Deserializes Avro, JSON Schema and Protobuf data, using the schema that each value was written
+/// with.
 #[derive(Debug)]
 pub struct Deserializer {
     registry: Arc<RegistryClient>,
     settings: ReaderSettings,
-    /// By topic: its subject may be in a context, which has ids of its own.
+    /// Cached per topic, because a topic's subject may be in a context with its own schema IDs.
     schemas: Mutex<HashMap<String, HashMap<SchemaId, Arc<ReaderSchema>>>>,
 }
 
@@ -34,14 +35,14 @@ impl Deserializer {
         Self::with_settings(registry, ReaderSettings::new(field))
     }
 
-    /// A deserializer with all settings that Confluent's properties have.
+    /// Creates a deserializer from the full set of Confluent-compatible settings.
     #[must_use]
     pub fn with_settings(registry: Arc<RegistryClient>, settings: ReaderSettings) -> Self {
         Self { registry, settings, schemas: Mutex::default() }
     }
 
-    /// Deserializes a value whose schema's id stands in front of it. Fields are matched by their names, so a type with
-    /// `#[serde(default)]` reads older and newer schemas too.
+    /// Deserializes a value that is prefixed with its schema ID. Fields are matched by name, so a
+    /// type with `#[serde(default)]` can also read older and newer schemas.
     pub async fn deserialize<T: DeserializeOwned>(
         &self,
         topic: &str,
@@ -50,7 +51,7 @@ impl Deserializer {
         self.deserialize_with_headers(topic, &[], bytes).await
     }
 
-    /// Deserializes a value of a record with these headers, one of which may have the id of its schema.
+    /// Deserializes a value whose schema ID may be in the record's `headers`.
     pub async fn deserialize_with_headers<T: DeserializeOwned>(
         &self,
         topic: &str,
@@ -60,12 +61,13 @@ impl Deserializer {
         Ok(serde_json::from_str(&self.json(topic, headers, bytes, Form::Plain).await?)?)
     }
 
-    /// Deserializes a value as a JSON text, for Avro in its JSON encoding.
+    /// Deserializes a value to a JSON string. Avro data uses Avro's JSON encoding.
     pub async fn deserialize_json(&self, topic: &str, bytes: &[u8]) -> Result<String, Error> {
         self.deserialize_json_with_headers(topic, &[], bytes).await
     }
 
-    /// The same for a record with these headers, as [`deserialize_with_headers`](Self::deserialize_with_headers).
+    /// Deserializes a value to a JSON string, using `headers` as
+    /// [`deserialize_with_headers`](Self::deserialize_with_headers) does.
     pub async fn deserialize_json_with_headers(
         &self,
         topic: &str,
@@ -75,10 +77,10 @@ impl Deserializer {
         self.json(topic, headers, bytes, Form::Tagged).await
     }
 
-    /// The id of the schema that a value of such a record was written with.
+    /// Returns the ID of the schema that a value was written with.
     ///
     /// # Errors
-    /// When there is none.
+    /// Fails if the record has no schema ID.
     pub fn schema_id(&self, headers: &[RecordHeader], bytes: &[u8]) -> Result<SchemaId, Error> {
         self.split(headers, bytes).map(|framed| framed.id)
     }

@@ -1,4 +1,4 @@
-//! Errors of serializers.
+//! Serialization and deserialization errors.
 
 use ottla_registry::rules::MissedRule;
 use ottla_registry::schema::InvalidSchema;
@@ -8,28 +8,28 @@ use ottla_registry_client::{ClientError, ConfigError};
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The registry cannot be reached, or refuses.
+    /// The registry is unreachable or rejected the request.
     #[error(transparent)]
     Registry(#[from] ClientError),
     /// A setting is invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// A schema that this library does not understand.
+    /// The schema cannot be parsed.
     #[error("invalid schema: {0}")]
     Schema(#[from] InvalidSchema),
-    /// A value that does not fit its schema, or bytes that are not of it.
+    /// A value or its serialized bytes do not match the schema.
     #[error("{0}")]
     Data(String),
     /// A value cannot be converted to or from JSON.
     #[error(transparent)]
     Json(#[from] serde_json::Error),
-    /// A rule of the schema that would have to run, to encrypt data for example.
+    /// The schema requires a rule, such as encryption, that this library cannot execute.
     #[error("{0}")]
     Rule(MissedRule),
 }
 
 impl Error {
-    /// Returns true if the registry could not be asked, and may answer later.
+    /// Returns true if the registry is unavailable, so a retry may succeed.
     #[must_use]
     pub fn is_outage(&self) -> bool {
         matches!(self, Self::Registry(error) if error.is_outage())

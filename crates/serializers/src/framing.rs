@@ -1,5 +1,6 @@
-//! Ids of schemas beside data: in front of it with a first byte that tells their kind, or in a header of the record. In
-//! Protobuf the path to a message of the schema follows.
+//! The wire format of schema IDs. An ID is either a prefix of the payload or a record header, and
+//! starts with a magic byte that identifies the kind of ID. For Protobuf, the message indexes
+//! follow the ID.
 
 use bytes::Bytes;
 pub use ottla_registry::framing::{Framed, SchemaId};
@@ -7,15 +8,16 @@ use ottla_wire::records::RecordHeader;
 
 use crate::error::Error;
 
-/// Appends the zero and the id.
+/// Appends the magic byte 0 and the schema ID.
 pub fn write_id(id: i32, out: &mut Vec<u8>) {
     SchemaId::Id(id).write(out);
 }
 
-/// Splits serialized bytes into the schema's id and the rest.
+/// Splits serialized bytes into the schema ID and the payload.
 ///
 /// # Errors
-/// When they were not written by a serializer with a registry, or have a GUID in place of an id.
+/// Fails if the bytes are not in the schema registry wire format, or have a GUID instead of a
+/// numeric ID.
 pub fn read_id(bytes: &[u8]) -> Result<(i32, &[u8]), Error> {
     match SchemaId::split(bytes) {
         Some((SchemaId::Id(id), rest)) => Ok((id, rest)),
@@ -27,23 +29,24 @@ pub(crate) fn unframed() -> Error {
     Error::data("Unknown magic byte!")
 }
 
-/// Appends the path to a message: its index in the file, then among the messages inside that one, and so on.
+/// Appends Protobuf message indexes: the index of the top-level message in the file, then the index
+/// at each level of nesting.
 pub fn write_indexes(indexes: &[usize], out: &mut Vec<u8>) {
     ottla_registry::framing::write_indexes(indexes, out);
 }
 
-/// Splits a path to a message off the data.
+/// Splits `bytes` into the Protobuf message indexes and the payload.
 ///
 /// # Errors
-/// When there is none.
+/// Fails if the indexes are missing or invalid.
 pub fn read_indexes(bytes: &[u8]) -> Result<(Vec<usize>, &[u8]), Error> {
     ottla_registry::framing::read_indexes(bytes).ok_or_else(no_message)
 }
 
-/// The path to a Protobuf message, and the message.
+/// Returns the Protobuf message indexes and the encoded message.
 ///
 /// # Errors
-/// When there is no path.
+/// Fails if the indexes are missing or invalid.
 pub fn message(framed: Framed<'_>) -> Result<(Vec<usize>, &[u8]), Error> {
     framed.message().ok_or_else(no_message)
 }
@@ -52,13 +55,13 @@ fn no_message() -> Error {
     Error::data("invalid message indexes in front of the Protobuf data")
 }
 
-/// Value of the last header with this name.
+/// Returns the value of the last header named `name`.
 pub(crate) fn header<'a>(headers: &'a [RecordHeader], name: &str) -> Option<&'a [u8]> {
     let found = headers.iter().rev().find(|header| *header.key == *name.as_bytes());
     found.and_then(|header| header.value.as_deref())
 }
 
-/// Gives a header its only value, or removes it.
+/// Replaces all headers named `name` with a single header, or removes them if `value` is `None`.
 pub(crate) fn set_header(
     headers: &mut Vec<RecordHeader>,
     name: &'static str,

@@ -1,7 +1,7 @@
-//! Serializers of records whose schemas are in a registry, in the format of Confluent's serializers.
+//! Serializers and deserializers that use a schema registry and Confluent's wire format.
 //!
-//! Values are Rust types with `serde`. One [`Serializer`] writes one schema; a [`Deserializer`] reads every format,
-//! as the schema of each record says.
+//! Values are Rust types that implement the `serde` traits. A [`Serializer`] writes one schema. A
+//! [`Deserializer`] reads any format, using the schema that each record refers to.
 //!
 //! ```no_run
 //! use std::sync::Arc;
@@ -34,14 +34,16 @@
 //! ```
 //!
 //! # Cargo features
-//! - `tls` (default): registries with `https` URLs. It needs a C compiler.
+//! - `tls` (default): supports registries with `https` URLs. Requires a C compiler.
 //!
 //! # Layout
-//! - [`serializer`], [`deserializer`]: values to bytes and back
-//! - [`config`]: names of subjects, and when schemas are registered; [`settings`]: all of Confluent's properties
-//! - [`framing`]: ids of schemas beside the data
-//! - [`avro`], [`protobuf`]: data of these formats as JSON
-//! - `schema`: schemas to write and to read with, and everything that they refer to; `subjects`: where they are registered
+//! - [`serializer`], [`deserializer`]: convert values to and from bytes
+//! - [`config`]: subject naming and schema registration
+//! - [`settings`]: the full set of Confluent-compatible properties
+//! - [`framing`]: the wire format of schema IDs
+//! - [`avro`], [`protobuf`]: convert these formats to and from JSON
+//! - `schema`: resolves schemas and their references
+//! - `subjects`: resolves the subject for a topic
 
 #![warn(missing_docs)]
 

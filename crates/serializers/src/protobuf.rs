@@ -1,4 +1,4 @@
-//! Protobuf's binary data, written from JSON and read into it, in Protobuf's own JSON format.
+//! Conversion between Protobuf binary data and Protobuf's canonical JSON mapping.
 
 use ottla_registry::decoding::decode_message;
 use ottla_registry::schema::protobuf::ProtobufSchema;
@@ -8,27 +8,28 @@ use serde::Deserializer;
 
 use crate::error::Error;
 
-/// The message at a path of indexes: in the file, then among the messages that were declared inside that one.
+/// Returns the message at `indexes`. The first index selects a top-level message, and each further
+/// index selects a nested message.
 ///
 /// # Errors
-/// When the schema has none.
+/// Fails if the schema has no such message.
 pub fn message_at(schema: &ProtobufSchema, indexes: &[usize]) -> Result<MessageDescriptor, Error> {
     let missing = || Error::data(format!("the schema has no message at {indexes:?}"));
     schema.message_at(indexes).ok_or_else(missing)
 }
 
-/// The path of the message of that name, with or without the file's package.
+/// Returns the message indexes for `name`, which may omit the file's package.
 ///
 /// # Errors
-/// When the schema has none.
+/// Fails if the schema has no such message.
 pub fn indexes_of(schema: &ProtobufSchema, name: &str) -> Result<Vec<usize>, Error> {
     schema.indexes_of(name).ok_or_else(|| Error::data(format!("the schema has no message {name}")))
 }
 
-/// Appends a message to `out`.
+/// Appends the encoded message to `out`.
 ///
 /// # Errors
-/// When the value does not fit the message.
+/// Fails if the value does not match the message type.
 pub fn encode<'de, D: Deserializer<'de, Error = serde_json::Error>>(
     message: MessageDescriptor,
     value: D,
@@ -39,18 +40,19 @@ pub fn encode<'de, D: Deserializer<'de, Error = serde_json::Error>>(
     message.encode(out).map_err(|error| Error::data(error.to_string()))
 }
 
-/// Reads a message as a JSON text. Fields without a value have their defaults.
+/// Decodes a message to a JSON string. Unset fields appear with their default values.
 ///
 /// # Errors
-/// When the bytes are not such a message.
+/// Fails if the bytes are not a valid message of this type.
 pub fn decode(message: MessageDescriptor, bytes: &[u8]) -> Result<String, Error> {
     decode_with(message, bytes, SerializeOptions::new())
 }
 
-/// As [`decode`], but fields have the names of the schema, and numbers of 64 bits are no texts.
+/// Like [`decode`], but keeps the field names of the schema and writes 64-bit integers as numbers
+/// instead of strings.
 ///
 /// # Errors
-/// When the bytes are not such a message.
+/// Fails if the bytes are not a valid message of this type.
 pub fn decode_as_declared(message: MessageDescriptor, bytes: &[u8]) -> Result<String, Error> {
     let options = SerializeOptions::new().use_proto_field_name(true);
     decode_with(message, bytes, options.stringify_64_bit_integers(false))

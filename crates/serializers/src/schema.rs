@@ -1,4 +1,4 @@
-//! A schema that was understood, with everything that it refers to.
+//! Resolves and parses the schemas used for writing and reading, including their references.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,20 +17,21 @@ use crate::config::SerializerConfig;
 use crate::error::Error;
 use crate::settings::{Choice, IdPlace, ReaderSettings, WriterSettings, strict_key};
 
-/// Loads the schemas that `schema` refers to, and parses it.
+/// Fetches the schemas that `schema` references, and parses it.
 ///
 /// # Errors
-/// The registry can't be reached, or does not have them.
+/// Fails if the registry is unreachable, a referenced schema does not exist, or the schema is
+/// invalid.
 pub async fn load(registry: &RegistryClient, schema: &Schema) -> Result<ParsedSchema, Error> {
     let dependencies = registry.dependencies(&schema.references).await?;
     Ok(ParsedSchema::parse(schema.schema_type, &schema.schema, &dependencies, false)?)
 }
 
-/// Finds the schema to write a topic's records with, and its id: this one, registered where `config` says so, or the
-/// subject's latest.
+/// Returns the writer schema for a topic, with its ID. Depending on `config`, this registers
+/// `schema`, looks it up, or uses the subject's latest version instead.
 ///
 /// # Errors
-/// The registry can't be reached, or refuses.
+/// Fails if the registry is unreachable or rejects the request.
 pub async fn resolve(
     registry: &RegistryClient,
     config: &SerializerConfig,
@@ -41,7 +42,7 @@ pub async fn resolve(
     Ok((found.id, found.parsed))
 }
 
-/// A schema to write with, as the registry has it.
+/// A registered schema that is used for writing.
 #[derive(Debug)]
 pub struct WriterSchema {
     id: i32,
@@ -50,7 +51,7 @@ pub struct WriterSchema {
 }
 
 impl WriterSchema {
-    /// Refuses a schema whose rules would have to run when data are written.
+    /// Rejects a schema with rules that would have to run on write.
     fn new(
         details: &SchemaDetails,
         parsed: ParsedSchema,
@@ -61,7 +62,7 @@ impl WriterSchema {
             return Err(Error::Rule(rule));
         }
         let id =
-            details.id.ok_or_else(|| Error::data("the registry does not tell the schema's id"))?;
+            details.id.ok_or_else(|| Error::data("the registry did not return the schema ID"))?;
         Ok(Self { id, guid: details.guid, parsed })
     }
 
@@ -73,11 +74,11 @@ impl WriterSchema {
 }
 
 impl WriterSettings {
-    /// Finds the schema to write a topic's records with: this one, registered where the settings say so, or the subject's
-    /// latest.
+    /// Returns the writer schema for a topic. Depending on the settings, this registers `schema`,
+    /// looks it up, or uses another registered version, such as the latest.
     ///
     /// # Errors
-    /// The registry can't be reached, or refuses.
+    /// Fails if the registry is unreachable or rejects the request.
     pub async fn find(
         &self,
         registry: &RegistryClient,
@@ -106,7 +107,8 @@ impl WriterSettings {
             Choice::Usual if config.use_latest => registry.latest_details(&subject).await?,
             Choice::Usual => registry.looked_up(&subject, schema, config.normalize).await?,
         };
-        // What was registered or found is this schema, in whatever layout the registry keeps it.
+        // The registry holds the caller's schema, at most formatted differently, so it need not be
+        // parsed again.
         let is_this = config.auto_register || self.choice == Choice::Usual && !config.use_latest;
         if is_this {
             return WriterSchema::new(&details, parsed, &self.rules);
@@ -116,7 +118,7 @@ impl WriterSettings {
         WriterSchema::new(&details, chosen, &self.rules)
     }
 
-    /// Compares the schema that data are written with to their own.
+    /// Checks that the chosen writer schema is backward compatible with the data's own schema.
     fn check(&self, subject: &str, chosen: &ParsedSchema, own: &ParsedSchema) -> Result<(), Error> {
         if self.is_strict == Some(false) {
             return Ok(());
@@ -128,7 +130,8 @@ impl WriterSettings {
             tracing::warn!(
                 subject,
                 difference = first,
-                "the schema to write with does not fit that of the data: {key}=true refuses it, {key}=false allows it"
+                "the writer schema is incompatible with the schema of the data: {key}=true \
+                 rejects it, {key}=false allows it"
             );
             return Ok(());
         }
@@ -139,7 +142,7 @@ impl WriterSettings {
         Err(Error::data(message))
     }
 
-    /// Time after which a schema to write with is looked for again; `None` if it stays.
+    /// Returns how often the writer schema is looked up again, or `None` if it is never refreshed.
     #[must_use]
     pub fn refresh_interval(&self, registry: &RegistryClient) -> Option<Duration> {
         let follows = matches!(self.choice, Choice::WithMetadata(_)) && !self.config.auto_register;
@@ -147,11 +150,12 @@ impl WriterSettings {
         if follows { registry.latest_ttl() } else { usual }
     }
 
-    /// Puts the id of a schema where it belongs: at the end of `out`, or into the [header](crate::Field::id_header) whose
-    /// value is returned. `message` is the path to a Protobuf message.
+    /// Writes the schema ID. Depending on the settings, either appends it to `out` and returns
+    /// `None`, or returns it as the value for the ID [header](crate::Field::id_header). `message`
+    /// holds the Protobuf message indexes.
     ///
     /// # Errors
-    /// The registry did not tell the GUID that headers need.
+    /// Fails if the ID belongs in a header and the registry did not return a GUID.
     pub fn frame(
         &self,
         schema: &WriterSchema,
@@ -162,8 +166,8 @@ impl WriterSettings {
         let (id, place) = match self.id_place {
             IdPlace::Prefix => (SchemaId::Id(schema.id), out),
             IdPlace::Header => {
-                let missing = "the registry does not tell the GUID of the schema, which HeaderSchemaIdSerializer needs: \
-                               write ids in front of the data, or upgrade the registry";
+                let missing = "the registry did not return the schema GUID, which HeaderSchemaIdSerializer \
+                     needs: use PrefixSchemaIdSerializer, or upgrade the registry";
                 (SchemaId::Guid(schema.guid.ok_or_else(|| Error::data(missing))?), &mut header)
             }
         };
@@ -175,7 +179,7 @@ impl WriterSettings {
     }
 }
 
-/// A schema to read with.
+/// A registered schema that is used for reading.
 #[derive(Debug)]
 pub struct ReaderSchema {
     subject: String,
@@ -191,10 +195,11 @@ impl ReaderSchema {
         &self.parsed
     }
 
-    /// The version under which the topic's subject has the schema; `None` for one of another subject.
+    /// Returns the schema's version in the topic's subject, or `None` if the schema belongs to
+    /// another subject.
     ///
     /// # Errors
-    /// The registry can't be asked.
+    /// Fails if the registry is unavailable.
     pub async fn version(&self, registry: &RegistryClient) -> Result<Option<i32>, Error> {
         match registry.version_of(&self.subject, &self.details.schema).await {
             Err(error) if error.is_outage() => Err(error.into()),
@@ -202,12 +207,12 @@ impl ReaderSchema {
         }
     }
 
-    /// Refuses data for which a rule would have to run. `failed` is the value of the header
-    /// [`FAILED_RULE_HEADER`](ottla_registry::rules::FAILED_RULE_HEADER), with which a dead letter names the rule that refused it:
-    /// that one does not count again.
+    /// Checks that the data can be read without executing a rule. `failed` is the value of the
+    /// [`FAILED_RULE_HEADER`](ottla_registry::rules::FAILED_RULE_HEADER) header, in which a
+    /// dead-letter record names the rule that rejected it. That rule is skipped.
     ///
     /// # Errors
-    /// There is such a rule.
+    /// Fails if a rule would have to run.
     pub fn check(&self, failed: Option<&[u8]>) -> Result<(), Error> {
         let counts = |rule: &&MissedRule| failed != Some(rule.name.as_bytes());
         self.missed.iter().find(counts).map_or(Ok(()), |rule| Err(Error::Rule(rule.clone())))
@@ -215,10 +220,10 @@ impl ReaderSchema {
 }
 
 impl ReaderSettings {
-    /// Finds the schema that data of a topic were written with.
+    /// Fetches the schema that a record of `topic` was written with.
     ///
     /// # Errors
-    /// The registry can't be reached, or refuses.
+    /// Fails if the registry is unreachable or rejects the request.
     pub async fn find(
         &self,
         registry: &RegistryClient,
@@ -226,7 +231,7 @@ impl ReaderSettings {
         id: SchemaId,
     ) -> Result<ReaderSchema, Error> {
         let associated = self.subjects.associated(registry, topic, self.field()).await?;
-        // It says in which context the id is.
+        // The subject determines the context in which the ID is resolved.
         let context = associated.clone().unwrap_or_else(|| self.field().subject(topic));
         let details = registry.details(id, &context).await?;
         let parsed = load(registry, &details.schema).await?;
@@ -244,7 +249,8 @@ impl ReaderSettings {
         Ok(ReaderSchema { subject, details, parsed, missed })
     }
 
-    /// Rules that would have to run before data of one version are data of the latest.
+    /// Returns the rules that would have to run to migrate data from its version to the latest
+    /// version.
     async fn missed_on_the_way(
         &self,
         registry: &RegistryClient,
@@ -263,7 +269,7 @@ impl ReaderSettings {
             let version = match registry.version_details(subject, version).await {
                 Ok(version) => version,
                 Err(error) if error.is_outage() => return Err(error.into()),
-                // One that was deleted for good has no rules left.
+                // A hard-deleted version no longer has rules.
                 Err(_) => continue,
             };
             missed.extend(self.rules.missed(version.rule_set.as_ref(), work));
@@ -275,8 +281,8 @@ impl ReaderSettings {
     }
 }
 
-/// The name of the records that a schema describes: an Avro name, the title of a JSON Schema, or the first message
-/// of a Protobuf file.
+/// Returns the record name of a schema: the full Avro name, the JSON Schema title, or the name of
+/// the first message in a Protobuf file.
 pub(crate) fn record_name(schema: &ParsedSchema, text: &str) -> Result<String, Error> {
     let name = match schema {
         ParsedSchema::Avro(schema) => match schema.kind(schema.root()) {
@@ -293,7 +299,7 @@ pub(crate) fn record_name(schema: &ParsedSchema, text: &str) -> Result<String, E
         }
     };
     name.ok_or_else(|| {
-        Error::data("the schema has no record name, which the strategy for subjects needs")
+        Error::data("the schema has no record name, which the subject name strategy requires")
     })
 }
 

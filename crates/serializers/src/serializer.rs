@@ -1,4 +1,4 @@
-//! Values into bytes.
+//! Serializes record keys and values.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -20,33 +20,34 @@ use crate::protobuf;
 use crate::schema::WriterSchema;
 use crate::settings::WriterSettings;
 
-/// Writes values of one schema.
+/// Serializes values with a single schema.
 #[derive(Debug)]
 pub struct Serializer {
     registry: Arc<RegistryClient>,
     schema: Schema,
     settings: WriterSettings,
-    /// Path of the message to write, for Protobuf.
+    /// Name of the Protobuf message to write.
     message: Option<String>,
-    /// The schema and its id, by topic, with the time when they were looked for.
+    /// The resolved schema for each topic, and when it was looked up.
     ready: Mutex<HashMap<String, (Instant, Arc<Ready>)>>,
 }
 
 #[derive(Debug)]
 struct Ready {
     schema: WriterSchema,
-    /// Path of the message, for Protobuf.
+    /// Protobuf message indexes.
     indexes: Vec<usize>,
 }
 
 impl Serializer {
-    /// A serializer for this schema. The registry is asked with the first value.
+    /// Creates a serializer for `schema`. The registry is not contacted until the first value is
+    /// serialized.
     #[must_use]
     pub fn new(registry: Arc<RegistryClient>, schema: Schema, config: SerializerConfig) -> Self {
         Self::with_settings(registry, schema, config.into())
     }
 
-    /// A serializer with all settings that Confluent's properties have.
+    /// Creates a serializer from the full set of Confluent-compatible settings.
     #[must_use]
     pub fn with_settings(
         registry: Arc<RegistryClient>,
@@ -56,7 +57,7 @@ impl Serializer {
         Self { registry, schema, settings, message: None, ready: Mutex::default() }
     }
 
-    /// Writes this message of a Protobuf schema instead of its first one.
+    /// Selects the Protobuf message to write. The default is the first message in the schema.
     #[must_use]
     pub fn with_message(self, name: impl Into<String>) -> Self {
         Self { message: Some(name.into()), ..self }
@@ -71,8 +72,9 @@ impl Serializer {
         self.ready(topic).await?.framed(&self.settings, None, |ready, out| ready.value(value, out))
     }
 
-    /// Serializes a value for a record with these headers. One of them gets the id of the schema, if the settings put it
-    /// there; otherwise an id that is left there from another record goes.
+    /// Serializes a value and updates the record's `headers`. If the settings put the schema ID in
+    /// a header, that header is set. Otherwise, any ID header left over from another record is
+    /// removed.
     pub async fn serialize_with_headers<T: Serialize + ?Sized>(
         &self,
         topic: &str,
@@ -83,12 +85,13 @@ impl Serializer {
         ready.framed(&self.settings, Some(headers), |ready, out| ready.value(value, out))
     }
 
-    /// Serializes a JSON text for a topic, for Avro in its JSON encoding.
+    /// Serializes a JSON string for a topic. Avro data must use Avro's JSON encoding.
     pub async fn serialize_json(&self, topic: &str, text: &str) -> Result<Bytes, Error> {
         self.ready(topic).await?.framed(&self.settings, None, |ready, out| ready.json(text, out))
     }
 
-    /// The same for a record with these headers, as [`serialize_with_headers`](Self::serialize_with_headers).
+    /// Serializes a JSON string, updating `headers` as
+    /// [`serialize_with_headers`](Self::serialize_with_headers) does.
     pub async fn serialize_json_with_headers(
         &self,
         topic: &str,
@@ -99,12 +102,14 @@ impl Serializer {
         ready.framed(&self.settings, Some(headers), |ready, out| ready.json(text, out))
     }
 
-    /// Puts the schema's id in front of a Protobuf message that is encoded already, as by `prost`.
+    /// Prepends the schema ID to a Protobuf message that is already encoded, for example by
+    /// `prost`.
     pub async fn frame_message(&self, topic: &str, encoded: &[u8]) -> Result<Bytes, Error> {
         self.ready(topic).await?.framed(&self.settings, None, |_, out| append(encoded, out))
     }
 
-    /// The same for a record with these headers, as [`serialize_with_headers`](Self::serialize_with_headers).
+    /// Frames an encoded Protobuf message, updating `headers` as
+    /// [`serialize_with_headers`](Self::serialize_with_headers) does.
     pub async fn frame_message_with_headers(
         &self,
         topic: &str,
@@ -125,7 +130,7 @@ impl Serializer {
         }
         let ready = match (self.prepare(topic).await, known) {
             (Err(error), Some((_, known))) if error.is_outage() => {
-                tracing::warn!(%error, topic, "no news of the schema: writing with the one that is known");
+                tracing::warn!(%error, topic, "cannot refresh the schema; using the cached schema");
                 known
             }
             (prepared, _) => Arc::new(prepared?),
@@ -145,7 +150,7 @@ impl Serializer {
 }
 
 impl Ready {
-    /// The data that `write` appends, with the id of their schema.
+    /// Frames the data that `write` appends with the schema ID.
     fn framed(
         &self,
         settings: &WriterSettings,
@@ -162,7 +167,8 @@ impl Ready {
             (None, None) => {}
             (None, Some(_)) => {
                 let message =
-                    "the schema's id goes into a header: serialize with the record's headers";
+                    "the schema ID is configured to be sent in a header: serialize with the \
+                     record's headers";
                 return Err(Error::data(message));
             }
         }
@@ -172,7 +178,7 @@ impl Ready {
     fn value<T: Serialize + ?Sized>(&self, value: &T, out: &mut Vec<u8>) -> Result<(), Error> {
         match self.schema.parsed() {
             ParsedSchema::Avro(schema) => {
-                // Its own JSON type keeps numbers and texts as they are.
+                // The registry crate's `Json` type preserves numbers and strings unchanged.
                 let value = Json::parse(&serde_json::to_string(value)?)?;
                 avro::encode(schema, &value, Form::Plain, out)
             }

@@ -1,5 +1,6 @@
-//! Settings of writers and readers by Confluent's properties: those of [`SerializerConfig`], where ids of schemas stand, which
-//! schema is meant, and what becomes of rules.
+//! Writer and reader settings, parsed from Confluent's properties. In addition to
+//! [`SerializerConfig`], they control where the schema ID is stored, which schema is used, and how
+//! rules are handled.
 
 use std::collections::BTreeMap;
 
@@ -12,11 +13,11 @@ use crate::error::Error;
 use crate::framing::unframed;
 use crate::subjects::{SubjectNames, strategy_key};
 
-/// Values that Confluent's properties can have.
+/// Property values by name.
 type Properties = BTreeMap<String, String>;
 
 impl Field {
-    /// Header in which a record can have the id of its schema.
+    /// Returns the name of the record header that can carry the schema ID.
     #[must_use]
     pub fn id_header(self) -> &'static str {
         match self {
@@ -33,20 +34,20 @@ impl Field {
     }
 }
 
-/// Place where a writer puts the id of a schema.
+/// Where a serializer writes the schema ID.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum IdPlace {
-    /// In front of the data, with a zero before it.
+    /// Before the payload, following the magic byte 0.
     #[default]
     Prefix,
-    /// In a header of the record, as the GUID that all registries have for the schema.
+    /// In a record header, as the schema's GUID, which is the same in every registry.
     Header,
 }
 
-/// The schema that data are written with, where schemas are not registered automatically.
+/// Selects the writer schema when automatic registration is disabled.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Choice {
-    /// `use.latest.version` decides.
+    /// Determined by `use.latest.version`.
     Usual,
     /// `use.schema.id`, `use.schema.guid`.
     Schema(SchemaId),
@@ -54,7 +55,7 @@ pub(crate) enum Choice {
     WithMetadata(Properties),
 }
 
-/// All settings of a writer.
+/// The complete settings of a serializer.
 #[derive(Clone, Debug)]
 pub struct WriterSettings {
     pub(crate) config: SerializerConfig,
@@ -62,8 +63,8 @@ pub struct WriterSettings {
     pub(crate) choice: Choice,
     pub(crate) subjects: SubjectNames,
     pub(crate) rules: RuleSettings,
-    /// Whether the schema that data are written with has to read what the data's own schema describes. Where the settings do
-    /// not say it, a schema that does not is worth a warning.
+    /// Whether the chosen writer schema must be backward compatible with the data's own schema. If
+    /// `None`, an incompatible schema only logs a warning.
     pub(crate) is_strict: Option<bool>,
 }
 
@@ -77,10 +78,10 @@ impl From<SerializerConfig> for WriterSettings {
 }
 
 impl WriterSettings {
-    /// Reads Confluent's properties. Others are passed over.
+    /// Parses Confluent's serializer properties. Unknown properties are ignored.
     ///
     /// # Errors
-    /// When a value is not understood.
+    /// Fails if a value is invalid.
     pub fn from_properties(field: Field, values: &Properties) -> Result<Self, ConfigError> {
         let key = field.key_of("schema.id.serializer");
         let id_place = match class(values, &key) {
@@ -88,7 +89,7 @@ impl WriterSettings {
             Some("HeaderSchemaIdSerializer") => IdPlace::Header,
             Some(other) => {
                 let known = "PrefixSchemaIdSerializer or HeaderSchemaIdSerializer";
-                return Err(ConfigError(format!("{key} is {known}, not {other}")));
+                return Err(ConfigError(format!("{key} must be {known}, not {other}")));
             }
         };
         const VALIDATION: &str = "validation.rules.execution";
@@ -110,7 +111,7 @@ impl WriterSettings {
         Ok(Self { config, id_place, choice, subjects, rules: rules(values)?, is_strict })
     }
 
-    /// The same settings with ids at this place.
+    /// Sets where the schema ID is written.
     #[must_use]
     pub fn with_ids(self, id_place: IdPlace) -> Self {
         Self { id_place, ..self }
@@ -127,7 +128,7 @@ fn text<'a>(values: &'a Properties, key: &str) -> Option<&'a str> {
     values.get(key).map(|text| text.trim()).filter(|text| !text.is_empty())
 }
 
-/// The property that says whether a chosen schema has to fit the data's own.
+/// Returns the name of the property that controls the compatibility check for `choice`.
 pub(crate) fn strict_key(choice: &Choice) -> &'static str {
     match choice {
         Choice::Schema(_) => "id.compatibility.strict",
@@ -140,7 +141,7 @@ fn flag(values: &Properties, key: &str) -> Result<Option<bool>, ConfigError> {
         None => Ok(None),
         Some(flag) if flag.eq_ignore_ascii_case("true") => Ok(Some(true)),
         Some(flag) if flag.eq_ignore_ascii_case("false") => Ok(Some(false)),
-        Some(other) => Err(ConfigError(format!("{key} is true or false, not {other}"))),
+        Some(other) => Err(ConfigError(format!("{key} must be true or false, not {other}"))),
     }
 }
 
@@ -148,7 +149,7 @@ fn rules(values: &Properties) -> Result<RuleSettings, ConfigError> {
     RuleSettings::from_properties(values).map_err(ConfigError)
 }
 
-/// Properties that the metadata of a schema must have: `application.version=v1,region=eu`.
+/// Parses the required metadata properties, such as `application.version=v1,region=eu`.
 fn metadata(values: &Properties) -> Result<Option<Properties>, ConfigError> {
     const KEY: &str = "use.latest.with.metadata";
     let Some(pairs) = text(values, KEY) else { return Ok(None) };
@@ -156,11 +157,11 @@ fn metadata(values: &Properties) -> Result<Option<Properties>, ConfigError> {
         let (name, value) = pair.split_once('=')?;
         Some((name.trim().to_owned(), value.trim().to_owned()))
     };
-    let invalid = || ConfigError(format!("{KEY} is a list of NAME=VALUE, not {pairs}"));
+    let invalid = || ConfigError(format!("{KEY} must be a list of NAME=VALUE pairs, not {pairs}"));
     pairs.split(',').map(pair).collect::<Option<_>>().map(Some).ok_or_else(invalid)
 }
 
-/// The schema that the settings name.
+/// Returns the ID set by `use.schema.id` or `use.schema.guid`.
 fn chosen_id(values: &Properties) -> Result<Option<SchemaId>, ConfigError> {
     let invalid = |key: &str| {
         let text = text(values, key).unwrap_or_default();
@@ -168,7 +169,7 @@ fn chosen_id(values: &Properties) -> Result<Option<SchemaId>, ConfigError> {
     };
     let id =
         text(values, "use.schema.id").map(|id| id.parse().map_err(|_| invalid("use.schema.id")));
-    // Confluent's default stands for none.
+    // A negative ID, which is Confluent's default, means unset.
     if let Some(id) = id.transpose()?.filter(|id: &i32| *id >= 0) {
         return Ok(Some(SchemaId::Id(id)));
     }
@@ -176,46 +177,47 @@ fn chosen_id(values: &Properties) -> Result<Option<SchemaId>, ConfigError> {
     guid.transpose().map_err(|_| invalid("use.schema.guid"))
 }
 
-/// Name of a class without its package.
+/// Returns the class name in property `key`, without its package.
 fn class<'a>(values: &'a Properties, key: &str) -> Option<&'a str> {
     let class = values.get(key)?.trim();
     Some(class.rsplit('.').next().unwrap_or(class)).filter(|class| !class.is_empty())
 }
 
-/// All settings of a reader.
+/// The complete settings of a deserializer.
 #[derive(Clone, Debug)]
 pub struct ReaderSettings {
     field: Field,
     ids: IdSource,
-    /// Properties of the latest version that data become, where `use.latest.version` or `use.latest.with.metadata` ask for
-    /// it. Only the rules on the way there are looked at: data are read as they were written.
+    /// Metadata properties that select the target version, if `use.latest.version` or
+    /// `use.latest.with.metadata` is set. Only used to check for migration rules: data is always
+    /// read with its writer schema.
     pub(crate) latest: Option<Properties>,
     pub(crate) subjects: SubjectNames,
     pub(crate) rules: RuleSettings,
 }
 
-/// Where a reader finds the id of a schema.
+/// Where a deserializer finds the schema ID.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum IdSource {
-    /// In a header or, without it, in front of the data.
+    /// In a header if present, otherwise in the payload prefix.
     Anywhere,
     Prefix,
-    /// In the settings, with the bytes that name a Protobuf message.
+    /// In the settings, along with the encoded Protobuf message indexes.
     Known(SchemaId, Vec<u8>),
 }
 
 impl ReaderSettings {
-    /// Confluent's defaults.
+    /// Creates settings with Confluent's defaults.
     #[must_use]
     pub fn new(field: Field) -> Self {
         let (subjects, rules) = (SubjectNameStrategy::TopicName.into(), RuleSettings::default());
         Self { field, ids: IdSource::Anywhere, latest: None, subjects, rules }
     }
 
-    /// Reads Confluent's properties. Others are passed over.
+    /// Parses Confluent's deserializer properties. Unknown properties are ignored.
     ///
     /// # Errors
-    /// When a value is not understood.
+    /// Fails if a value is invalid.
     pub fn from_properties(field: Field, values: &Properties) -> Result<Self, ConfigError> {
         let key = field.key_of("schema.id.deserializer");
         let ids = match class(values, &key) {
@@ -224,7 +226,7 @@ impl ReaderSettings {
             Some("ConfigSchemaIdDeserializer") => known_id(values)?,
             Some(other) => {
                 let known = "DualSchemaIdDeserializer, PrefixSchemaIdDeserializer or ConfigSchemaIdDeserializer";
-                return Err(ConfigError(format!("{key} is {known}, not {other}")));
+                return Err(ConfigError(format!("{key} must be {known}, not {other}")));
             }
         };
         let is_latest = text(values, "use.latest.version")
@@ -240,10 +242,11 @@ impl ReaderSettings {
         self.field
     }
 
-    /// Splits the id of a schema off the data. `header` is the value of the record's last [header](Field::id_header) for it.
+    /// Separates the schema ID from the payload. `header` is the value of the record's last ID
+    /// [header](Field::id_header), if any.
     ///
     /// # Errors
-    /// When there is no id.
+    /// Fails if the record has no schema ID.
     pub fn split<'a>(
         &'a self,
         header: Option<&'a [u8]>,
@@ -258,7 +261,7 @@ impl ReaderSettings {
     }
 }
 
-/// The schema that the settings name for all records.
+/// Returns the schema ID that is configured for all records.
 fn known_id(values: &Properties) -> Result<IdSource, ConfigError> {
     const INDEXES: &str = "use.message.indexes";
     let missing = "ConfigSchemaIdDeserializer needs use.schema.id or use.schema.guid";

@@ -1,4 +1,4 @@
-//! Names of subjects: as the registry associates them with topics, or by a rule.
+//! Resolves subject names, from the registry's topic associations or from a naming strategy.
 
 use std::collections::BTreeMap;
 
@@ -12,15 +12,16 @@ use crate::schema::record_name;
 const ASSOCIATED: &str = "AssociatedNameStrategy";
 const CLUSTER: &str = "subject.name.strategy.kafka.cluster.id";
 const FALLBACK: &str = "subject.name.strategy.fallback.type";
-/// Stands for any cluster.
+/// Wildcard that matches any cluster.
 const ANY_CLUSTER: &str = "-";
 
-/// The way from a topic to a subject.
+/// Maps a topic to its subject.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SubjectNames {
-    /// Cluster of the topics whose associations count, if any do.
+    /// The cluster whose associations are looked up, or `None` to ignore associations.
     cluster: Option<String>,
-    /// The rule where nothing is associated. Without one there is no subject then.
+    /// The fallback strategy for a topic without an association. If `None`, such a topic has no
+    /// subject.
     rule: Option<SubjectNameStrategy>,
 }
 
@@ -31,10 +32,11 @@ impl From<SubjectNameStrategy> for SubjectNames {
 }
 
 impl SubjectNames {
-    /// Reads Confluent's properties, whose default are associations and then the topic's name.
+    /// Parses Confluent's properties. The default is to use associations and fall back to the topic
+    /// name.
     ///
     /// # Errors
-    /// When a value is not understood.
+    /// Fails if a value is invalid.
     pub fn from_properties(
         field: Field,
         values: &BTreeMap<String, String>,
@@ -45,7 +47,7 @@ impl SubjectNames {
         if let Some(class) = text(key).filter(|class| !class.ends_with(ASSOCIATED)) {
             let known = "AssociatedNameStrategy, TopicNameStrategy, RecordNameStrategy or TopicRecordNameStrategy";
             let rule = SubjectNameStrategy::of_class(class)
-                .ok_or_else(|| ConfigError(format!("{key} is {known}, not {class}")))?;
+                .ok_or_else(|| ConfigError(format!("{key} must be {known}, not {class}")))?;
             return Ok(rule.into());
         }
         let rule = match text(FALLBACK).map(str::to_uppercase).as_deref() {
@@ -55,16 +57,18 @@ impl SubjectNames {
             Some("NONE") => None,
             Some(other) => {
                 let known = "TOPIC, RECORD, TOPIC_RECORD or NONE";
-                return Err(ConfigError(format!("{FALLBACK} is {known}, not {other}")));
+                return Err(ConfigError(format!("{FALLBACK} must be {known}, not {other}")));
             }
         };
         Ok(Self { cluster: Some(text(CLUSTER).unwrap_or(ANY_CLUSTER).to_owned()), rule })
     }
 
-    /// Subject of a topic's keys or values with a schema and its text.
+    /// Returns the subject for a topic's keys or values. `schema` is the parsed schema and its
+    /// text.
     ///
     /// # Errors
-    /// The registry can't be reached, the topic has several subjects, or none and there is no rule.
+    /// Fails if the registry is unreachable, or if the topic has several associated subjects, or
+    /// has none and there is no fallback strategy.
     pub async fn find(
         &self,
         registry: &RegistryClient,
@@ -77,10 +81,11 @@ impl SubjectNames {
         }
     }
 
-    /// Subject of a topic with which the registry associates none.
+    /// Returns the subject for a topic that has no association.
     ///
     /// # Errors
-    /// There is no rule, or it needs the name of a record that the schema does not have.
+    /// Fails if there is no fallback strategy, or if the strategy needs a record name and the
+    /// schema has none.
     pub fn by_rule(
         &self,
         (topic, field): (&str, Field),
@@ -96,10 +101,11 @@ impl SubjectNames {
         }
     }
 
-    /// Subject that the registry associates with a topic, if associations count and there is one.
+    /// Returns the subject associated with a topic, or `None` if there is none or associations are
+    /// not used.
     ///
     /// # Errors
-    /// The registry can't be reached, or the topic has several subjects.
+    /// Fails if the registry is unreachable or the topic has several associated subjects.
     pub async fn associated(
         &self,
         registry: &RegistryClient,
@@ -119,7 +125,7 @@ impl SubjectNames {
     }
 }
 
-/// The property that names the strategy.
+/// Returns the name of the property that selects the strategy.
 pub(crate) fn strategy_key(field: Field) -> &'static str {
     match field {
         Field::Key => "key.subject.name.strategy",

@@ -1,4 +1,4 @@
-//! State that follows its topic: records become visible in it when they are committed there.
+//! Consumes a state topic in the background, and applies records as they are committed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,22 +11,23 @@ use tokio::task::JoinHandle;
 
 use crate::{Positions, StateTopic};
 
-/// Time between looks at the position while a caller waits: a marker that ends a transaction comes without a record.
+/// Poll timeout while a caller is waiting. It is short because a transaction marker advances the
+/// position without returning a record.
 const HURRY: Duration = Duration::from_millis(2);
 const IDLE: Duration = Duration::from_secs(30);
-/// Wait before the topic is read again after a failure.
+/// Backoff after a failed poll.
 const AFTER_FAILURE: Duration = Duration::from_secs(1);
 
-/// Takes records in, in the order of their partition.
+/// A callback that applies records, in offset order within each partition.
 pub type Apply = Box<dyn FnMut(&[ConsumerRecord]) + Send>;
 
-/// The task that reads a topic, which ends with this.
+/// A handle to the task that consumes a topic. Dropping it stops the task.
 pub struct Follower {
     pub topic: StateTopic,
-    /// Connections of the reader.
+    /// The consumer's cluster connections.
     cluster: Cluster,
     positions: watch::Receiver<Positions>,
-    /// Callers that wait hold it too, and the reader hurries for them.
+    /// Each waiting caller holds a clone, and the task polls more often while any clone exists.
     waiting: Arc<Notify>,
     reading: JoinHandle<()>,
 }
@@ -38,10 +39,10 @@ impl Drop for Follower {
 }
 
 impl Follower {
-    /// Begins to read the topic. Nothing of it is applied yet.
+    /// Starts consuming the topic, without waiting for any records to be applied.
     ///
     /// # Errors
-    /// The cluster can't be reached.
+    /// Fails if the cluster is unreachable.
     pub fn start(topic: StateTopic, apply: Apply) -> BoxFuture<'static, Result<Self, Error>> {
         Box::pin(async move {
             let consumer = topic.reader().await?;
@@ -53,24 +54,25 @@ impl Follower {
         })
     }
 
-    /// Positions up to which the topic was read.
+    /// Returns the offsets up to which the topic has been applied.
     pub fn positions(&self) -> Positions {
         self.positions.borrow().clone()
     }
 
-    /// Checks the topic's id as the reader has last seen it, without a request.
+    /// Checks the topic ID in the consumer's cached metadata, without sending a request.
     ///
     /// # Errors
-    /// The topic was deleted and created again.
+    /// Fails if the topic was deleted and recreated.
     pub fn check_id(&self) -> Result<(), Error> {
         self.topic.check_id(&self.cluster.metadata())
     }
 
-    /// Waits until everything is applied that is in the topic now. Uncommitted records are those of transactions that are
-    /// open: their end is waited for, which for a dead writer comes when its successor fences it.
+    /// Waits until everything currently in the topic has been applied. With `ReadUncommitted`, this
+    /// also waits for open transactions to complete. The transaction of a dead writer completes
+    /// when its successor fences it.
     ///
     /// # Errors
-    /// The cluster can't be reached.
+    /// Fails if the cluster is unreachable.
     pub fn read_to_end(&self, isolation: IsolationLevel) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async move {
             self.cluster.metadata_from_several(&[&self.topic.name]).await?;
@@ -78,10 +80,10 @@ impl Follower {
         })
     }
 
-    /// Waits until the records below these positions are applied.
+    /// Waits until all records before these offsets have been applied.
     ///
     /// # Errors
-    /// The topic is not read any more.
+    /// Fails if the consumer task has stopped.
     pub fn reach(&self, wanted: Positions) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async move {
             let waiting = Arc::clone(&self.waiting);
@@ -96,7 +98,7 @@ impl Follower {
         })
     }
 
-    /// Ends the reader.
+    /// Stops the consumer task.
     pub fn stop(&self) {
         self.reading.abort();
     }
@@ -110,21 +112,23 @@ async fn follow(
     waiting: Arc<Notify>,
 ) {
     loop {
-        // One is that of the follower, one is here.
+        // The `Follower` and this task hold one reference each.
         let is_awaited = Arc::strong_count(&waiting) > 2;
         let polled = tokio::select! {
             biased;
             polled = consumer.poll(if is_awaited { HURRY } else { IDLE }) => polled,
-            // The positions are told anew: callers that come often would put off the end of the poll.
+            // Publish the positions here too. Otherwise frequent callers could keep restarting the
+            // poll and never see progress.
             () = waiting.notified() => Ok(Vec::new()),
         };
         match topic.check_id(&consumer.cluster().metadata()) {
             Ok(()) => {}
             Err(error) if polled.as_ref().is_ok_and(|records| !records.is_empty()) => {
-                tracing::error!(%error, "stopped reading the topic of a service's state");
+                tracing::error!(%error, "stopped reading the service's state topic");
                 return;
             }
-            // A broker that lags may still name an earlier topic. Positions in another topic are not published.
+            // A lagging broker may still report an earlier topic ID. Never publish positions from a
+            // different topic.
             Err(_) if polled.is_ok() => continue,
             Err(_) => {}
         }
@@ -133,7 +137,7 @@ async fn follow(
             Ok(records) => apply(&records),
             Err(error) => {
                 let topic = topic.name.as_str();
-                tracing::warn!(%error, topic, "cannot read the topic of a service's state, will retry");
+                tracing::warn!(%error, topic, "cannot read the service's state topic, will retry");
                 tokio::time::sleep(AFTER_FAILURE).await;
                 continue;
             }

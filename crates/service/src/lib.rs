@@ -1,14 +1,16 @@
-//! State that a service keeps in a topic: the registry its schemas, Kafka Connect its configurations, SQL its statements.
+//! Support for services that store their state in a topic, such as the registry's schemas, Kafka
+//! Connect's configurations and the SQL server's statements.
 //!
-//! It knows no record's meaning. Its functions return boxed futures: so the client's code behind them is compiled here, and
-//! not again in each service.
+//! This crate does not interpret the records. Its functions return boxed futures, so that the
+//! client code is compiled once here rather than in each service.
 //!
-//! A topic is known by its id. A topic that was deleted and created again under the same name lacks the records from which
-//! the service has built its state, so the service neither writes to it nor reads from it.
+//! A topic is identified by its ID. A topic that was deleted and recreated under the same name
+//! lacks the records from which the service built its state, so the service neither writes to it
+//! nor reads from it.
 //!
 //! # Layout
-//! - `topic`: creates, checks and writes the topic, and knows its end
-//! - `follower`: reads it from its beginning and goes on
+//! - `topic`: creates, verifies and writes to the topic, and fetches its end offsets
+//! - `follower`: consumes the topic continuously from the beginning
 mod follower;
 mod topic;
 

@@ -1,4 +1,4 @@
-//! The topic of a service's state.
+//! Creates, verifies and writes to a service's state topic.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -16,28 +16,31 @@ use ottla_client::{
     ProducerRecord, TopicPartition, Uuid,
 };
 
-/// Time for the brokers to hear of a topic that was just created; as in Kafka.
+/// How long to wait for a new topic to appear in the brokers' metadata. The value is the same as in
+/// Kafka.
 const CREATION_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Time for which brokers are asked again for a topic that they do not know, before it counts as deleted.
+/// How long an unknown topic is retried before it is considered deleted.
 const MISSING_TIMEOUT: Duration = Duration::from_secs(5);
-/// Longest wait for the topic's id. After that, the producer's own timeouts decide how long a write waits for brokers.
+/// Timeout for verifying the topic ID. After that, the producer's own timeouts determine how long a
+/// write waits for brokers.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(10);
-/// Duration of a write after which the topic's id is verified again.
+/// If a write takes at least this long, the topic ID is verified again afterward.
 const VERIFIED_FOR: Duration = Duration::from_secs(1);
 
-/// Records that are applied at once. More of them would only take memory while a long topic is read.
+/// Maximum number of records per poll. Larger batches would only use more memory while a large
+/// topic is loaded.
 const RECORDS_MAX: usize = 100;
-/// Size of a response with them.
+/// Maximum fetch size per partition.
 const BYTES_MAX: i32 = 262_144;
 
-/// Next offset to read of each partition.
+/// The next offset to read in each partition.
 pub type Positions = BTreeMap<i32, i64>;
 
-/// Creates a topic. Returns false if it is there already.
+/// Creates a topic. Returns false if it already exists.
 ///
 /// # Errors
-/// The cluster can't be reached or refuses the topic.
+/// Fails if the cluster is unreachable or rejects the request.
 pub fn create(admin: &Admin, topic: NewTopic) -> BoxFuture<'_, Result<bool, Error>> {
     Box::pin(async move {
         let created = admin.create_topics(&[topic], CreateTopicsOptions::default()).await?;
@@ -49,10 +52,10 @@ pub fn create(admin: &Admin, topic: NewTopic) -> BoxFuture<'_, Result<bool, Erro
     })
 }
 
-/// Number of replicas that a topic can have: fewer than wanted where there are fewer brokers.
+/// Caps a replication factor at the number of brokers.
 ///
 /// # Errors
-/// The cluster can't be reached.
+/// Fails if the cluster is unreachable.
 pub fn replicas(admin: &Admin, wanted: i16) -> BoxFuture<'_, Result<i16, Error>> {
     Box::pin(async move {
         let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
@@ -60,10 +63,10 @@ pub fn replicas(admin: &Admin, wanted: i16) -> BoxFuture<'_, Result<i16, Error>>
     })
 }
 
-/// Values of a topic's configuration.
+/// Returns the values of the topic settings named in `keys`.
 ///
 /// # Errors
-/// The cluster can't be reached, or refuses to tell them.
+/// Fails if the cluster is unreachable or rejects the request.
 pub fn configs<'a>(
     admin: &'a Admin,
     topic: &'a str,
@@ -79,7 +82,8 @@ pub fn configs<'a>(
         loop {
             let resource = std::slice::from_ref(&resource);
             match admin.describe_configs(resource, &options).await?.into_iter().next() {
-                // Another instance may just have created the topic, and the broker not heard of it yet.
+                // Another instance may have just created the topic, and this broker may not know
+                // about it yet.
                 Some((_, Err(refusal))) => retry.again(refusal.into()).await?,
                 described => {
                     let entries = described.and_then(|(_, entries)| entries.ok()).into_iter();
@@ -97,7 +101,7 @@ pub fn is_deleted(error: &Error) -> bool {
     error.code() == Some(ErrorCode::InconsistentTopicId)
 }
 
-/// A topic that is there.
+/// An existing state topic.
 #[derive(Clone)]
 pub struct StateTopic {
     pub name: String,
@@ -110,10 +114,10 @@ pub struct StateTopic {
 }
 
 impl StateTopic {
-    /// Asks for the partitions of a topic. `client` has the settings of its readers, which see records by `isolation`.
+    /// Looks up a topic's ID and partitions. `client` and `isolation` configure its consumers.
     ///
     /// # Errors
-    /// The cluster can't be reached, or no broker knows the topic.
+    /// Fails if the cluster is unreachable or the topic does not exist.
     pub fn find<'a>(
         admin: &'a Admin,
         name: &'a str,
@@ -141,10 +145,10 @@ impl StateTopic {
         })
     }
 
-    /// Checks the topic's id in a client's metadata, without a request.
+    /// Checks the topic ID in a client's cached metadata, without sending a request.
     ///
     /// # Errors
-    /// The metadata has another topic of this name.
+    /// Fails if the metadata has a different topic with this name.
     pub fn check_id(&self, image: &MetadataImage) -> Result<(), Error> {
         let id = image.topic(&self.name).map(|topic| topic.topic_id).unwrap_or_default();
         if id == self.id || id.is_zero() || self.id.is_zero() {
@@ -153,7 +157,8 @@ impl StateTopic {
         Err(self.deleted("was deleted and created again"))
     }
 
-    /// Checks with the brokers that the topic still exists. Brokers that do not answer in time are no error.
+    /// Checks with the brokers that the topic still exists. The check passes if they do not respond
+    /// in time.
     async fn verify(&self) -> Result<(), Error> {
         let cluster = self.admin.cluster();
         let names = [self.name.as_str()];
@@ -182,13 +187,14 @@ impl StateTopic {
         ApiError { code: ErrorCode::InconsistentTopicId, message: Some(message) }.into()
     }
 
-    /// A consumer that reads the topic from its beginning.
+    /// Creates a consumer that reads the topic from the beginning.
     ///
     /// # Errors
-    /// The cluster can't be reached.
+    /// Fails if the cluster is unreachable.
     pub fn reader(&self) -> BoxFuture<'_, Result<Consumer, Error>> {
         Box::pin(async move {
-            // With connections of its own: others would wait behind the broker's answer, which comes with the next record.
+            // Use dedicated connections, or other requests would be blocked by a long-polling
+            // fetch.
             let mut consumer = Consumer::new(ConsumerConfig {
                 client: self.client.clone(),
                 offset_reset: OffsetReset::Earliest,
@@ -204,10 +210,10 @@ impl StateTopic {
         })
     }
 
-    /// Positions behind the last records, as the brokers tell that lead by what is known.
+    /// Fetches the end offsets from the leaders in the cached metadata.
     ///
     /// # Errors
-    /// The cluster can't be reached.
+    /// Fails if the cluster is unreachable.
     pub fn known_ends(&self, isolation: IsolationLevel) -> BoxFuture<'_, Result<Positions, Error>> {
         Box::pin(async move {
             let latest = self.partitions.iter().map(|one| (one.clone(), OffsetSpec::Latest));
@@ -216,11 +222,11 @@ impl StateTopic {
         })
     }
 
-    /// Positions behind the last records. Several brokers are asked who leads: a leader that was replaced and has not heard
-    /// of it would name an end that is none any more.
+    /// Fetches the end offsets after refreshing the metadata from several brokers. A deposed leader
+    /// that is unaware of its successor would report a stale end offset.
     ///
     /// # Errors
-    /// The cluster can't be reached, or the topic was created again.
+    /// Fails if the cluster is unreachable or the topic was recreated.
     pub fn ends(&self, isolation: IsolationLevel) -> BoxFuture<'_, Result<Positions, Error>> {
         Box::pin(async move {
             let image = self.admin.cluster().metadata_from_several(&[&self.name]).await?;
@@ -229,10 +235,11 @@ impl StateTopic {
         })
     }
 
-    /// Sends records and waits until the brokers have them. Returns the positions behind them.
+    /// Sends records and waits for their acknowledgment. Returns the offset after the last record
+    /// in each partition.
     ///
     /// # Errors
-    /// One of them could not be written, or the topic was deleted.
+    /// Fails if a record cannot be written or the topic was deleted.
     pub fn write<'a>(
         &'a self,
         producer: &'a Producer,
@@ -276,7 +283,7 @@ impl StateTopic {
                     let metadata = delivery.await?;
                     let partition = metadata.partition.partition;
                     let position = match metadata.offset {
-                        // The response to a repeated batch has no offset.
+                        // The response to a duplicate batch has no offset.
                         -1 => {
                             let ends = self.ends(IsolationLevel::ReadUncommitted).await?;
                             ends.get(&partition).copied().unwrap_or_default()
@@ -287,8 +294,9 @@ impl StateTopic {
                 }
                 Ok(written)
             });
-            // Without a flush the records would wait for the end of their transaction, and elsewhere for others to join
-            // them. It also waits for what other callers have sent, to brokers that may be absent.
+            // Without a flush, the records would wait for their transaction to end or for the batch
+            // to fill. Do not wait for the flush to finish, because it also covers other callers'
+            // records, whose brokers may be unavailable.
             tokio::select! {
                 biased;
                 written = &mut written => written,

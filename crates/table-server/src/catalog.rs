@@ -1,8 +1,9 @@
-//! Catalogs, as a writer sees them: each knows the current version of its tables, and changes it by compare-and-set.
+//! The writer's interface to a catalog, which tracks the current version of each table and updates
+//! it by compare-and-set.
 //!
 //! # Layout
-//! - `bucket`: the node's own, whose state is in the store
-//! - `foreign`: a REST catalog of others
+//! - `bucket`: the built-in catalog, which keeps its state in object storage
+//! - `foreign`: a client for an external REST catalog
 
 mod bucket;
 mod foreign;
@@ -15,7 +16,7 @@ pub(crate) use self::bucket::BucketCatalog;
 pub(crate) use self::foreign::ForeignCatalog;
 use crate::error::Error;
 
-/// The namespace of the tables of topics.
+/// The namespace that contains the topics' tables.
 pub(crate) const NAMESPACE: &str = "topics";
 
 /// One version of a table.
@@ -28,10 +29,11 @@ pub(crate) struct Version {
 
 #[async_trait]
 pub(crate) trait Catalog: Send + Sync {
-    /// The current version of a table, which is created if there is none.
+    /// Returns the current version of a table, creating the table if it does not exist.
     async fn open(&self, name: &str, mode: Mode) -> Result<Version, Error>;
 
-    /// Makes a commit on `base`, and returns the version that has it. After an error the commit may count, or may yet.
+    /// Applies a commit to `base` and returns the new version. After an error, the commit may have
+    /// been applied or may still be applied later.
     async fn commit(&self, name: &str, base: &Version, commit: &Commit) -> Result<Version, Error>;
 }
 
@@ -39,7 +41,7 @@ pub(crate) fn now_ms() -> i64 {
     SystemClock::default().now_ms()
 }
 
-/// A number that no other writer draws, and that nobody can guess.
+/// Returns a cryptographically random number.
 pub(crate) fn random() -> u128 {
     let mut bytes = [0; 16];
     OsRandom.fill(&mut bytes);

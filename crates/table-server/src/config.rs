@@ -1,4 +1,4 @@
-//! Settings of the writers, and of the catalog that a node serves.
+//! Settings of the table writers and of the node's REST catalog.
 
 use std::collections::BTreeMap;
 
@@ -16,27 +16,29 @@ const URI: &str = "iceberg.catalog.uri";
 const CREDENTIAL: &str = "iceberg.catalog.credential";
 const MEMORY: &str = "iceberg.memory.max.bytes";
 
-/// The keys of its own. Those of another catalog are named as in Iceberg's sink for Kafka Connect.
+/// This crate's settings. The external catalog settings have the same names as in the Iceberg sink
+/// for Kafka Connect.
 const KEYS: &[Key] = &[
-    Key::new("iceberg.s3.endpoint", Kind::String, "Endpoint that readers of tables are told."),
-    Key::new(MEMORY, Kind::Long, "Memory of all table writers of the node.")
+    Key::new("iceberg.s3.endpoint", Kind::String, "S3 endpoint that is advertised to table readers."),
+    Key::new(MEMORY, Kind::Long, "Memory limit for all table writers on the node.")
         .or("1073741824")
         .rule(Rule::AtLeast(16 << 20)),
-    Key::new(URI, Kind::String, "REST catalog that keeps the tables in place of the node's own."),
-    Key::new("iceberg.catalog.warehouse", Kind::String, "Warehouse in that catalog."),
-    Key::new("iceberg.catalog.namespace", Kind::String, "Namespace there.").or(NAMESPACE),
-    Key::new("iceberg.catalog.token", Kind::Password, "Bearer token for it."),
-    Key::new(CREDENTIAL, Kind::Password, "ID:SECRET of a client, for tokens by OAuth 2."),
-    Key::new("iceberg.catalog.oauth2-server-uri", Kind::String, "Endpoint that grants them."),
-    Key::new("iceberg.catalog.scope", Kind::String, "Their scope.").or("catalog"),
+    Key::new(URI, Kind::String, "External REST catalog to use instead of the built-in catalog."),
+    Key::new("iceberg.catalog.warehouse", Kind::String, "Warehouse in the external catalog."),
+    Key::new("iceberg.catalog.namespace", Kind::String, "Namespace in the external catalog.").or(NAMESPACE),
+    Key::new("iceberg.catalog.token", Kind::Password, "Bearer token for the external catalog."),
+    Key::new(CREDENTIAL, Kind::Password, "OAuth 2 client credentials for the external catalog, as ID:SECRET."),
+    Key::new("iceberg.catalog.oauth2-server-uri", Kind::String, "OAuth 2 token endpoint."),
+    Key::new("iceberg.catalog.scope", Kind::String, "OAuth 2 scope to request.").or("catalog"),
 ];
 
-/// Beginnings of the keys of another catalog's certificates, of the listener's, and of the registry's client.
+/// Setting prefixes for the external catalog's TLS, the listener's TLS, and the schema registry
+/// client.
 const OF_CATALOG_TLS: &str = "iceberg.catalog.ssl.";
 const OF_LISTENER: &str = "listener.name.https.";
 const OF_REGISTRY: [&str; 3] = ["schema.registry.", "basic.auth.", "bearer.auth."];
 
-/// Checked settings of a [`TableServer`](crate::TableServer).
+/// Validated settings of a [`TableServer`](crate::TableServer).
 #[derive(Clone)]
 pub struct TablesConfig {
     pub(crate) store: StoreSettings,
@@ -46,10 +48,10 @@ pub struct TablesConfig {
     pub(crate) memory_bytes: usize,
 }
 
-/// A REST catalog of others.
+/// Settings for an external REST catalog.
 #[derive(Clone)]
 pub(crate) struct ForeignConfig {
-    /// Without a slash at its end.
+    /// The base URI, without a trailing slash.
     pub uri: String,
     pub warehouse: Option<String>,
     pub namespace: String,
@@ -60,24 +62,24 @@ pub(crate) struct ForeignConfig {
     pub tls: Option<ClientTls>,
 }
 
-/// Checked settings of a [`CatalogServer`](crate::CatalogServer).
+/// Validated settings of a [`CatalogServer`](crate::CatalogServer).
 #[derive(Clone)]
 pub struct CatalogConfig {
     pub(crate) store: StoreSettings,
     pub(crate) listener: Address,
     pub(crate) https: Option<Https>,
-    /// Settings of the clients that act for its users.
+    /// Settings of the Kafka clients that act on behalf of the catalog's users.
     pub(crate) users: Properties,
-    /// Endpoint of the store for readers; `None` for Amazon's.
+    /// The object storage endpoint advertised to readers, or `None` for Amazon S3.
     pub(crate) endpoint: Option<String>,
 }
 
 impl TablesConfig {
-    /// Reads the keys that begin with `iceberg.` and those of a registry's client; all others are for clients of Kafka.
-    /// Returns warnings as well.
+    /// Parses the `iceberg.` settings and the schema registry client settings. All other settings
+    /// go to the Kafka clients. Also returns any warnings.
     ///
     /// # Errors
-    /// A value cannot be used.
+    /// Fails if a value is invalid.
     pub fn from_properties(
         values: &Properties,
         store: StoreSettings,
@@ -120,7 +122,7 @@ impl ForeignConfig {
         for (key, uri) in [(URI, &uri), ("iceberg.catalog.oauth2-server-uri", &token_uri)] {
             let is_http = uri.starts_with("http://") || uri.starts_with("https://");
             if !is_http || uri.contains('@') || uri.parse::<axum::http::Uri>().is_err() {
-                return Err(StartError::config(key, "expected http:// or https://, and no login"));
+                return Err(StartError::config(key, "expected http:// or https://, without credentials"));
             }
         }
         let has_tls = values.keys().any(|key| key.starts_with(OF_CATALOG_TLS));
@@ -141,11 +143,12 @@ impl ForeignConfig {
 }
 
 impl CatalogConfig {
-    /// Reads `listeners` and its certificates. `users` are settings of clients without a login, whose `sasl.mechanism`
-    /// names all mechanisms by which users may log in; none where the cluster asks for no login.
+    /// Parses `listeners` and its TLS settings. `users` holds Kafka client settings without
+    /// credentials. Its `sasl.mechanism` lists every mechanism that users may authenticate with,
+    /// and is empty if the cluster requires no authentication.
     ///
     /// # Errors
-    /// A value cannot be used, or the tables are in another catalog.
+    /// Fails if a value is invalid or an external catalog is configured.
     pub fn from_properties(
         values: &Properties,
         store: StoreSettings,
@@ -153,8 +156,8 @@ impl CatalogConfig {
     ) -> Result<Self, StartError> {
         if text(values, URI).is_some() {
             let error =
-                StartError::config(URI, "the tables are in that catalog, and readers ask there");
-            return Err(error.hint("remove this key, or ottla.iceberg.listener"));
+                StartError::config(URI, "the tables are in that catalog, so readers must connect to it directly");
+            return Err(error.hint("remove either this setting or ottla.iceberg.listener"));
         }
         let listener = text(values, "listeners").and_then(|text| Address::parse(&text));
         let expected = "expected host:port or https://host:port";
@@ -169,12 +172,12 @@ impl CatalogConfig {
     }
 }
 
-/// The value of a key, unless it is empty.
+/// Returns the trimmed value of a setting, unless it is empty.
 fn text(values: &Properties, key: &str) -> Option<String> {
     values.get(key).map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
 }
 
-/// The keys that have a prefix, without it.
+/// Returns the settings that start with `prefix`, with the prefix removed.
 fn below(values: &Properties, prefix: &str) -> BTreeMap<String, String> {
     let below = values.iter().filter_map(|(key, value)| Some((key.strip_prefix(prefix)?, value)));
     below.map(|(key, value)| (key.to_owned(), value.clone())).collect()

@@ -1,4 +1,4 @@
-//! Faults that hold up a table, and the waiting for their end.
+//! Errors that stall a table, and the backoff and reporting for their retries.
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use tokio::time::{Instant, Sleep, sleep};
 
 const PAUSE_FIRST: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
-/// Time between two warnings about one outage.
+/// Minimum interval between warnings about the same outage.
 const WARNING_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Reading a topic into its table. The subject is the topic.
@@ -33,7 +33,7 @@ pub(crate) const UPKEEP: JobKind = JobKind {
     grace: Duration::from_mins(11),
 };
 
-/// Partitioning rows as the topic's setting asks. The subject is the topic.
+/// Partitioning rows as configured for the topic. The subject is the topic.
 pub(crate) const PARTITIONING: JobKind = JobKind {
     name: "iceberg-partitioning",
     summary: "Iceberg tables cannot be partitioned as configured",
@@ -41,7 +41,7 @@ pub(crate) const PARTITIONING: JobKind = JobKind {
     grace: Duration::ZERO,
 };
 
-/// A fault. None is final: the step is tried again.
+/// An error in a table task. No error is fatal: the failed step is always retried.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error(transparent)]
@@ -52,15 +52,15 @@ pub(crate) enum Error {
     Cluster(#[from] ottla_client::Error),
     #[error("{0}")]
     Catalog(String),
-    /// The rows that wait for a commit must be read and written again.
+    /// The uncommitted rows must be read and written again.
     #[error("{0}")]
     Outdated(&'static str),
 }
 
-/// Failures of one step in a row.
+/// Tracks consecutive failures of one step.
 pub(crate) struct Outage<'a> {
     topic: &'a str,
-    /// The step, as it reads after "cannot".
+    /// A description of the step, worded to follow "cannot".
     step: &'static str,
     failures: u32,
     warned_at: Option<Instant>,
@@ -72,14 +72,15 @@ impl<'a> Outage<'a> {
         Self { topic, step, failures: 0, warned_at: None, job: jobs.job(&COMMIT) }
     }
 
-    /// Warns, unless it did so lately, and returns the pause before the next try.
+    /// Records a failure, logs a rate-limited warning, and returns the backoff before the next
+    /// attempt.
     pub fn pause(&mut self, error: &impl Display) -> Sleep {
         self.failures = self.failures.saturating_add(1);
         self.job.failed(self.topic, format_args!("cannot {}: {error}", self.step));
         if self.warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
             self.warned_at = Some(Instant::now());
             let (topic, step) = (self.topic, self.step);
-            tracing::warn!(topic, %error, "the Iceberg table is held up: cannot {step}, will retry");
+            tracing::warn!(topic, %error, "the Iceberg table is stalled: cannot {step}, will retry");
         }
         sleep(Backoff::new(PAUSE_FIRST, PAUSE_MAX).after(self.failures, OsRandom.next_u64()))
     }
@@ -91,7 +92,7 @@ impl<'a> Outage<'a> {
         }
         if self.warned_at.take().is_some() {
             let (topic, step) = (self.topic, self.step);
-            tracing::info!(topic, "the Iceberg table goes on: can {step} again");
+            tracing::info!(topic, "the Iceberg table has recovered: can {step} again");
         }
     }
 }

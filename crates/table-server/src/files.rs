@@ -1,4 +1,5 @@
-//! The files of one table in the store. Nothing outside the table's folder is read, written or deleted.
+//! Access to one table's files in object storage. Nothing outside the table's directory is read,
+//! written or deleted.
 
 use std::sync::Arc;
 
@@ -10,18 +11,20 @@ use ottla_tables::{Error, Files};
 
 use crate::error::Outage;
 
-/// Beginning of the keys of all tables. The folders of topics' segments have a hyphen and an id in their names.
+/// The key prefix of all tables. It cannot collide with a topic's segment directory, whose name
+/// contains a hyphen and an ID.
 pub(crate) const ROOT: &str = "iceberg/";
 
-/// The folder `iceberg/CATALOG/TABLE/`.
+/// The directory `iceberg/CATALOG/TABLE/`.
 pub(crate) struct TableFolder {
     store: Arc<dyn ObjectStore>,
-    /// Its key and its location, with a slash at their ends.
+    /// The directory's key prefix and location, both with a trailing slash.
     key: String,
     location: String,
 }
 
-/// The files in a folder. Reads and writes wait while the store is unavailable.
+/// The files in a table's directory. Reads and writes are retried while object storage is
+/// unavailable.
 pub(crate) struct TableFiles {
     pub folder: TableFolder,
     pub topic: String,
@@ -29,25 +32,25 @@ pub(crate) struct TableFiles {
 }
 
 impl TableFolder {
-    /// The folder at the location of a table.
+    /// Returns the directory at a table's location.
     pub fn new(store: Arc<dyn ObjectStore>, location: &str) -> Result<Self, Error> {
         let (root, location) = (store.url(ROOT), location.trim_end_matches('/'));
         let Some(folder) = location.strip_prefix(&root).filter(|folder| folder.contains('/'))
         else {
-            let reason = format!("it lies at {location}, which is no table's folder below {root}");
+            let reason = format!("its location {location} is not a table directory under {root}");
             return Err(Error::Unsupported(reason));
         };
         let (key, location) = (format!("{ROOT}{folder}/"), format!("{location}/"));
         Ok(Self { store, key, location })
     }
 
-    /// Location and time of writing of each file.
+    /// Returns the location and modification time of each file.
     pub async fn list(&self) -> Result<Vec<(String, i64)>, StoreError> {
         let objects = list_all(&*self.store, &self.key).await?.into_iter();
         Ok(objects.map(|object| (self.store.url(&object.key), object.modified_ms)).collect())
     }
 
-    /// Deletes those of the files that lie in the folder.
+    /// Deletes the given files, skipping any outside the directory.
     pub async fn delete(&self, locations: &[String]) -> Result<(), StoreError> {
         for key in locations.iter().filter_map(|location| self.key_of(location).ok()) {
             self.store.delete(&key).await?;
@@ -56,18 +59,18 @@ impl TableFolder {
     }
 
     fn key_of(&self, location: &str) -> Result<String, Error> {
-        let outside = || Error::Unsupported(format!("{location} lies outside its folder"));
+        let outside = || Error::Unsupported(format!("{location} is outside the table's directory"));
         Ok(format!("{}{}", self.key, location.strip_prefix(&self.location).ok_or_else(outside)?))
     }
 }
 
 impl TableFiles {
-    /// Repeats a request until the store answers it.
+    /// Retries a request until object storage gives a definitive response.
     async fn answered<T, A>(&self, request: impl Fn() -> A) -> Result<T, Error>
     where
         A: Future<Output = Result<T, StoreError>>,
     {
-        let mut outage = Outage::new(&self.topic, "reach the store", &self.jobs);
+        let mut outage = Outage::new(&self.topic, "reach object storage", &self.jobs);
         loop {
             let pause = match request().await {
                 Err(error @ StoreError::Failed { .. }) => outage.pause(&error),

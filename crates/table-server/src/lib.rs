@@ -1,14 +1,17 @@
-//! Writes topics as tables of Apache Iceberg, and serves their catalog.
+//! Writes topics to Apache Iceberg tables, and serves a REST catalog for them.
 //!
-//! It is a client of the cluster and of the store, and has no state of its own: a table holds the offsets of its rows, and
-//! each commit is a compare-and-set. So a writer may end at any moment, and two at once cost only work.
+//! This crate is a stateless client of the cluster and of object storage. Each table stores the
+//! offsets of its rows, and each commit is a compare-and-set. A writer can therefore crash at any
+//! time, and two concurrent writers only waste work.
 //!
 //! # Layout
-//! - `config`: settings; `topics`: the topics that ask for tables
-//! - `writing`: a task for each table that this node writes
-//! - `catalog`: the current version of each table, in the store or in a catalog of others; `files`: its files
-//! - `rest`: the REST catalog for readers
-//! - `error`: faults, and waiting for their end
+//! - `config`: settings
+//! - `topics`: the topics that have tables enabled
+//! - `writing`: one task for each table that this node writes
+//! - `catalog`: the current version of each table, in the built-in or an external catalog
+//! - `files`: access to a table's files
+//! - `rest`: the read-only REST catalog
+//! - `error`: errors and retry backoff
 
 mod catalog;
 mod config;

@@ -1,8 +1,10 @@
-//! Iceberg's REST catalog, for readers. It tells where a table's files lie; the store decides who may read them.
+//! A read-only Iceberg REST catalog. It returns the locations of a table's files, and the bucket's
+//! own permissions control access to those files.
 //!
 //! # Layout
-//! - `routes`: the endpoints; `refusal`: their errors
-//! - `users`: logins, which are the cluster's, and the topics that a user may read
+//! - `routes`: the endpoints
+//! - `refusal`: error responses
+//! - `users`: authentication and topic authorization, both delegated to the cluster
 
 mod refusal;
 mod routes;
@@ -24,10 +26,10 @@ use self::users::Users;
 use crate::catalog::BucketCatalog;
 use crate::config::{CatalogConfig, invalid};
 
-/// Time for requests under way when the catalog stops.
+/// How long shutdown waits for requests in progress.
 const STOP_PATIENCE: Duration = Duration::from_secs(1);
 
-/// A catalog that listens.
+/// A running REST catalog server.
 pub struct CatalogServer {
     http: HttpServer,
     asks_for_login: bool,
@@ -38,27 +40,29 @@ struct Rest {
     gate: Gate,
     catalog: BucketCatalog,
     users: Users,
-    /// Settings by which readers find the store.
+    /// The properties that readers need to connect to object storage.
     reader_config: Value,
 }
 
 impl CatalogServer {
-    /// Listens. Neither store nor broker is asked before a reader asks.
+    /// Starts listening. Neither object storage nor the brokers are contacted until a request
+    /// arrives.
     ///
     /// # Errors
-    /// The address is taken, or the settings of the store are wrong.
+    /// Fails if the address is in use or the object storage settings are invalid.
     pub async fn start(config: CatalogConfig) -> Result<Self, StartError> {
         let catalog = BucketCatalog::new(config.store.open().map_err(invalid)?);
         let (address, users) = (&config.listener, Users::new(config.users.clone()));
         let listener =
             HttpListener::bind(address, config.https.as_ref()).await.map_err(|error| {
                 StartError::new(format!("cannot listen on {address}"), error)
-                    .hint("choose another address as ottla.iceberg.listener")
+                    .hint("set ottla.iceberg.listener to another address")
             })?;
         let asks_for_login = users.must_log_in();
         if asks_for_login && !address.is_secure && !is_loopback(&address.authority) {
             tracing::warn!(
-                "logins reach the Iceberg catalog at {address} unencrypted; hint: listen on https://"
+                "credentials reach the Iceberg catalog at {address} unencrypted; hint: listen \
+                 on https://"
             );
         }
         let gate = HttpConfig::default().gate(&listener, Pages::OfThisMachine);
@@ -67,13 +71,13 @@ impl CatalogServer {
         Ok(Self { http, asks_for_login })
     }
 
-    /// Address at which it listens, with its protocol.
+    /// Returns the listener's URL.
     #[must_use]
     pub fn url(&self) -> String {
         self.http.url()
     }
 
-    /// Returns true if readers have to log in.
+    /// Returns true if readers must authenticate.
     #[must_use]
     pub fn asks_for_login(&self) -> bool {
         self.asks_for_login
@@ -85,7 +89,7 @@ impl CatalogServer {
     }
 }
 
-/// Region and endpoint by the names of Iceberg's clients, and never credentials.
+/// Returns the region and endpoint as Iceberg client properties. Credentials are never included.
 fn reader_config(CatalogConfig { store, endpoint, .. }: &CatalogConfig) -> Value {
     json!(store.iceberg_properties(endpoint.as_deref()))
 }

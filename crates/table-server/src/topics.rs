@@ -1,21 +1,21 @@
-//! The topics that ask for tables. Pure.
+//! The topics that have Iceberg tables enabled, and their settings. Pure.
 
 use std::time::Duration;
 
 use ottla_client::Uuid;
 use ottla_tables::{Mode, PartitionBy, Source, WriteMode};
 
-/// Time between two looks at the settings of topics.
+/// How often topic settings are polled.
 pub const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Longest interval of commits. Files that wait for days would be taken for orphans.
+/// Maximum commit interval. Files that stayed uncommitted for days would be deleted as orphans.
 const COMMIT_INTERVAL_MAX: Duration = Duration::from_hours(12);
 
-/// The work that a cluster's metadata ask for.
+/// The tables to write, according to the cluster metadata.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Wanted {
     pub topics: Vec<TableTopic>,
-    /// False for the only broker of a cluster, which needs no election.
+    /// False in a single-broker cluster, which needs no election.
     pub has_other_brokers: bool,
 }
 
@@ -32,7 +32,8 @@ pub struct TableTopic {
 }
 
 impl TableTopic {
-    /// Reads the valid settings of a topic; `None` if it asks for no table.
+    /// Reads a topic's already validated settings. Returns `None` if the topic has no table
+    /// enabled.
     pub fn read<'a>(
         name: &str,
         id: Uuid,
@@ -64,7 +65,8 @@ impl TableTopic {
         })
     }
 
-    /// True if a writer that was opened for this topic can continue with the settings of `other`.
+    /// Returns true if a writer that was opened for this topic can continue with the settings of
+    /// `other`.
     pub(crate) fn has_same_writer(&self, other: &Self) -> bool {
         self.source == other.source
             && self.partition_by == other.partition_by

@@ -1,13 +1,17 @@
-//! Keeps a task running for each table that this node writes.
+//! Runs one task for each table that this node writes.
 //!
-//! The tasks have threads of their own: Parquet takes processor time that the node's connections must not wait for.
+//! The tasks run on dedicated threads, because Parquet encoding is CPU-intensive and must not delay
+//! the node's connections.
 //!
 //! # Layout
-//! - `election`: the node that writes each table
-//! - `tasks`: starts and ends the task of each table
-//! - `task`: reads a topic into its table; `schedule`: when it commits; `reader`: its records; `schemas`: their schemas
-//! - `memory`: the bound on the memory of all tasks
-//! - `table`: commits and upkeep of one table
+//! - `election`: assigns each table to a node
+//! - `tasks`: starts and stops the tasks
+//! - `task`: copies a topic to its table
+//! - `schedule`: determines when to commit and run maintenance
+//! - `reader`: consumes the topic
+//! - `schemas`: fetches schemas from the registry
+//! - `memory`: the memory limit for all tasks
+//! - `table`: commits to and maintains one table
 
 mod election;
 pub(crate) mod memory;
@@ -38,18 +42,18 @@ use crate::config::{TablesConfig, invalid};
 use crate::error::COMMIT;
 use crate::topics::{LOOKUP_INTERVAL, Wanted};
 
-/// Time for leaving the group when the node stops.
+/// Timeout for leaving the group on shutdown.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
-/// Time for the last commits of deleted topics when the node stops.
+/// How long shutdown waits for the final commit of a deleted topic.
 const LAST_COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The writers of a node.
+/// The table writers of a node.
 pub struct TableServer {
     stop: oneshot::Sender<()>,
     supervisor: JoinHandle<()>,
 }
 
-/// Means that all tasks share.
+/// Resources that all tasks share.
 struct Shared {
     client: ClientConfig,
     store: Arc<dyn ObjectStore>,
@@ -60,11 +64,12 @@ struct Shared {
 }
 
 impl TableServer {
-    /// Writes this node's share of the tables that `wanted` names from time to time. Nothing connects before it names one.
-    /// `guard` wraps the store in the node's check that the bucket belongs to this cluster.
+    /// Starts writing this node's share of the tables returned by `wanted`, which is polled
+    /// periodically. No connections are opened until there is a table. `guard` wraps the object
+    /// store in the node's check that the bucket belongs to this cluster.
     ///
     /// # Errors
-    /// The settings of the store or of the registry are wrong.
+    /// Fails if the object storage or schema registry settings are invalid.
     pub fn start(
         config: TablesConfig,
         node_id: i32,
@@ -87,7 +92,7 @@ impl TableServer {
         Ok(Self { stop, supervisor })
     }
 
-    /// Ends the tasks where they are. Rows that wait for a commit are read again by the next writer.
+    /// Aborts the running tasks. The next writer rereads any uncommitted records.
     pub async fn stop(self) {
         drop(self.stop);
         // It only fails if the task panicked, after which there is nothing to stop.
@@ -117,7 +122,7 @@ async fn supervise(
         if is_stopping {
             break;
         }
-        // A stop is followed by one more pass, for a topic that has just been deleted.
+        // Make one more pass on shutdown, in case a topic has just been deleted.
         is_stopping = tokio::select! {
             () = sleep(LOOKUP_INTERVAL) => false,
             _ = &mut stopped => true,
@@ -125,7 +130,7 @@ async fn supervise(
     }
     tasks.stop(LAST_COMMIT_TIMEOUT).await;
     if let Some(election) = election {
-        // The group notices a little later that a node is gone which could not leave.
+        // If leaving times out, the group detects the node's absence a little later.
         let _ = timeout(LEAVE_TIMEOUT, election.leave()).await;
     }
 }

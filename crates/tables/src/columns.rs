@@ -1,14 +1,16 @@
-//! Records as rows of a table, whose columns grow with the schemas that come. No record and no schema is refused: one that cannot
-//! be read becomes a row with its bytes and the reason.
+//! Converts records to table rows, adding columns as new schemas appear. No record or schema is
+//! rejected: a record that cannot be decoded becomes a row with its raw bytes and the error.
 //!
 //! # Layout
-//! - `plan`: the model of a writer's schema as a type; `conversion`: logical types
-//! - `avro`, `protobuf`, `json_schema`: data as values of that type
-//! - `decoder`: one of these three, and the part of a value that is the row
-//! - `evolve`: columns for the fields of that type; `placement`: values in their order
-//! - `layout`: the table's columns, and our own among them
-//! - `legacy`: columns whose type does not say which form of a value they hold
-//! - `bounds`: limits of schemas
+//! - `plan`: maps the model of a writer schema to an Iceberg type
+//! - `conversion`: logical types
+//! - `avro`, `protobuf`, `json_schema`: decode data to values of that type
+//! - `decoder`: selects the format and extracts the row from the decoded value
+//! - `evolve`: finds or adds a column for each field
+//! - `placement`: rearranges values into column order
+//! - `layout`: the table's columns, including the columns that Ottla adds
+//! - `legacy`: columns whose type does not show which form of a value they hold
+//! - `bounds`: schema size limits
 
 pub mod avro;
 mod bounds;
@@ -36,21 +38,21 @@ pub use self::legacy::{LAST_LEGACY_ID, last_legacy_id};
 pub use self::placement::Placement;
 use crate::record::{Mode, Record, Source, WriteMode};
 
-/// Schemas that are remembered. With one more, all are asked for again.
+/// Maximum number of cached schemas. The cache is cleared when it is full.
 const SCHEMAS_MAX: usize = 1000;
 
-/// A record as the table sees it.
+/// The effect of a record on the table.
 #[derive(Debug)]
 pub enum Outcome {
-    /// A value for each of the columns as they are now.
+    /// A row with a value for each current column.
     Row(Vec<Value>),
-    /// The same for a record that cannot be read, and the reason.
+    /// The row for a record that cannot be decoded, and the error.
     Bad(Vec<Value>, String),
-    /// The row of its key goes.
+    /// Deletes the row with the record's key.
     Deletion,
 }
 
-/// Makes rows of a topic's records.
+/// Converts a topic's records to rows.
 #[derive(Debug)]
 pub struct Rows {
     pub columns: Columns,
@@ -88,7 +90,8 @@ impl Rows {
         self.schemas.insert(id, schema.map(|schema| Decoders::new(schema, is_envelope)));
     }
 
-    /// Has schemas that the registry lacked asked for again: they may have been imported since.
+    /// Forgets failed schema lookups so that they are retried. The schemas may have been imported
+    /// in the meantime.
     pub fn forget_missing(&mut self) {
         self.schemas.retain(|_, schema| schema.is_ok());
     }

@@ -1,7 +1,7 @@
-//! Rows in files of Parquet, whose columns have the ids of the table's fields.
+//! Reads and writes Parquet data files, whose columns carry the table's field IDs.
 //!
 //! # Layout
-//! - `statistics`: counts and bounds, by which readers skip files
+//! - `statistics`: the counts and bounds that let readers skip files
 
 mod statistics;
 
@@ -15,10 +15,10 @@ use crate::manifest::DataFile;
 use crate::metadata::{Field, Primitive, Type};
 use crate::partitioning::Partition;
 
-/// The end of the names of data files that were written here.
+/// The file name suffix of data files written by Ottla.
 pub const OWN_SUFFIX: &str = "-ottla.parquet";
 
-/// A file in memory that takes rows.
+/// A data file that is being built in memory.
 pub struct OpenFile {
     location: String,
     partition: Partition,
@@ -36,12 +36,12 @@ impl OpenFile {
         self.writer.append(row).map_err(unwritable)
     }
 
-    /// Size in memory.
+    /// Returns the number of buffered bytes.
     pub fn bytes(&self) -> usize {
         self.writer.buffered_bytes()
     }
 
-    /// Ends the file and stores it, unless it has no rows.
+    /// Finishes and uploads the file. Returns `None` if it has no rows.
     pub async fn write(self, files: &dyn Files) -> Result<Option<DataFile>, Error> {
         if self.writer.row_count() == 0 {
             return Ok(None);
@@ -53,12 +53,14 @@ impl OpenFile {
     }
 }
 
-/// Rows fit their columns, unless another program has added one that is required.
+/// Converts a Parquet write error. Rows always match their columns unless another program has added
+/// a required column.
 fn unwritable(error: ottla_data_files::Error) -> Error {
     Error::Unsupported(error.to_string())
 }
 
-/// Gives each row of a file with the values of these fields, whatever fields the table had when it was written.
+/// Calls `take` with each row of a file, projected onto `fields` regardless of the schema that the
+/// file was written with.
 pub fn read(
     location: &str,
     bytes: Bytes,
@@ -68,7 +70,7 @@ pub fn read(
     rows(location, bytes, fields)?.try_for_each(|row| take(row?))
 }
 
-/// The same rows as an iterator.
+/// Like `read`, but returns an iterator.
 pub fn rows(location: &str, bytes: Bytes, fields: &[Field]) -> Result<Rows, Error> {
     let reader = Reader::new(bytes).map_err(|error| Error::invalid(location, error))?;
     let placement = by_id(&reader.schema().fields, fields);

@@ -1,4 +1,5 @@
-//! Rows that are deleted by their position in a data file: the one kind of deletes that all readers apply.
+//! Position deletes, which identify rows by data file and position. They are the only kind of
+//! delete that all readers support.
 
 use std::collections::BTreeMap;
 
@@ -33,7 +34,7 @@ fn fields() -> [Field; 2] {
 }
 
 impl Deletes {
-    /// Reads those of the files that have position deletes.
+    /// Reads the position delete files among `live`.
     pub async fn read(files: &dyn Files, live: &[Live]) -> Result<Self, Error> {
         let mut deletes = BTreeMap::<String, Vec<i64>>::new();
         for Live { file, .. } in live.iter().filter(|live| live.file.content == POSITION_DELETES) {
@@ -47,7 +48,8 @@ impl Deletes {
                 Ok(())
             })?;
         }
-        // Other programs leave the deletes of the files that they have merged.
+        // Keep only deletes of live files. Other programs leave stale deletes after compacting
+        // files.
         let mut kept = Self::default();
         for Live { file, .. } in live.iter().filter(|live| live.file.content == DATA) {
             let mut positions = deletes.remove(&file.location).unwrap_or_default();
@@ -58,7 +60,7 @@ impl Deletes {
         Ok(kept)
     }
 
-    /// Sets the positions of a file, which are in ascending order.
+    /// Sets the deleted positions of a file. They must be in ascending order.
     pub fn add(&mut self, file: &DataFile, positions: impl Iterator<Item = i64>) {
         let positions: Vec<_> = positions.collect();
         if !positions.is_empty() {

@@ -1,11 +1,11 @@
-//! Faults of writing and upkeep.
+//! Errors from writing and maintaining tables.
 
-/// A fault. No record and no schema of a record causes one. A [`Writer`](crate::Writer) that gave one is dropped, and the next
-/// one is opened on the table as it is then.
+/// A table error. Bad records and their schemas never cause one. After an error, drop the
+/// [`Writer`](crate::Writer) and open a new writer on the current version of the table.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// Made by [`Files`](crate::Files), with the store's own words.
+    /// An object storage error, as reported by [`Files`](crate::Files).
     #[error("{0}")]
     Store(String),
     #[error("{location} is not a valid file of an Iceberg table: {reason}")]
@@ -13,7 +13,7 @@ pub enum Error {
     /// Another writer has moved the table's offsets or changed its columns.
     #[error("the table was changed by another writer: {0}")]
     Overtaken(&'static str),
-    /// Lasts until the table or the settings of its topic are changed.
+    /// Persists until the table or the settings of its topic are changed.
     #[error("the table cannot be written: {0}")]
     Unsupported(String),
 }

@@ -1,4 +1,4 @@
-//! The door to the store, and names of new files.
+//! The interface to object storage, and the naming of new files.
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -6,17 +6,19 @@ use sha2::{Digest as _, Sha256};
 
 use crate::error::Error;
 
-/// Whole files by their locations, such as `s3://bucket/prefix/t/data/….parquet`. Failures are [`Error::Store`].
+/// Reads and writes whole files by location, such as `s3://bucket/prefix/t/data/….parquet`.
+/// Failures are reported as [`Error::Store`].
 #[async_trait]
 pub trait Files: Send + Sync {
     async fn read(&self, location: &str) -> Result<Bytes, Error>;
 
-    /// Stores a file durably, below the table's location. A location is never written with other bytes, so a request may be
-    /// repeated. Files have up to about [`Limits::file_bytes`](crate::upkeep::Limits::file_bytes).
+    /// Durably stores a file under the table's location. A location is never rewritten with
+    /// different content, so retries are safe. Files are at most about
+    /// [`Limits::file_bytes`](crate::upkeep::Limits::file_bytes) in size.
     async fn write(&self, location: &str, bytes: Bytes) -> Result<(), Error>;
 }
 
-/// Names that no other writer has, if its seed is another one.
+/// Generates names that are unique across writers, provided that their seeds differ.
 #[derive(Debug)]
 pub(crate) struct Names {
     table: String,
@@ -34,19 +36,19 @@ impl Names {
         format!("{:032x}-{:05}", self.seed, self.count)
     }
 
-    /// Location of a file such as `data/….parquet`.
+    /// Returns a new file location, such as `data/….parquet` under the table's location.
     pub fn location(&mut self, folder: &str, suffix: &str) -> String {
         let name = self.unique();
         format!("{}/{folder}/{name}{suffix}", self.table)
     }
 
-    /// A positive number.
+    /// Returns a new positive snapshot ID.
     pub fn snapshot_id(&mut self) -> i64 {
         (digest(self.unique().as_bytes()) as i64 & i64::MAX).max(1)
     }
 }
 
-/// A number that stands for these bytes and no others.
+/// Returns a collision-resistant 128-bit hash of `bytes`.
 pub(crate) fn digest(bytes: &[u8]) -> u128 {
     Sha256::digest(bytes).iter().take(16).fold(0, |sum, byte| (sum << 8) | u128::from(*byte))
 }

@@ -1,18 +1,22 @@
-//! Pure. Topics as tables of Apache Iceberg, format version 2: columns, files, snapshots.
+//! Pure. Writes topics as Apache Iceberg tables (format version 2): columns, files and snapshots.
 //!
-//! Files are reached through the caller's [`Files`]; the time and random seeds are arguments. Nothing here changes a table:
-//! files are written under new names, and count once a catalog has taken the [`Commit`] that names them. Nothing here deletes.
+//! All I/O goes through the caller's [`Files`], and the time and random seeds are arguments. This
+//! crate never modifies a table or deletes a file. It writes files under new names, and they become
+//! part of the table once a catalog accepts the [`Commit`] that references them.
 //!
 //! # Layout
-//! - `writer`: records to data files and commits, exactly once; `progress`: the offsets that a table holds
-//! - `columns`: schemas of the registry to columns, values to rows
-//! - [`upkeep`]: small files, manifests, old snapshots, orphans
-//! - [`metadata`]: a table's JSON, and commits as the REST catalog has them
-//! - `manifest`: manifests and their lists; `snapshot`: the next snapshot of a table
-//! - `data_file`: rows in Parquet; `deletes`: rows that are deleted by their position
+//! - `writer`: turns records into data files and commits, exactly once
+//! - `progress`: the offsets stored in a table
+//! - `columns`: maps registry schemas to columns, and values to rows
+//! - [`upkeep`]: file and manifest compaction, snapshot expiration and orphan file cleanup
+//! - [`metadata`]: table metadata, and commits in the REST catalog's format
+//! - `manifest`: manifests and manifest lists
+//! - `snapshot`: builds a table's next snapshot
+//! - `data_file`: Parquet data files
+//! - `deletes`: position deletes
 //! - `partitioning`: partition specs, and the partition of a row
-//! - `memory`: the bound that all writers of a node share
-//! - `files`: the door to the store, and names of new files
+//! - `memory`: the memory limit shared by all writers on a node
+//! - `files`: the interface to object storage, and the naming of new files
 
 mod columns;
 mod data_file;

@@ -1,7 +1,9 @@
-//! Manifests, which name the files of a table, and the list of a snapshot's manifests. Both are files of Avro.
+//! Manifests, which list a table's files, and manifest lists, which list a snapshot's manifests.
+//! Both are Avro files.
 //!
 //! # Layout
-//! - `read`: files of any writer, by the names of their fields; `write`: files whose partition spec has at most one field
+//! - `read`: reads files from any Iceberg writer, matching fields by name
+//! - `write`: writes files for partition specs with at most one field
 
 mod read;
 mod write;
@@ -13,12 +15,13 @@ pub use write::{list_bytes, manifest_bytes};
 
 use crate::partitioning::Partition;
 
-/// Values of `content` in an entry. A manifest of either kind of deletes has [`POSITION_DELETES`].
+/// Values of an entry's `content`. A delete manifest uses [`POSITION_DELETES`] for both kinds of
+/// deletes.
 pub const DATA: i64 = 0;
 pub const POSITION_DELETES: i64 = 1;
 pub const EQUALITY_DELETES: i64 = 2;
 
-/// A manifest, as its list has it.
+/// An entry in a manifest list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Manifest {
     pub location: String,
@@ -31,7 +34,7 @@ pub struct Manifest {
     /// Counts for each [`Status`], in the order added, existing, deleted.
     pub files: [i64; 3],
     pub rows: [i64; 3],
-    /// One for each field of the partition spec.
+    /// One summary per field of the partition spec.
     pub partitions: Vec<PartitionSummary>,
 }
 
@@ -50,7 +53,7 @@ pub enum Status {
     Deleted = 2,
 }
 
-/// A file in a manifest, with the numbers that it inherits filled in.
+/// A manifest entry, with the inherited snapshot ID and sequence numbers filled in.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     pub status: Status,
@@ -60,7 +63,7 @@ pub struct Entry {
     pub file: DataFile,
 }
 
-/// A file of rows or of deletes. Its statistics are by the ids of fields.
+/// A data file or delete file. Its statistics are keyed by field ID.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DataFile {
     pub content: i64,

@@ -1,12 +1,13 @@
-//! A bound on the memory of all writers of a node.
+//! A memory limit shared by all writers on a node.
 //!
-//! Half of a pool is divided equally among its users, so that every table makes progress. The other half goes to the users
-//! that ask first, so that one busy table among many idle ones still writes large files.
+//! Half of a pool is divided equally among its users, so that every table makes progress. The other
+//! half is first come, first served, so that one busy table among many idle tables can still write
+//! large files.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// A number of bytes that several writers share. Clones share their state.
+/// A memory budget that several writers share. Clones refer to the same pool.
 #[derive(Clone, Debug)]
 pub struct MemoryPool(Arc<Usage>);
 
@@ -25,7 +26,7 @@ impl MemoryPool {
         Self(Arc::new(usage))
     }
 
-    /// Bytes that all users hold now.
+    /// Returns the total number of bytes in use.
     #[must_use]
     pub fn used_bytes(&self) -> usize {
         self.0.used.load(Ordering::Relaxed)
@@ -55,7 +56,7 @@ impl Reservation {
         self.bytes = bytes;
     }
 
-    /// True if the user has to release memory.
+    /// Returns true if the user must release memory.
     pub fn is_exceeded(&self) -> bool {
         let half = self.usage.limit / 2;
         let share = half / self.usage.users.load(Ordering::Relaxed).max(1);

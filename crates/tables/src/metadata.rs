@@ -1,8 +1,10 @@
-//! A table's metadata, as its JSON file and the REST catalog have them. Members that are not known here are kept.
+//! Table metadata, in the JSON format of metadata files and the REST catalog. Unknown fields are
+//! preserved.
 //!
 //! # Layout
 //! - `schema`: columns and their types
-//! - `commit`: requirements and updates; `apply`: the table that they make
+//! - `commit`: requirements and updates
+//! - `apply`: applies a commit to a table
 
 mod apply;
 mod commit;
@@ -23,7 +25,7 @@ use crate::record::Mode;
 /// The branch that readers see.
 pub(crate) const MAIN: &str = "main";
 
-/// Earlier metadata files that a table names and keeps, unless its property of this name says otherwise.
+/// The table property that limits how many previous metadata files are kept, and its default.
 const METADATA_LOG_MAX: (&str, usize) = ("write.metadata.previous-versions-max", 100);
 
 const DEFAULT_SPEC_ID: &str = "default-spec-id";
@@ -31,7 +33,7 @@ const LAST_PARTITION_ID: &str = "last-partition-id";
 
 pub type Properties = BTreeMap<String, String>;
 
-/// Members of an object that have no meaning here.
+/// JSON fields that are preserved without being modeled.
 pub type Other = serde_json::Map<String, Value>;
 
 /// One version of a table.
@@ -50,7 +52,7 @@ pub struct TableMetadata {
     pub partition_specs: Vec<PartitionSpec>,
     #[serde(default)]
     pub properties: Properties,
-    /// Some write -1 for none.
+    /// Some writers use -1 for no snapshot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current_snapshot_id: Option<i64>,
     #[serde(default)]
@@ -72,7 +74,7 @@ pub struct PartitionSpec {
     pub fields: Vec<Value>,
 }
 
-/// The files of a table at one time.
+/// The state of a table's files at a point in time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Snapshot {
@@ -118,7 +120,8 @@ pub struct MetadataLogEntry {
 }
 
 impl TableMetadata {
-    /// An empty table without partitions, for a catalog of our own. `seed` is random, and becomes its UUID.
+    /// Creates an empty, unpartitioned table for the built-in catalog. `seed` must be random, and
+    /// becomes the table's UUID.
     #[must_use]
     pub fn new(location: &str, mode: Mode, seed: u128, now_ms: i64) -> Self {
         let (schema, last_column_id) = columns::first_schema(mode);
@@ -139,7 +142,8 @@ impl TableMetadata {
         serde_json::from_value(table).expect("these are the members of a table")
     }
 
-    /// Body of the request that creates the same table in another REST catalog, which chooses the location if there is none.
+    /// Returns the request body that creates the same table in an external REST catalog. If
+    /// `location` is `None`, the catalog chooses it.
     #[must_use]
     pub fn create_request(name: &str, location: Option<&str>, mode: Mode) -> Value {
         let mut request = json!({
@@ -158,15 +162,16 @@ impl TableMetadata {
         request
     }
 
-    /// Reads the file at `location`. Inside a catalog's answer, the table is read with `serde`.
+    /// Parses the metadata file from `location`. Metadata embedded in a catalog response is
+    /// deserialized directly with `serde`.
     ///
     /// # Errors
-    /// The bytes are not a table's metadata.
+    /// Fails if the bytes are not valid table metadata.
     pub fn parse(location: &str, bytes: &[u8]) -> Result<Self, Error> {
         serde_json::from_slice(bytes).map_err(|error| Error::invalid(location, error))
     }
 
-    /// The bytes of its file.
+    /// Serializes the metadata file.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         serde_json::to_vec(self).expect("all keys are texts")
@@ -187,7 +192,7 @@ impl TableMetadata {
         self.snapshots.iter().rev().find(|snapshot| snapshot.snapshot_id == id)
     }
 
-    /// The current snapshot, its parent, and so on while the table has them.
+    /// Returns the current snapshot and its unexpired ancestors, newest first.
     pub(crate) fn ancestors(&self) -> impl Iterator<Item = &Snapshot> {
         self.ancestors_of(self.current_snapshot_id)
     }
@@ -199,22 +204,24 @@ impl TableMetadata {
         std::iter::successors(first, move |child| left.remove(&child.parent_snapshot_id?))
     }
 
-    /// The partition spec that other programs write with, and that engines show.
+    /// Returns the ID of the partition spec that other programs write with and that query engines
+    /// show.
     pub(crate) fn default_spec_id(&self) -> i64 {
         self.other.get(DEFAULT_SPEC_ID).and_then(Value::as_i64).unwrap_or_default()
     }
 
-    /// The highest ID of a partition field. The first field gets 1000.
+    /// Returns the highest partition field ID. IDs start at 1000.
     pub(crate) fn last_partition_id(&self) -> i32 {
         self.other.get(LAST_PARTITION_ID).and_then(Value::as_i64).unwrap_or(999) as i32
     }
 
-    /// The value of a property, if it is set and valid.
+    /// Returns the value of a property, if it is set and valid.
     pub(crate) fn property<T: std::str::FromStr>(&self, name: &str) -> Option<T> {
         self.properties.get(name)?.parse().ok()
     }
 
-    /// The current schema, and the ID of the partition spec without fields.
+    /// Checks that Ottla can write to the table. Returns the current schema and the ID of the
+    /// unpartitioned spec.
     pub(crate) fn writable(&self) -> Result<(&Schema, i32), Error> {
         let unsupported = |reason: &str| Error::Unsupported(reason.to_owned());
         if self.format_version != 2 {

@@ -1,7 +1,8 @@
-//! Partitions of a table: the setting, the specs that are understood here, and the partition of a row.
+//! Table partitioning: the setting, the supported partition specs, and the partition of a row.
 //!
-//! Every table has a spec without fields. A spec with one field is added by the first commit whose rows have the source column,
-//! and rows that cannot be partitioned are written with the spec without fields. Iceberg reads each file with its own spec.
+//! Every table has an unpartitioned spec. A spec with one field is added by the first commit whose
+//! rows have the source column, and rows that cannot be partitioned use the unpartitioned spec.
+//! Iceberg reads each file with its own spec.
 
 use std::fmt;
 
@@ -10,7 +11,7 @@ use serde_json::json;
 
 use crate::metadata::{Field, PartitionSpec, Primitive, Schema, TableMetadata, Type};
 
-/// Longest string that is a partition value, in bytes. Manifests repeat the value for each file.
+/// Maximum length of a string partition value, in bytes. Manifests repeat the value for each file.
 const STRING_BYTES_MAX: usize = 256;
 
 /// The column that `hour` and `day` use by default.
@@ -33,7 +34,8 @@ enum Transform {
     Day,
 }
 
-/// The value of a partition field. Integers of both widths are the same, because a column may be widened.
+/// The value of a partition field. `int` and `long` share a variant, because a column may be
+/// widened.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PartitionValue {
     /// Also stands for the only partition of a spec without fields.
@@ -64,7 +66,7 @@ pub struct PartitionField {
     path: Vec<usize>,
 }
 
-/// A spec whose files are read and written here.
+/// A partition spec that Ottla can read and write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Spec {
     pub id: i64,
@@ -83,10 +85,11 @@ impl PartitionBy {
         Some(Self { transform: Transform::parse(name)?, column: column.to_owned() })
     }
 
-    /// The spec for a table with these columns: one of `specs`, or else a new one with the next IDs.
+    /// Returns the spec for a table with these columns: a matching spec from `specs`, or else a new
+    /// spec with the next IDs.
     ///
     /// # Errors
-    /// The reason why the columns cannot be partitioned in this way.
+    /// Fails if the source column is missing or has an unsupported type.
     pub(crate) fn spec(&self, columns: &[Field], specs: &Specs) -> Result<Spec, String> {
         let is_source = |name: &str, _: &Field| name == self.column;
         let (path, source) = find_column(columns, "", &is_source)
@@ -138,7 +141,7 @@ impl Specs {
 }
 
 impl Spec {
-    /// The specs of a table that are understood here. Other programs may have added others.
+    /// Returns the supported specs of a table. Other programs may have added unsupported specs.
     pub fn all_of(table: &TableMetadata, schema: &Schema) -> Vec<Self> {
         table.partition_specs.iter().filter_map(|spec| Self::bind(spec, &schema.fields)).collect()
     }
@@ -164,7 +167,7 @@ impl Spec {
         Some(Self { id, field: Some(field) })
     }
 
-    /// The spec as the table's metadata has it.
+    /// Converts the spec to its table metadata form.
     pub fn to_metadata(&self) -> PartitionSpec {
         let fields = self.field.iter().map(|field| {
             json!({
@@ -177,7 +180,7 @@ impl Spec {
         PartitionSpec { spec_id: self.id as i32, fields: fields.collect() }
     }
 
-    /// The partition of a row; `None` if its value cannot be a partition value.
+    /// Returns the partition of a row, or `None` if its value is not a valid partition value.
     pub fn partition_of(&self, row: &[Value]) -> Option<Partition> {
         let field = self.field.as_ref()?;
         let value = match (field.transform, value_at(row, &field.path)) {
@@ -207,7 +210,7 @@ impl PartitionValue {
         })
     }
 
-    /// The value in Iceberg's binary encoding of single values; `None` for null.
+    /// Encodes the value in Iceberg's single-value serialization. Returns `None` for null.
     pub fn to_bound(&self, kind: &Primitive) -> Option<Vec<u8>> {
         Some(match self {
             Self::Null => return None,

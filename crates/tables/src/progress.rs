@@ -1,4 +1,5 @@
-//! The offsets that a table holds. They are committed with the rows, so no crash can separate the two.
+//! The topic offsets stored in a table. They are committed atomically with the rows, so a crash
+//! cannot make the two disagree.
 
 use std::collections::BTreeMap;
 
@@ -10,24 +11,27 @@ use crate::metadata::{Properties, TableMetadata};
 const TOPIC_ID: &str = "ottla.topic-id";
 const OFFSETS: &str = "ottla.next-offsets";
 const BATCH: &str = "ottla.batch";
-/// Only a table property: every metadata file repeats the summaries of all snapshots.
+/// Stored only as a table property and not in snapshot summaries, because every metadata file
+/// repeats all summaries.
 const HISTORY: &str = "ottla.history";
 
-/// The part of a topic that is in a table.
+/// How much of a topic has been written to its table.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Progress {
     /// Differs from the topic's ID if the topic was deleted and recreated.
     pub topic_id: String,
-    /// The first offset that the table does not have, by partition.
+    /// The next offset to write, by partition.
     pub next_offsets: BTreeMap<i32, i64>,
-    /// Name of the last rows, by which their writer knows that a commit without a response was accepted.
+    /// The unique ID of the last batch of rows. It lets a writer detect that a commit succeeded
+    /// although the response was lost.
     pub(crate) batch: String,
     #[serde(default)]
     pub history: History,
 }
 
-/// The events on the way to the next offsets. It is empty for a table that was rolled back, or written by an older version.
+/// The events that occurred before the next offsets. Empty if the table was rolled back or written
+/// by an older release.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
 pub struct History {
@@ -45,7 +49,7 @@ pub struct PartitionHistory {
     /// Records that could not be converted to complete rows.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bad_records: Option<Incidents>,
-    /// Places at which the table differs from the partition, because the log has lost records.
+    /// Points at which the table differs from the partition because the log lost records.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gaps: Option<Incidents>,
 }
@@ -62,18 +66,20 @@ pub struct LastRecord {
     pub epoch_start: i64,
 }
 
-/// A number of events of one kind, and the most recent one.
+/// A count of events of one kind, with the most recent event.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Incidents {
     pub count: u64,
-    /// A description without the content of any record: it appears in metrics and in `ottla status`.
+    /// A description of the last event. It must not contain record data, because it appears in
+    /// metrics and in `ottla status`.
     pub last: String,
     /// Time of the commit that recorded the last event; `None` before that commit.
     pub last_ms: Option<i64>,
 }
 
-/// The value of [`HISTORY`]. An older version commits without updating it, so it names the batch that it belongs to.
+/// The value of [`HISTORY`]. It includes its batch ID, because an older release commits without
+/// updating the history.
 #[derive(Serialize, Deserialize)]
 struct StoredHistory {
     batch: String,
@@ -81,8 +87,9 @@ struct StoredHistory {
 }
 
 impl Progress {
-    /// Finds it in the newest snapshot that has it among the current one and its ancestors, so a table that was rolled back is
-    /// filled again. Where other programs have expired all of these, the table's properties have it. `None` for a new table.
+    /// Reads the progress from the newest snapshot in the current lineage that has it, so that a
+    /// rolled-back table is refilled. Falls back to the table properties if other programs have
+    /// expired all such snapshots. Returns `None` for a new table.
     #[must_use]
     pub fn of(table: &TableMetadata) -> Option<Self> {
         let summaries = table.ancestors().map(|snapshot| &snapshot.summary);
@@ -91,14 +98,15 @@ impl Progress {
         Some(progress)
     }
 
-    /// The key of the object in which a writer publishes a copy of the progress. Brokers read it to know which records
-    /// retention and compaction have to keep, whichever catalog has the table.
+    /// Returns the object key under which a writer publishes a copy of the progress. Brokers read
+    /// the copy to learn which records retention and compaction must keep, regardless of the
+    /// catalog.
     #[must_use]
     pub fn published_key(topic: &str) -> String {
         format!("iceberg/progress/{topic}.json")
     }
 
-    /// The content of the published copy.
+    /// Serializes the published copy.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         serde_json::to_vec(self).expect("all keys are strings or numbers")
@@ -112,14 +120,14 @@ impl Progress {
         serde_json::from_slice(bytes).map_err(|error| Error::invalid(location, error))
     }
 
-    /// The last record that was read from a partition, if it is known.
+    /// Returns the last record that was read from a partition, if it is known.
     #[must_use]
     pub fn last_record(&self, partition: i32) -> Option<LastRecord> {
         self.history.partitions.get(&partition)?.last_record
     }
 
-    /// True if the next offset of a partition was committed without a history. The writer of such a commit stopped after the
-    /// last record, so transaction markers and aborted records may follow.
+    /// Returns true if a partition's next offset was committed without a history. Such a commit
+    /// stopped right after the last record, so transaction markers and aborted records may follow.
     #[must_use]
     pub fn may_end_before_markers(&self, partition: i32) -> bool {
         self.history.since_ms == 0
@@ -141,7 +149,7 @@ impl Progress {
         (stored.batch == self.batch).then_some(stored.history)
     }
 
-    /// The entries of a snapshot's summary.
+    /// Returns the entries to store in a snapshot summary.
     pub(crate) fn summary(&self) -> Properties {
         let offsets = serde_json::to_string(&self.next_offsets).expect("numbers are JSON");
         Properties::from([
@@ -151,7 +159,7 @@ impl Progress {
         ])
     }
 
-    /// The entries of the table's properties.
+    /// Returns the entries to store in the table properties.
     pub(crate) fn properties(&self) -> Properties {
         let stored = StoredHistory { batch: self.batch.clone(), history: self.history.clone() };
         let mut properties = self.summary();
@@ -182,8 +190,8 @@ impl History {
         history
     }
 
-    /// True if the first commit for this topic is part of the history. A partition without an offset was empty then, or did
-    /// not exist.
+    /// Returns true if the history goes back to the first commit for this topic. In that case, a
+    /// partition without an offset was empty or did not exist.
     #[must_use]
     pub fn is_complete(&self) -> bool {
         self.since_ms != 0 && self.since_ms != Self::NOT_STARTED
@@ -193,7 +201,7 @@ impl History {
         self.partitions.entry(partition).or_default()
     }
 
-    /// Gives the time of a commit to the events that it records.
+    /// Sets the commit time on the events that do not have a time yet.
     pub(crate) fn stamp(&mut self, now_ms: i64) {
         if self.since_ms == Self::NOT_STARTED {
             self.since_ms = now_ms;

@@ -1,9 +1,9 @@
-//! Records of a topic, and the settings that say how they become rows.
+//! Input records, and the settings that control how they become rows.
 
 /// The topic that a table is written from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Source {
-    /// As Kafka prints it.
+    /// The topic ID in Kafka's string form.
     pub topic_id: String,
     pub mode: Mode,
     pub write_mode: WriteMode,
@@ -12,9 +12,9 @@ pub struct Source {
 /// `ottla.iceberg.mode`, unless it is `off`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
-    /// The value's bytes are the column `value`.
+    /// Stores the raw value bytes in the `value` column.
     Raw,
-    /// The value's fields are columns, by the schema that it names.
+    /// Decodes the value with its registry schema, and stores each field in a column.
     Schema,
 }
 
@@ -25,7 +25,8 @@ pub enum WriteMode {
     Append,
     /// A record replaces the row of its key, and a tombstone deletes it.
     Upsert,
-    /// As `Upsert`, with `after` of Debezium's envelope as the row. Needs [`Mode::Schema`].
+    /// Like `Upsert`, but the row is the `after` field of a Debezium envelope. Requires
+    /// [`Mode::Schema`].
     Debezium,
 }
 
@@ -34,10 +35,10 @@ pub enum WriteMode {
 pub struct Record<'a> {
     pub partition: i32,
     pub offset: i64,
-    /// Negative if it has none.
+    /// Negative if the record has no timestamp.
     pub timestamp_ms: i64,
     pub key: Option<&'a [u8]>,
     pub value: Option<&'a [u8]>,
-    /// Keys and values.
+    /// Header keys and values.
     pub headers: Vec<(&'a [u8], Option<&'a [u8]>)>,
 }

@@ -1,7 +1,8 @@
-//! The next snapshot of a table: the manifests of the current one, changed and written, and the commit that makes it current.
+//! Builds a table's next snapshot: starts from the current manifests, writes the changed manifests,
+//! and produces the commit that makes the snapshot current.
 //!
 //! # Layout
-//! - `summary`: the figures in a snapshot's summary
+//! - `summary`: the statistics in a snapshot summary
 
 mod summary;
 
@@ -19,18 +20,18 @@ use crate::metadata::{
 use crate::partitioning::{PartitionField, PartitionValue, Spec};
 use crate::progress::Progress;
 
-/// A snapshot that is being made.
+/// A snapshot under construction.
 pub struct Draft<'a> {
     files: &'a dyn Files,
     table: &'a TableMetadata,
     schema: &'a Schema,
-    /// The partition specs that are understood here. Manifests of other specs are never rewritten.
+    /// The supported partition specs. Manifests of other specs are never rewritten.
     pub specs: Vec<Spec>,
     names: &'a mut Names,
     snapshot_id: i64,
     sequence_number: i64,
     pub manifests: Vec<Manifest>,
-    /// The files that were added, less those that were removed.
+    /// The totals of the added files minus those of the removed files.
     change: Totals,
 }
 
@@ -41,12 +42,13 @@ pub struct Live {
     pub sequence_number: i64,
     /// Location of its manifest.
     pub manifest: String,
-    /// True if another program has written it with a partition spec that is not understood here.
+    /// True if another program wrote the file with an unsupported partition spec.
     pub is_foreign: bool,
 }
 
 impl<'a> Draft<'a> {
-    /// Begins with the manifests of the current snapshot. `schema` is the table's after the commit.
+    /// Starts from the manifests of the current snapshot. `schema` is the table's schema after the
+    /// commit.
     pub async fn begin(
         files: &'a dyn Files,
         table: &'a TableMetadata,
@@ -77,7 +79,7 @@ impl<'a> Draft<'a> {
         self.specs.iter().find(|spec| spec.id == id)
     }
 
-    /// All files, without their statistics.
+    /// Returns all live files, without their statistics.
     pub async fn live(&self) -> Result<Vec<Live>, Error> {
         let mut live = Vec::new();
         for manifest in &self.manifests {
@@ -106,7 +108,7 @@ impl<'a> Draft<'a> {
         self.names
     }
 
-    /// Adds files of one content.
+    /// Adds files, which must be all data files or all delete files.
     pub async fn add(&mut self, files: &[DataFile]) -> Result<(), Error> {
         files.iter().for_each(|file| self.change.add(file));
         let entries = files.iter().map(|file| Entry {
@@ -120,14 +122,15 @@ impl<'a> Draft<'a> {
         self.write_manifests(entries).await
     }
 
-    /// Removes files of one content.
+    /// Removes files, which must be all data files or all delete files.
     pub async fn remove(&mut self, files: &[&Live]) -> Result<(), Error> {
         files.iter().for_each(|live| self.change.subtract(&live.file));
         let manifests: Vec<_> = files.iter().map(|live| live.manifest.clone()).collect();
         self.rewrite(&manifests, files).await
     }
 
-    /// Writes the manifests at these locations, which have one content, as one for each partition spec.
+    /// Merges the manifests at `locations` into one per partition spec, marking `removed` as
+    /// deleted. The manifests must have the same content type.
     pub async fn rewrite(&mut self, locations: &[String], removed: &[&Live]) -> Result<(), Error> {
         let is_chosen = |manifest: &mut Manifest| locations.contains(&manifest.location);
         let chosen: Vec<_> = self.manifests.extract_if(.., is_chosen).collect();
@@ -184,7 +187,8 @@ impl<'a> Draft<'a> {
         Ok(())
     }
 
-    /// Writes the list of manifests. The commit fails if the table has another snapshot by then.
+    /// Writes the manifest list and returns the commit, which will fail if the current snapshot has
+    /// changed in the meantime.
     pub async fn finish(
         self,
         operation: &str,
@@ -209,7 +213,7 @@ impl<'a> Draft<'a> {
         };
         let list = manifest::list_bytes(&snapshot, &self.manifests);
         self.files.write(&snapshot.manifest_list, list.into()).await?;
-        // The branch keeps its own rules of retention.
+        // Preserve the branch's retention settings.
         let other = table.refs.get(MAIN).map(|main| main.other.clone()).unwrap_or_default();
         let reference = Reference { snapshot_id, kind: "branch".to_owned(), other };
         Ok(Commit {
@@ -224,7 +228,8 @@ impl<'a> Draft<'a> {
         })
     }
 
-    /// Continues the totals of the current snapshot, or counts all files if that snapshot has none.
+    /// Updates the totals of the current snapshot, or recomputes them from all files if that
+    /// snapshot has none.
     async fn totals(&self) -> Result<Totals, Error> {
         let parent = self.table.current_snapshot();
         if let Some(totals) = parent.and_then(|parent| Totals::from_summary(&parent.summary)) {
@@ -236,7 +241,7 @@ impl<'a> Draft<'a> {
     }
 }
 
-/// The range of partition values in a manifest, by which readers skip it.
+/// Returns the range of partition values in a manifest, which lets readers skip it.
 fn partition_summary(field: &PartitionField, entries: &[Entry]) -> PartitionSummary {
     let values = || entries.iter().map(|entry| &entry.file.partition.value);
     let present = || values().filter(|value| **value != PartitionValue::Null);

@@ -1,10 +1,14 @@
-//! Plans that keep a table fast and small. Each is one commit; one that is refused or has no answer is forgotten, and planned
-//! again later. They are best run between two commits of the writer, each on the table that the last one left: files, manifests,
-//! snapshots. A `seed` is random, and never used again.
+//! Table maintenance, which keeps a table small and fast to query.
+//!
+//! Each operation produces at most one commit. If that commit is rejected or gets no response,
+//! discard it and plan again later. Operations are best run between writer commits, each on the
+//! result of the previous operation: first files, then manifests, then snapshots. Every `seed` must
+//! be random and never reused.
 //!
 //! # Layout
-//! - `merge_files`, `merge_manifests`: fewer and larger ones, with the same rows
-//! - `expire`: old snapshots, and the files that only they name; `orphans`: files that no snapshot names
+//! - `merge_files`, `merge_manifests`: compact small files and manifests without changing the rows
+//! - `expire`: removes old snapshots and finds the files that only they reference
+//! - `orphans`: finds files that no snapshot references
 
 mod expire;
 mod merge_files;
@@ -23,18 +27,20 @@ use crate::files::Files;
 use crate::manifest::{self, Manifest};
 use crate::metadata::{Snapshot, TableMetadata};
 
-/// Sizes and ages that upkeep aims at.
+/// Target sizes and retention for table maintenance.
 #[derive(Clone, Debug)]
 pub struct Limits {
-    /// Size of a merged file, which is in memory while it is made.
+    /// Target size of a merged file, which is built in memory.
     pub file_bytes: u64,
-    /// Number of files of about one size that are merged. A row is written again each time its file grows by this factor.
+    /// The number of similarly sized files that triggers a merge. A row is rewritten each time its
+    /// file grows by this factor.
     pub files_per_merge: usize,
-    /// Small manifests that a snapshot may have.
+    /// Maximum number of small manifests before they are merged.
     pub manifests_max: usize,
-    /// Time for which a snapshot stays after another has replaced it, unless the table's properties say otherwise.
+    /// How long a snapshot is retained after it is superseded, unless the table properties override
+    /// this.
     pub snapshot_age_ms: i64,
-    /// Snapshots that stay for that time; each is in every metadata file.
+    /// Maximum number of snapshots retained within that time. Every metadata file lists them all.
     pub snapshots_max: usize,
 }
 
@@ -50,12 +56,13 @@ impl Default for Limits {
     }
 }
 
-/// False for a table whose owner has said that its files must stay, as when another table shares them.
+/// Returns false if `gc.enabled=false` forbids deleting files, for example because another table
+/// shares them.
 fn may_delete(table: &TableMetadata) -> bool {
     !table.properties.get("gc.enabled").is_some_and(|value| value.eq_ignore_ascii_case("false"))
 }
 
-/// The manifests of these snapshots, each once, by location.
+/// Returns the distinct manifests of these snapshots, by location.
 async fn manifests_of(
     files: &dyn Files,
     snapshots: &[&Snapshot],
@@ -69,12 +76,13 @@ async fn manifests_of(
     Ok(manifests)
 }
 
-/// The last part of a location. Files are compared by it, since programs spell the rest differently (`s3://`, `s3a://`).
+/// Returns the last segment of a location. Files are compared by name, because programs spell the
+/// rest differently (`s3://`, `s3a://`).
 fn file_name(location: &str) -> &str {
     location.rsplit_once('/').map_or(location, |(_, name)| name)
 }
 
-/// Files that may be deleted unless a snapshot turns out to name them.
+/// Candidates for deletion. A file is removed from the set if a snapshot references it.
 #[derive(Default)]
 struct Unused(BTreeMap<String, String>);
 
@@ -87,7 +95,7 @@ impl Unused {
         self.0.remove(file_name(location));
     }
 
-    /// Keeps the files that these manifests name.
+    /// Keeps these manifests and the files that they reference.
     async fn keep_named(
         &mut self,
         files: &dyn Files,
@@ -102,7 +110,7 @@ impl Unused {
         Ok(())
     }
 
-    /// Locations of those that lie in the table's own folders.
+    /// Returns the candidates that are in the table's `data` or `metadata` directory.
     fn within(self, table: &TableMetadata) -> Vec<String> {
         self.0.into_values().filter(|location| is_within(table, location)).collect()
     }

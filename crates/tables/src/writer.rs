@@ -1,4 +1,5 @@
-//! Records to data files and commits, exactly once.
+//! Turns records into data files and commits, with exactly-once semantics. The caller drives the
+//! writer as follows:
 //!
 //! ```text
 //! writer = Writer::open(files, &table, source, random)        read each partition from writer.next_offset(partition)
@@ -13,10 +14,27 @@
 //! after any error: drop the writer, load the table, begin again
 //! ```
 //!
+//! # Exactly-once semantics
+//!
+//! Each commit stores the next offset of every partition in the same snapshot as the rows. A new
+//! writer resumes from those offsets and ignores records before them, so a crash neither loses nor
+//! duplicates rows. Files that were written but never committed are invisible to readers.
+//!
+//! A commit requires that the `main` branch still points to the snapshot that it was planned on. Of
+//! several commits planned on the same snapshot, whether retries or from competing writers, at most
+//! one can therefore succeed.
+//!
+//! The writer determines the outcome of a commit from the table, not from the catalog's response.
+//! Each batch of rows has a unique ID that is stored with its offsets. If the table has that ID,
+//! the commit succeeded. If the table's progress, schema and partition specs are unchanged, the
+//! writer plans the commit again on the current snapshot. Otherwise another writer has changed the
+//! table, and this writer fails with `Error::Overtaken`.
+//!
 //! # Layout
-//! - `pending`: the files of the rows that wait for a commit
-//! - `keys`: the rows that upserts replace
-//! - `unchanged`: values that a change event leaves out, filled from the previous row; `placeholder`: their marks
+//! - `pending`: the data files of uncommitted rows
+//! - `keys`: finds the rows that upserts replace
+//! - `unchanged`: fills in values that a change event omits, from the previous row
+//! - `placeholder`: recognizes the placeholders for such values
 
 mod keys;
 mod pending;
@@ -43,17 +61,17 @@ use crate::progress::{LastRecord, Progress};
 use crate::record::{Mode, Record, Source, WriteMode};
 use crate::snapshot::Draft;
 
-/// Changes of keys that make a commit due.
+/// The number of pending key changes that triggers a commit.
 const PENDING_CHANGES_MAX: usize = 1_000_000;
 
-/// The settings of a writer that do not decide its columns.
+/// The writer settings that do not affect the table's columns.
 #[derive(Clone, Debug)]
 pub struct WriterOptions {
     /// `ottla.iceberg.partition.by`.
     pub partition_by: Option<PartitionBy>,
-    /// `ottla.iceberg.unavailable.value.placeholder`, unless it is Debezium's default.
+    /// `ottla.iceberg.unavailable.value.placeholder`. `None` uses Debezium's default.
     pub placeholder: Option<String>,
-    /// Memory for the rows that wait for a commit.
+    /// Memory for uncommitted rows.
     pub row_memory: MemoryPool,
     /// Memory for the keys of committed rows.
     pub key_memory: MemoryPool,
@@ -81,7 +99,7 @@ pub struct Writer {
     /// Includes the pending records.
     progress: Progress,
     has_pending: bool,
-    /// A commit of the pending records has been returned.
+    /// True once a commit of the pending records has been returned to the caller.
     is_committing: bool,
     pending: Pending,
     memory: Reservation,
@@ -95,7 +113,8 @@ struct Upserts {
     unchanged: Unchanged,
 }
 
-/// The state of the table that pending records build on. Snapshots of upkeep and of other programs do not change it.
+/// The table state that the pending records are based on. Snapshots created by maintenance or by
+/// other programs do not change it.
 #[derive(Debug, PartialEq)]
 struct Base {
     uuid: String,
@@ -118,11 +137,12 @@ impl Base {
 }
 
 impl Writer {
-    /// A writer that goes on where the table ends. `seed` is random, and never used again. If the table is of an earlier topic
-    /// of that name ([`Progress::topic_id`]), its rows stay and all partitions are read from their beginning.
+    /// Opens a writer that resumes from the offsets stored in the table. `seed` must be random and
+    /// never reused. If the table belongs to an earlier topic with the same name
+    /// ([`Progress::topic_id`]), its rows are kept and all partitions are read from the beginning.
     ///
     /// # Errors
-    /// The table is of another format, or the modes do not go together.
+    /// Fails if the table format is unsupported or the modes are incompatible.
     pub fn open(
         files: Arc<dyn Files>,
         table: &TableMetadata,
@@ -132,10 +152,10 @@ impl Writer {
         Self::open_with(files, table, source, WriterOptions::default(), seed)
     }
 
-    /// As [`Writer::open`], with options.
+    /// Like [`Writer::open`], with options.
     ///
     /// # Errors
-    /// As [`Writer::open`].
+    /// See [`Writer::open`].
     pub fn open_with(
         files: Arc<dyn Files>,
         table: &TableMetadata,
@@ -184,26 +204,27 @@ impl Writer {
         })
     }
 
-    /// The part of the topic that the table has, together with the pending records.
+    /// Returns the progress, including the pending records.
     #[must_use]
     pub fn progress(&self) -> &Progress {
         &self.progress
     }
 
-    /// The offset to read next; `None` for the partition's beginning.
+    /// Returns the next offset to read, or `None` to start at the beginning of the partition.
     #[must_use]
     pub fn next_offset(&self, partition: i32) -> Option<i64> {
         self.progress.next_offsets.get(&partition).copied()
     }
 
-    /// Accepts records from this offset on again, after the partition was truncated. The rows of the lost records stay.
+    /// Resets the next offset after the partition was truncated. The rows of the lost records
+    /// remain in the table.
     pub fn rewind(&mut self, partition: i32, offset: i64) {
         self.progress.next_offsets.insert(partition, offset);
         self.progress.history.partition(partition).last_record = None;
         self.has_pending = true;
     }
 
-    /// Moves forward over offsets that have no record for the table, such as transaction markers.
+    /// Advances past offsets that produce no rows, such as transaction markers.
     pub fn skip_to(&mut self, partition: i32, offset: i64) {
         if offset > self.next_offset(partition).unwrap_or(0) {
             self.progress.next_offsets.insert(partition, offset);
@@ -225,32 +246,35 @@ impl Writer {
         *last = Some(LastRecord { offset, leader_epoch, timestamp_ms, epoch_start });
     }
 
-    /// Records with the next commit that the table differs from a partition.
+    /// Notes that the table differs from a partition. The gap is stored with the next commit.
     pub fn note_gap(&mut self, partition: i32, description: String) {
         self.progress.history.partition(partition).gaps.get_or_insert_default().add(description);
         self.has_pending = true;
     }
 
-    /// The schema that has to be [learned](Self::learn) before this record is appended.
+    /// Returns the ID of the schema, if any, that must be [learned](Self::learn) before this record
+    /// is appended.
     #[must_use]
     pub fn missing_schema(&self, record: &Record<'_>) -> Option<SchemaId> {
         self.rows.missing_schema(record)
     }
 
-    /// Takes a schema, or the reason why the registry does not have it: records that name it are then kept as bad ones. An
-    /// outage of the registry is no such reason; the caller waits.
+    /// Provides a schema, or the reason why the registry does not have it, in which case its
+    /// records are stored as bad records. The caller must wait out a registry outage instead of
+    /// reporting it here.
     pub fn learn(&mut self, id: SchemaId, schema: Result<ParsedSchema, String>) {
         self.rows.learn(id, schema);
     }
 
-    /// Adds a record, unless its offset is below the next one. Writes a data file when one is full, or columns change. A writer
-    /// is dropped if this or [`commit`](Self::commit) is cancelled.
+    /// Appends a record, ignoring it if its offset is before the next offset. Uploads a data file
+    /// when it is full or the columns change. The writer must be dropped if this call or
+    /// [`commit`](Self::commit) is canceled.
     ///
     /// # Errors
-    /// A file cannot be written.
+    /// Fails if a file cannot be written.
     ///
     /// # Panics
-    /// Between a `commit` that gave `Some` and the one that gives `None`.
+    /// Panics if called after `commit` has returned `Some` and before it returns `None`.
     pub async fn append(&mut self, record: &Record<'_>) -> Result<(), Error> {
         assert!(!self.is_committing, "the commit under way would claim this record");
         if self.next_offset(record.partition).is_some_and(|next| record.offset < next) {
@@ -276,36 +300,40 @@ impl Writer {
         Ok(())
     }
 
-    /// True if records were appended since the last commit.
+    /// Returns true if there are uncommitted records or offset changes.
     #[must_use]
     pub fn has_pending(&self) -> bool {
         self.has_pending
     }
 
-    /// True if it is time to commit whatever the interval says, so that memory stays bounded.
+    /// Returns true if the caller should commit now, regardless of the commit interval, to keep
+    /// memory bounded.
     #[must_use]
     pub fn is_full(&self) -> bool {
         let changes = self.upserts.as_ref().map_or(0, |upserts| upserts.keys.changes());
         self.pending.is_full() || changes >= PENDING_CHANGES_MAX || self.memory.is_exceeded()
     }
 
-    /// Number of records that this writer could not convert to complete rows, and the reason for the last one.
+    /// Returns the number of records that this writer could not convert to complete rows, and the
+    /// most recent reason.
     #[must_use]
     pub fn bad_records(&self) -> (u64, Option<&str>) {
         (self.bad_records, self.last_bad_reason.as_deref())
     }
 
-    /// The reason why the most recent rows are not partitioned as the options ask.
+    /// Returns the reason why the most recent rows could not be partitioned as configured.
     #[must_use]
     pub fn partitioning_error(&self) -> Option<&str> {
         self.pending.partitioning_error()
     }
 
-    /// Writes the files of a commit that adds the pending records to `table`, which is the newest that the caller knows. `None`
-    /// if there are none, or if `table` has them: only that ends a commit, whatever the catalog has answered.
+    /// Writes the files for a commit that adds the pending records to `table`, which must be the
+    /// latest version known to the caller. Returns `None` if nothing is pending or `table` already
+    /// contains the records. A commit is complete only when this returns `None`, regardless of the
+    /// catalog's response.
     ///
     /// # Errors
-    /// A file cannot be read or written, or another writer has changed the table.
+    /// Fails if a file cannot be read or written, or another writer has changed the table.
     pub async fn commit(
         &mut self,
         table: &TableMetadata,
@@ -320,10 +348,10 @@ impl Writer {
             return Ok(None);
         }
         if found.progress != self.base.progress || found.uuid != self.base.uuid {
-            return Err(Error::Overtaken("it has other offsets"));
+            return Err(Error::Overtaken("its offsets have changed"));
         }
         if found != self.base {
-            return Err(Error::Overtaken("it has other columns or partition specs"));
+            return Err(Error::Overtaken("its columns or partition specs have changed"));
         }
         if !self.is_committing {
             self.fill_unchanged_values(table).await?;
@@ -349,7 +377,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Writes open files, largest first, while this writer holds more memory than it may.
+    /// Flushes open files, largest first, while this writer exceeds its share of memory.
     async fn limit_memory(&mut self) -> Result<(), Error> {
         loop {
             let of_upserts = self
@@ -357,7 +385,8 @@ impl Writer {
                 .as_ref()
                 .map_or(0, |upserts| upserts.keys.pending_bytes() + upserts.unchanged.bytes());
             self.memory.resize(self.pending.open_bytes() + of_upserts);
-            // Smaller files would not help if the keys are the larger part: only a commit releases those.
+            // If keys take most of the memory, flushing would only create small files. Only a
+            // commit releases the keys.
             let has_large_files = self.pending.open_bytes() > of_upserts;
             if !self.memory.is_exceeded() || !has_large_files {
                 return Ok(());
@@ -373,7 +402,7 @@ impl Writer {
         self.last_bad_reason = Some(reason);
     }
 
-    /// Replaces each pending row that has placeholders by a row with the values of its predecessor.
+    /// Replaces each pending row that has placeholders with a row completed from its predecessor.
     async fn fill_unchanged_values(&mut self, table: &TableMetadata) -> Result<(), Error> {
         let Some(upserts) = self.upserts.as_mut().filter(|upserts| upserts.unchanged.has_rows())
         else {
@@ -476,7 +505,7 @@ impl Writer {
     }
 }
 
-/// Begins a commit with the updates that make `spec` the table's default, and add it if it is new.
+/// Prepends the updates that make `spec` the table's default, adding the spec if it is new.
 fn set_default_spec(commit: &mut Commit, table: &TableMetadata, spec: &Spec) {
     let default_spec_id = table.default_spec_id();
     if spec.id == default_spec_id {

@@ -1,4 +1,5 @@
-//! Numbers and byte strings in Avro's encoding. An `int`, a count and the index of a branch are written as a `long` is.
+//! Avro's binary encoding of integers and byte strings. An `int`, a count and a union index are all
+//! encoded like a `long`.
 
 use crate::Error;
 
@@ -36,10 +37,10 @@ pub fn read_bytes<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], Error> {
 }
 
 pub fn read_fixed<'a>(rest: &mut &'a [u8], length: usize) -> Result<&'a [u8], Error> {
-    rest.split_off(..length).ok_or_else(|| Error::unreadable("it ends within a value"))
+    rest.split_off(..length).ok_or_else(|| Error::unreadable("it ends in the middle of a value"))
 }
 
-/// Reads the number of items in the next block of an array or a map; zero ends it.
+/// Reads the item count of the next block of an array or map. Zero marks the end.
 pub fn read_count(rest: &mut &[u8]) -> Result<u64, Error> {
     let count = read_long(rest)?;
     if count < 0 {

@@ -1,4 +1,4 @@
-//! Compression of a block.
+//! Compression codecs for Avro blocks.
 
 use std::io::{self, Read, Write as _};
 
@@ -13,7 +13,7 @@ pub enum Codec {
 }
 
 impl Codec {
-    /// The name in a file's header.
+    /// Returns the codec name that is used in the file header.
     pub fn name(self) -> &'static str {
         match self {
             Self::Null => "null",

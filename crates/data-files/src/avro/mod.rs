@@ -1,11 +1,12 @@
-//! Avro's object container files: a header with the schema, then compressed blocks of datums.
+//! Avro object container files, which consist of a header with the schema, followed by compressed
+//! blocks of datums.
 //!
-//! Schemas are text and datums are bytes here; neither is looked into.
+//! This module treats schemas as opaque strings and datums as opaque bytes.
 //!
 //! # Layout
-//! - [`binary`]: numbers and byte strings in Avro's encoding
-//! - `codec`: compression of a block
-//! - `writer`, `reader`: the file
+//! - [`binary`]: Avro's encoding of integers and byte strings
+//! - `codec`: block compression
+//! - `writer`, `reader`: write and read files
 
 pub mod binary;
 mod codec;

@@ -1,4 +1,4 @@
-//! A container file to its metadata and its blocks.
+//! Reads the metadata and blocks of an Avro container file.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use super::binary::{read_bytes, read_count, read_fixed, read_long};
 use super::{CODEC_KEY, Codec, MAGIC, SCHEMA_KEY};
 use crate::Error;
 
-/// Iterates over the blocks of a file; an error is the last item.
+/// Iterates over the blocks of a file. Iteration stops after an error.
 #[derive(Debug)]
 pub struct Reader<'a> {
     metadata: BTreeMap<&'a [u8], &'a [u8]>,
@@ -17,19 +17,20 @@ pub struct Reader<'a> {
     block_bytes_max: usize,
 }
 
-/// Encoded datums, one after the other.
+/// A sequence of encoded datums.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Block {
-    /// Number of datums as the file claims it: no size to allocate by.
+    /// The number of datums according to the file. It is untrusted, so do not use it to size
+    /// allocations.
     pub count: u64,
     pub bytes: Vec<u8>,
 }
 
 impl<'a> Reader<'a> {
-    /// Reads the header. A block that has more than `block_bytes_max` once it is decompressed is an error.
+    /// Reads the header. Blocks that decompress to more than `block_bytes_max` are rejected.
     pub fn new(file: &'a [u8], block_bytes_max: usize) -> Result<Self, Error> {
         let Some(mut rest) = file.strip_prefix(MAGIC) else {
-            return Err(Error::unreadable("it does not begin as Avro's files do"));
+            return Err(Error::unreadable("it does not start with the Avro magic bytes"));
         };
         let mut metadata = BTreeMap::new();
         while let count @ 1.. = read_count(&mut rest)? {
@@ -46,12 +47,12 @@ impl<'a> Reader<'a> {
         Ok(Self { metadata, schema, codec, sync_marker, rest, block_bytes_max })
     }
 
-    /// The writer's schema, as JSON.
+    /// Returns the writer schema as JSON.
     pub fn schema(&self) -> &'a str {
         self.schema
     }
 
-    /// An entry of the header, if it is there and is text.
+    /// Returns a header metadata entry, if it exists and is valid UTF-8.
     pub fn metadata(&self, key: &str) -> Option<&'a str> {
         text(&self.metadata, key)
     }

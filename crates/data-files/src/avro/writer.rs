@@ -1,4 +1,4 @@
-//! Datums to a container file.
+//! Writes datums to an Avro container file.
 
 use std::mem;
 
@@ -6,10 +6,11 @@ use super::binary::{put_bytes, put_long};
 use super::{CODEC_KEY, Codec, MAGIC, SCHEMA_KEY};
 use crate::Error;
 
-/// Size at which a block is ended, before compression; that of Avro's own writer.
+/// The uncompressed size at which a block is closed, as in Apache Avro's writer.
 const BLOCK_BYTES: usize = 64_000;
 
-/// The file is all that [`Writer::take`] has given, followed by what [`Writer::finish`] gives.
+/// A streaming writer. The file consists of all output of [`Writer::take`], followed by the output
+/// of [`Writer::finish`].
 #[derive(Debug)]
 pub struct Writer {
     codec: Codec,
@@ -20,8 +21,8 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Begins a file. The keys of `metadata` do not begin with `avro.`. The marker stands between blocks and should be
-    /// unlikely in the data: a hash of the file's name will do.
+    /// Starts a file. Keys in `metadata` must not start with `avro.`. The sync marker separates
+    /// blocks and should be unlikely to occur in the data; a hash of the file name is sufficient.
     pub fn new(
         schema: &str,
         metadata: &[(&str, &str)],
@@ -47,17 +48,17 @@ impl Writer {
         if self.block.len() >= BLOCK_BYTES { self.end_block() } else { Ok(()) }
     }
 
-    /// Hands out the bytes that are finished and were not taken yet.
+    /// Returns the bytes that have been completed since the last call.
     pub fn take(&mut self) -> Vec<u8> {
         mem::take(&mut self.finished)
     }
 
-    /// Size of the open block and of the finished bytes that were not taken yet.
+    /// Returns the size of the open block plus the completed bytes that have not been taken.
     pub fn buffered_bytes(&self) -> usize {
         self.block.len() + self.finished.len()
     }
 
-    /// Ends the file and hands out the rest of it.
+    /// Finishes the file and returns its remaining bytes.
     pub fn finish(mut self) -> Result<Vec<u8>, Error> {
         if self.block_count > 0 {
             self.end_block()?;

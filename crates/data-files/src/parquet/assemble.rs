@@ -1,10 +1,10 @@
-//! Leaves to a row.
+//! Assembles rows from leaf columns.
 
 use super::column::{Batch, Levels};
 use super::schema::{Field, Type};
 use super::value::Value;
 
-/// Takes the next row from the leaves. `None` if they do not agree with each other.
+/// Assembles the next row. Returns `None` if the leaf columns are inconsistent.
 pub(super) fn assemble(fields: &[Field], leaves: &mut [Batch]) -> Option<Vec<Value>> {
     Assembler { leaves, next_leaf: 0 }.fields(fields, Levels::default())
 }
@@ -15,7 +15,7 @@ struct Assembler<'a> {
 }
 
 impl Assembler<'_> {
-    /// `around` has the highest levels of the group that holds the fields.
+    /// Assembles the fields of a group. `around` holds the group's maximum levels.
     fn fields(&mut self, fields: &[Field], around: Levels) -> Option<Vec<Value>> {
         fields.iter().map(|field| self.field(field, around)).collect()
     }
@@ -71,7 +71,7 @@ impl Assembler<'_> {
         self.leaves[self.next_leaf].levels.front().map(|levels| levels.definition)
     }
 
-    /// Passes one pair of levels in each leaf of the field.
+    /// Consumes one pair of levels from each leaf of the field.
     fn skip(&mut self, field: &Field) {
         field.each_leaf(&mut |_, _| {
             self.leaves[self.next_leaf].levels.pop_front();

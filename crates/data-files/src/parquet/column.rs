@@ -1,4 +1,5 @@
-//! Levels and values of one leaf, for the rows of a row group that is not written yet, or of a batch that was read.
+//! Buffers the levels and values of one leaf column, for an unwritten row group or for a batch that
+//! was read.
 
 use std::collections::VecDeque;
 use std::mem;
@@ -14,16 +15,17 @@ use super::stored::physical;
 use super::value::Value;
 use crate::Error;
 
-/// A place in the nesting of a row, as in the paper on Dremel.
+/// Repetition and definition levels, as defined in the Dremel paper.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Levels {
-    /// Number of the list, from the outside, in which this is a further element; zero begins a row.
+    /// The nesting depth of the list that this value continues. Zero starts a new row.
     pub repetition: i16,
-    /// Number of optional fields and of lists around the leaf that are neither null nor empty.
+    /// The number of optional fields and lists on the path to the leaf that are neither null nor
+    /// empty.
     pub definition: i16,
 }
 
-/// A leaf that is being written. Of the vectors of values, only that of its physical type is used.
+/// A leaf column that is being written. Only the vector for its physical type is used.
 #[derive(Debug, Default)]
 pub(super) struct Column {
     repetitions: Vec<i16>,
@@ -33,13 +35,13 @@ pub(super) struct Column {
     longs: Vec<i64>,
     floats: Vec<f32>,
     doubles: Vec<f64>,
-    /// Byte strings one after the other, and the length of each.
+    /// The concatenated byte strings, and the length of each.
     bytes: Vec<u8>,
     lengths: Vec<usize>,
 }
 
 impl Column {
-    /// Adds a null, or a value that was checked. Gives the bytes that it takes.
+    /// Appends a null or a validated value. Returns the number of bytes that it occupies.
     pub fn push(&mut self, primitive: Primitive, value: &Value, levels: Levels) -> usize {
         self.repetitions.push(levels.repetition);
         self.definitions.push(levels.definition);
@@ -110,7 +112,7 @@ fn push<T>(values: &mut Vec<T>, value: T) -> usize {
     size_of::<T>()
 }
 
-/// A leaf of some whole rows that were read. Nulls have levels and no value.
+/// One leaf column of a batch of whole rows. A null has levels but no value.
 #[derive(Debug)]
 pub(super) struct Batch {
     pub row_count: usize,

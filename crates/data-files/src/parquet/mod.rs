@@ -1,14 +1,16 @@
-//! Parquet files, row by row. The crate `parquet` encodes pages and the footer; rows are taken apart and put together here.
+//! Reads and writes Parquet files row by row. The `parquet` crate encodes the pages and the footer,
+//! and this module shreds and assembles the rows.
 //!
-//! Types are stored as Iceberg prescribes, lists and maps in the three levels of Parquet's specification.
+//! Types are stored as Iceberg requires. Lists and maps use the three-level structure of the
+//! Parquet specification.
 //!
 //! # Layout
-//! - `schema`, `value`: types, and the rows that fit them
-//! - `stored`: a schema to Parquet's own and back
-//! - `column`: levels and values of one leaf
-//! - `shred`, `assemble`: a row to its leaves and back
-//! - `summary`: counts and bounds of a file
-//! - `writer`, `reader`: the file
+//! - `schema`, `value`: types and row values
+//! - `stored`: converts schemas to and from the `parquet` crate's types
+//! - `column`: the levels and values of one leaf column
+//! - `shred`, `assemble`: convert rows to and from leaf columns
+//! - `summary`: file statistics
+//! - `writer`, `reader`: write and read files
 
 mod assemble;
 mod column;

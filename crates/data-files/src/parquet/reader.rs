@@ -1,4 +1,4 @@
-//! A file to its rows.
+//! Reads the rows of a Parquet file.
 
 use bytes::Bytes;
 use parquet::column::reader::ColumnReader;
@@ -15,10 +15,11 @@ use crate::Error;
 /// Number of rows that are decoded at once.
 const BATCH_ROWS: usize = 256;
 
-/// Iterates over the rows of a file whose types a [`Writer`](super::Writer) has too; an error is the last item.
+/// Iterates over the rows of a file that uses only types supported by [`Writer`](super::Writer).
+/// Iteration stops after an error.
 ///
-/// Besides the file it holds a page of each leaf and a batch of rows. Sizes of pages are believed: it is meant for the
-/// files of a trusted writer.
+/// In addition to the file, the reader holds one page per leaf column and one batch of rows in
+/// memory. Page sizes are not validated, so use it only for files from a trusted writer.
 pub struct Reader {
     file: SerializedFileReader<Bytes>,
     schema: Schema,
@@ -54,7 +55,7 @@ impl Reader {
         &self.schema
     }
 
-    /// An entry of the footer.
+    /// Returns a key-value metadata entry from the footer.
     pub fn metadata(&self, key: &str) -> Option<&str> {
         let entries = self.file.metadata().file_metadata().key_value_metadata()?;
         entries.iter().find(|entry| entry.key == key)?.value.as_deref()
@@ -81,7 +82,7 @@ impl Reader {
         if agree { Ok(()) } else { Err(columns_disagree()) }
     }
 
-    /// False at the end of the file.
+    /// Opens the next row group. Returns false at the end of the file.
     fn open_row_group(&mut self) -> Result<bool, ParquetError> {
         if self.next_row_group == self.file.num_row_groups() {
             return Ok(false);

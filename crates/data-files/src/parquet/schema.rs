@@ -1,10 +1,10 @@
-//! Types of rows.
+//! Row schemas and their validation.
 
 use std::collections::BTreeSet;
 
 use crate::Error;
 
-/// Deepest nesting of fields; it bounds every recursion over schemas and rows.
+/// Maximum nesting depth of fields. It bounds all recursion over schemas and rows.
 pub(super) const DEPTH_MAX: usize = 64;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,15 +25,17 @@ pub struct Field {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Type {
     Primitive(Primitive),
-    /// At least one field, and no name twice.
+    /// Must have at least one field, and field names must be unique.
     Struct(Vec<Field>),
-    /// Readers expect the name `element`.
+    /// Readers expect the field to be named `element`.
     List(Box<Field>),
-    /// Key and value. Readers expect the names `key` and `value`; a key is required.
+    /// The key and value fields, which readers expect to be named `key` and `value`. The key must
+    /// not be optional.
     Map(Box<Field>, Box<Field>),
 }
 
-/// Each names the [`Value`](super::Value) that it takes, unless that has the same name.
+/// A primitive type. It takes the [`Value`](super::Value) variant of the same name, unless
+/// documented otherwise.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Primitive {
     Boolean,
@@ -45,21 +47,23 @@ pub enum Primitive {
     Bytes,
     /// `Bytes` of this length.
     Fixed(u32),
-    /// `Bytes`, sixteen of them.
+    /// `Bytes` of length 16.
     Uuid,
-    /// Stored as an int up to 9 digits, a long up to 18, the fewest fixed bytes up to 38, and as bytes beyond.
+    /// Stored as `INT32` up to 9 digits, as `INT64` up to 18, as the smallest fixed-length byte
+    /// array up to 38, and as a variable-length byte array above that.
     Decimal {
         precision: u32,
         scale: u32,
     },
     /// `Int`: days since 1970.
     Date,
-    /// Since midnight: `Int` in milliseconds, `Long` in microseconds.
+    /// Time since midnight: `Int` for milliseconds, `Long` for microseconds.
     Time {
         unit: TimeUnit,
         is_utc: bool,
     },
-    /// `Long`, since 1970: an instant if `is_utc`, otherwise what a clock without a zone shows.
+    /// `Long`: time since the Unix epoch. An instant if `is_utc` is set, and otherwise a local time
+    /// without a time zone.
     Timestamp {
         unit: TimeUnit,
         is_utc: bool,
@@ -79,7 +83,7 @@ impl From<Primitive> for Type {
 }
 
 impl Schema {
-    /// Says whether Parquet can hold the schema. The error is an [`Error::Schema`].
+    /// Checks that Parquet can represent the schema. Fails with [`Error::Schema`].
     pub fn check(&self) -> Result<(), Error> {
         if self.fields.is_empty() {
             return Err(refused("it has no fields").within(&self.name));
@@ -120,7 +124,7 @@ fn check_fields(fields: &[Field], depth: usize) -> Result<(), Error> {
     let mut names = BTreeSet::new();
     for field in fields {
         if !names.insert(&field.name) {
-            return Err(refused("its name is there twice").within(&field.name));
+            return Err(refused("its name is not unique").within(&field.name));
         }
         check_field(field, depth)?;
     }

@@ -1,11 +1,12 @@
-//! A row to its leaves.
+//! Shreds rows into leaf columns.
 
 use super::column::{Column, Levels};
 use super::schema::{Field, Primitive, Type};
 use super::summary::LeafSummary;
 use super::value::Value;
 
-/// Adds a row that was checked to the columns and their summaries. Gives the bytes that it takes there.
+/// Appends a validated row to the columns and updates their statistics. Returns the number of bytes
+/// added.
 pub(super) fn shred(
     fields: &[Field],
     row: &[Value],
@@ -25,7 +26,7 @@ struct Shredder<'a> {
 }
 
 impl Shredder<'_> {
-    /// `depth` is the number of lists and maps around the fields.
+    /// Shreds the fields of a group. `depth` is the number of enclosing lists and maps.
     fn fields(&mut self, fields: &[Field], values: &[Value], levels: Levels, depth: i16) {
         for (field, value) in fields.iter().zip(values) {
             self.field(field, value, levels, depth);
@@ -51,7 +52,8 @@ impl Shredder<'_> {
                     this.field(values, value, levels, depth + 1);
                 });
             }
-            // Null or empty: the level tells each leaf below how far the row reaches.
+            // For a null or empty value, each leaf below records only how much of its path is
+            // defined.
             _ => field.each_leaf(&mut |_, primitive| self.leaf(primitive, &Value::Null, levels)),
         }
     }

@@ -1,4 +1,4 @@
-//! A schema to Parquet's own and back.
+//! Converts schemas to and from the `parquet` crate's types.
 
 use std::sync::Arc;
 
@@ -9,13 +9,13 @@ use parquet::schema::types::{Type as Stored, TypePtr};
 use super::schema::{DEPTH_MAX, Field, Primitive, Schema, TimeUnit, Type};
 use crate::Error;
 
-/// Takes a schema that was checked.
+/// Converts a validated schema to a Parquet message type.
 pub(super) fn message(schema: &Schema) -> Result<TypePtr, ParquetError> {
     let fields = schema.fields.iter().map(store).collect::<Result<_, _>>()?;
     Stored::group_type_builder(&schema.name).with_fields(fields).build().map(Arc::new)
 }
 
-/// The physical type, and its length if that is fixed.
+/// Returns the physical type, and its length if it has a fixed length.
 pub(super) fn physical(primitive: Primitive) -> (Physical, Option<u32>) {
     let fixed = |length| (Physical::FIXED_LEN_BYTE_ARRAY, Some(length));
     match primitive {
@@ -97,7 +97,7 @@ fn logical(primitive: Primitive) -> Option<LogicalType> {
     })
 }
 
-/// The schema of a file, if a writer here could have written it.
+/// Converts a file's schema. Fails if it uses types that this crate does not write.
 pub(super) fn schema(message: &Stored) -> Result<Schema, Error> {
     let Stored::GroupType { fields, .. } = message else { return Err(unsupported(message)) };
     let fields = fields.iter().map(|field| load(field, 0)).collect::<Result<_, _>>()?;
@@ -130,7 +130,7 @@ fn load(stored: &Stored, depth: usize) -> Result<Field, Error> {
     Ok(Field { name: stored.name().to_owned(), id, is_optional: stored.is_optional(), kind })
 }
 
-/// The fields in the middle level of a list or a map.
+/// Returns the fields of the repeated middle group of a list or map.
 fn repeated_fields(stored: &Stored) -> &[TypePtr] {
     let Stored::GroupType { fields, .. } = stored else { return &[] };
     match fields.as_slice() {

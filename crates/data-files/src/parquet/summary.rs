@@ -1,4 +1,4 @@
-//! Counts and bounds of a file.
+//! File statistics: counts and bounds for each leaf column.
 
 use std::cmp::Ordering;
 
@@ -11,7 +11,7 @@ pub struct Summary {
     pub row_count: u64,
     /// Size of the whole file.
     pub bytes: u64,
-    /// One for each primitive field, depth first.
+    /// One entry per primitive field, in depth-first order.
     pub leaves: Vec<LeafSummary>,
 }
 
@@ -22,14 +22,16 @@ pub struct LeafSummary {
     pub primitive: Primitive,
     /// True within a list or a map, where a row has any number of values.
     pub is_repeated: bool,
-    /// Nulls and NaNs included.
+    /// The number of values, including nulls and NaNs.
     pub value_count: u64,
-    /// Counts a null or empty struct, list or map around the leaf too.
+    /// The number of nulls, including cases where an enclosing struct, list or map is null or
+    /// empty.
     pub null_count: u64,
     pub nan_count: u64,
-    /// Least and greatest value by [`Value::compare`], whole, without nulls and NaNs.
+    /// The untruncated minimum and maximum according to [`Value::compare`], ignoring nulls and
+    /// NaNs.
     pub bounds: Option<(Value, Value)>,
-    /// Size in the file.
+    /// The column's compressed size in the file.
     pub bytes: u64,
 }
 

@@ -47,7 +47,7 @@ fn schema() -> Schema {
     Schema { name: "row".to_owned(), fields }
 }
 
-/// A value of the field, drawn from a fixed sequence.
+/// Generates a deterministic pseudorandom value for the field.
 fn draw(field: &Field, state: &mut u64) -> Value {
     *state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
     let number = (*state >> 32) as i32;

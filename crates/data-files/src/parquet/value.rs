@@ -1,14 +1,14 @@
-//! Values of rows, and whether they fit a schema.
+//! Row values, and their validation against a schema.
 
 use std::cmp::Ordering;
 
 use super::schema::{Field, Primitive, TimeUnit, Type};
 use crate::Error;
 
-/// Longest string or byte string: the size of a page is a 32-bit number.
+/// Maximum length of a string or byte string. Page sizes are 32-bit integers.
 const VALUE_BYTES_MAX: usize = 1 << 30;
 
-/// A row is one value for each field of the schema, in their order.
+/// A field value. A row has one value per field, in schema order.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Value {
     Null,
@@ -19,16 +19,17 @@ pub enum Value {
     Double(f64),
     String(String),
     Bytes(Vec<u8>),
-    /// The digits without the point, at the scale of the type.
+    /// The unscaled value. The scale comes from the type.
     Decimal(i128),
-    /// One value for each field, in their order.
+    /// One value per field, in schema order.
     Struct(Vec<Value>),
     List(Vec<Value>),
     Map(Vec<(Value, Value)>),
 }
 
 impl Value {
-    /// Orders two values of one primitive type: bytes as unsigned, `-0.0` before `0.0`. `None` for any other pair.
+    /// Compares two values of the same primitive type. Bytes compare as unsigned, and `-0.0` sorts
+    /// before `0.0`. Returns `None` for any other pair.
     pub fn compare(&self, other: &Self) -> Option<Ordering> {
         Some(match (self, other) {
             (Self::Boolean(left), Self::Boolean(right)) => left.cmp(right),
@@ -45,10 +46,10 @@ impl Value {
 }
 
 impl super::Schema {
-    /// Says whether a writer of this schema takes the row. The error is an [`Error::Row`].
+    /// Checks that a row matches this schema. Fails with [`Error::Row`].
     pub fn check_row(&self, row: &[Value]) -> Result<(), Error> {
         if row.len() != self.fields.len() {
-            return Err(refused("it has another number of fields").within(&self.name));
+            return Err(refused("it has the wrong number of fields").within(&self.name));
         }
         check_each(&self.fields, row)
     }
@@ -72,7 +73,7 @@ fn check(field: &Field, value: &Value) -> Result<(), Error> {
         (Type::Map(keys, values), Value::Map(entries)) => entries
             .iter()
             .try_for_each(|(key, value)| check(keys, key).and_then(|()| check(values, value))),
-        _ => Err(refused("it has another type")),
+        _ => Err(refused("it has the wrong type")),
     };
     checked.map_err(|error| error.within(&field.name))
 }
@@ -94,16 +95,16 @@ fn check_primitive(primitive: Primitive, value: &Value) -> Result<(), Error> {
             unless(bytes.len() <= VALUE_BYTES_MAX, "it is too long")
         }
         (Primitive::Fixed(length), Value::Bytes(bytes)) => {
-            unless(bytes.len() == length as usize, "it has another length")
+            unless(bytes.len() == length as usize, "it has the wrong length")
         }
         (Primitive::Uuid, Value::Bytes(bytes)) => {
-            unless(bytes.len() == 16, "it has another length")
+            unless(bytes.len() == 16, "it has the wrong length")
         }
         (Primitive::Decimal { precision, .. }, Value::Decimal(digits)) => {
             let end = 10_u128.checked_pow(precision);
             unless(end.is_none_or(|end| digits.unsigned_abs() < end), "it has too many digits")
         }
-        _ => Err(refused("it has another type")),
+        _ => Err(refused("it has the wrong type")),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Rows to a file.
+//! Writes rows to a Parquet file.
 
 use std::mem;
 use std::sync::Arc;
@@ -28,9 +28,9 @@ pub enum Codec {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Options {
     pub codec: Codec,
-    /// Size of the rows in memory at which they are written as a row group.
+    /// The in-memory size at which buffered rows are written as a row group.
     pub row_group_bytes: usize,
-    /// Entries for the footer.
+    /// Key-value metadata for the footer.
     pub metadata: Vec<(String, String)>,
 }
 
@@ -40,7 +40,8 @@ impl Default for Options {
     }
 }
 
-/// The file is all that [`Writer::take`] has given, followed by what [`Writer::finish`] gives.
+/// A streaming writer. The file consists of all output of [`Writer::take`], followed by the output
+/// of [`Writer::finish`].
 #[derive(Debug)]
 pub struct Writer {
     schema: Schema,
@@ -54,7 +55,7 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Begins a file, unless [`Schema::check`] refuses the schema.
+    /// Starts a file. Fails if [`Schema::check`] rejects the schema.
     pub fn new(schema: Schema, options: &Options) -> Result<Self, Error> {
         schema.check()?;
         let message = stored::message(&schema).map_err(Error::unwritable)?;
@@ -76,7 +77,8 @@ impl Writer {
         &self.schema
     }
 
-    /// Adds a row. After an [`Error::Row`] the file is as it was before; after any other error it is lost.
+    /// Appends a row. After an [`Error::Row`], the file is unchanged. After any other error, it
+    /// must be discarded.
     pub fn append(&mut self, row: &[Value]) -> Result<(), Error> {
         self.schema.check_row(row)?;
         self.column_bytes += shred(&self.schema.fields, row, &mut self.columns, &mut self.leaves);
@@ -87,7 +89,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Hands out the bytes that are finished and were not taken yet.
+    /// Returns the bytes that have been completed since the last call.
     pub fn take(&mut self) -> Vec<u8> {
         mem::take(self.file.inner_mut())
     }
@@ -100,17 +102,17 @@ impl Writer {
         self.row_count
     }
 
-    /// Size of the open row group and of the finished bytes that were not taken yet.
+    /// Returns the size of the open row group plus the completed bytes that have not been taken.
     pub fn buffered_bytes(&self) -> usize {
         self.column_bytes + self.file.inner().len()
     }
 
-    /// Size of the row groups that are finished, taken or not.
+    /// Returns the size of the completed row groups, whether or not they have been taken.
     pub fn written_bytes(&self) -> u64 {
         self.file.bytes_written() as u64
     }
 
-    /// Ends the file and hands out the rest of it.
+    /// Finishes the file, and returns its remaining bytes and its statistics.
     pub fn finish(mut self) -> Result<(Vec<u8>, Summary), Error> {
         if self.column_bytes > 0 {
             self.end_row_group().map_err(Error::unwritable)?;

@@ -1,4 +1,4 @@
-//! Messages of instances in their group, which are those of Confluent's registry. Pure.
+//! The messages of the election group, compatible with Confluent Schema Registry. Pure.
 
 use ottla_http_client::authority;
 use serde::{Deserialize, Serialize};
@@ -9,10 +9,10 @@ pub(super) const PROTOCOL_TYPE: &str = "sr";
 pub(super) const PROTOCOL: &str = "v0";
 
 const VERSION: i32 = 1;
-/// Error of an assignment in which several members have the same address.
+/// The assignment error code for members that advertise the same address.
 const DUPLICATE_ADDRESSES: i16 = 1;
 
-/// An instance, as it joins the group.
+/// The metadata with which an instance joins the group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Identity {
     version: i32,
@@ -23,15 +23,15 @@ pub(crate) struct Identity {
     pub(crate) is_eligible: bool,
     #[serde(default = "http")]
     scheme: String,
-    /// It writes at present, and continues if it can.
+    /// True for the current leader, which is re-elected if possible.
     #[serde(default, rename = "leader")]
     pub(super) is_leader: bool,
-    /// Its changes are transactions, which end once another instance begins to write. Confluent's registry does not have
-    /// this.
+    /// True if the instance writes in transactions, so that another writer can fence it. Confluent
+    /// Schema Registry does not send this field.
     #[serde(default)]
     pub(crate) transactional: bool,
-    /// Where its schemas are. Confluent's registry does not have this either: there, instances with other topics need
-    /// another group.
+    /// The instance's schemas topic. Confluent Schema Registry does not send this field, and
+    /// requires a separate group per topic.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     topic: String,
 }
@@ -43,7 +43,7 @@ fn http() -> String {
 }
 
 impl Identity {
-    /// An instance at `host:port`, with HTTPS if it `is_secure`.
+    /// Creates the identity of an instance at `host:port`, which uses HTTPS if `is_secure` is set.
     pub(crate) fn new(
         (host, port): (String, u16),
         is_secure: bool,
@@ -62,34 +62,34 @@ impl Identity {
         }
     }
 
-    /// True unless both are known to have different topics.
+    /// Returns true unless the two instances are known to use different topics.
     fn shares_topic_with(&self, other: &Self) -> bool {
         self.topic == other.topic || self.topic.is_empty() || other.topic.is_empty()
     }
 
-    /// `host:port`.
+    /// Returns `host:port`.
     pub(crate) fn authority(&self) -> String {
         format!("{}:{}", self.host, self.port)
     }
 
-    /// Address by which elections sort the instances, those of Confluent's registry too.
+    /// Returns the URL by which elections order the instances, as in Confluent Schema Registry.
     fn url(&self) -> String {
         format!("{}://{}", self.scheme, self.authority())
     }
 
-    /// Address for requests.
+    /// Returns the base URL for forwarded requests.
     pub(crate) fn request_url(&self) -> String {
         format!("{}://{}", self.scheme, authority(&self.host, self.port))
     }
 }
 
-/// The outcome of an election, which all members get.
+/// The election result that is sent to the members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Assignment {
     version: i32,
     #[serde(default)]
     error: i16,
-    /// Member id of the instance that writes.
+    /// The leader's member ID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) master: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -97,13 +97,14 @@ pub(super) struct Assignment {
 }
 
 impl Assignment {
-    /// Returns true if addresses do not tell the members apart, so that nothing can be forwarded.
+    /// Returns true if several members advertise the same address, which makes forwarding
+    /// impossible.
     pub(super) fn has_duplicates(&self) -> bool {
         self.error == DUPLICATE_ADDRESSES
     }
 }
 
-/// Answers for all members: the instance that writes to its topic.
+/// Returns each member's assignment, which names the leader for that member's topic.
 pub(super) fn elect_each(members: &[(String, Identity)]) -> Vec<(String, Assignment)> {
     let told = members.iter().map(|(member_id, identity)| {
         let peers = members.iter().filter(|(_, peer)| peer.shares_topic_with(identity));
@@ -112,7 +113,8 @@ pub(super) fn elect_each(members: &[(String, Identity)]) -> Vec<(String, Assignm
     told.collect()
 }
 
-/// Elects the instance that writes already, or else the one with the lowest address.
+/// Elects the current leader if there is exactly one, and otherwise the eligible instance with the
+/// lowest URL.
 fn elect(members: &[(String, Identity)]) -> Assignment {
     let mut urls: Vec<String> = members.iter().map(|(_, identity)| identity.url()).collect();
     urls.sort();

@@ -1,4 +1,4 @@
-//! `/associations`: which subjects hold the schemas of topics.
+//! The `/associations` endpoints, which link topics to subjects.
 
 use axum::extract::Path;
 use axum::http::StatusCode;
@@ -15,10 +15,10 @@ use super::entity::{SchemaBody, SchemaEntity};
 use super::reply::Reply;
 use crate::error::Refusal;
 
-/// Stands for all names of resources, or all of their namespaces.
+/// Wildcard for a resource name or namespace.
 const ANY: &str = "-";
 
-/// An association in a response. Whether it is frozen follows from its kind.
+/// An association in a response. `frozen` is omitted because the lifecycle implies it.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct AssociationEntity<'a> {
@@ -47,7 +47,7 @@ impl<'a> AssociationEntity<'a> {
     }
 }
 
-/// The conditions that the parameters of a call add.
+/// Builds a filter from the query parameters.
 fn filter(call: &Call) -> Result<AssociationFilter, Refusal> {
     let lifecycle = match call.text("lifecycle") {
         None | Some("") => None,
@@ -103,7 +103,7 @@ struct ResourceBody<T> {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct AssociationBody {
-    /// `CREATE`, `UPSERT` or `DELETE`, where several changes are asked for.
+    /// `CREATE`, `UPSERT` or `DELETE`. Used only in batch requests.
     op_type: Option<String>,
     subject: Option<String>,
     association_type: Option<String>,
@@ -184,7 +184,8 @@ impl ResourceEntity {
     }
 }
 
-/// The context of subjects without one: that of the parameter, or of the path.
+/// Returns the context for unqualified subjects, from the `context` parameter or else from the
+/// path.
 fn context(call: &Call) -> String {
     call.subject(call.text("context").unwrap_or_default()).context
 }
@@ -253,7 +254,7 @@ struct BatchEntity {
     results: Vec<ResultEntity>,
 }
 
-/// Outcome of one request of several.
+/// The result of one request in a batch.
 #[derive(Serialize)]
 #[serde(rename_all = "lowercase")]
 enum ResultEntity {
@@ -270,14 +271,14 @@ impl ResultEntity {
     }
 }
 
-/// A response about several requests, each of which has a status of its own.
+/// Builds a 207 Multi-Status response, with a separate result for each request.
 fn batch(results: Vec<ResultEntity>) -> Result<HttpResponse, Refusal> {
     let mut response = Reply::of(&BatchEntity { results })?.into_response();
     *response.status_mut() = StatusCode::MULTI_STATUS;
     Ok(response)
 }
 
-/// Changes several resources, each by itself.
+/// Applies a batch of changes. Each resource succeeds or fails independently.
 pub(super) async fn change(call: Call) -> Result<HttpResponse, Refusal> {
     let body: BatchBody<ResourceBody<AssociationBody>> = call.body()?;
     let mut results = Vec::new();
@@ -306,7 +307,7 @@ async fn change_one(
     call.read(|registry| Ok(ResourceEntity::of(registry, response)))
 }
 
-/// Resources whose associations are asked for.
+/// A query for one resource's associations.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct GetBody {
@@ -341,7 +342,8 @@ fn find(
     let (name, namespace) = (given(request.resource_name), given(request.resource_namespace));
     if resource_id.is_none() && (name.is_none() || namespace.is_none()) {
         let message =
-            "Error while getting associations: a resource has an id, or a name and a namespace";
+            "Error while getting associations: specify a resource ID, or a resource name and \
+             namespace";
         return Err(Refusal::plain(500, message));
     }
     let resource_type = given(request.resource_type).unwrap_or_else(|| "topic".to_owned());

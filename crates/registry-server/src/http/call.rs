@@ -1,4 +1,4 @@
-//! A request's parameters and body.
+//! Extracts the parameters and body of a request.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::error::Refusal;
 use crate::service::Service;
 use crate::writer::Decided;
 
-/// Content types of bodies. Without any, a body is JSON too.
+/// Accepted request content types. A body without a content type is also treated as JSON.
 const BODY_TYPES: [&str; 4] = [
     "application/vnd.schemaregistry.v1+json",
     "application/vnd.schemaregistry+json",
@@ -24,14 +24,14 @@ const BODY_TYPES: [&str; 4] = [
     "application/octet-stream",
 ];
 
-/// One request to a registry that is ready.
+/// A request to a registry that has finished loading.
 #[derive(Clone)]
 pub(super) struct Call {
     app: Arc<App>,
     parameters: Vec<(String, String)>,
     context: String,
     body: Bytes,
-    /// True if it may have been carried out before.
+    /// True if this is a retry of a request that may already have taken effect.
     pub(super) is_repeated: bool,
 }
 
@@ -50,7 +50,7 @@ impl FromRequest<Arc<App>> for Call {
     }
 }
 
-/// A decision, without a version that the same request has made already.
+/// Drops the new version from a decision if the request is a retry that has already created it.
 pub(super) fn once(
     is_repeated: bool,
     registry: &Registry,
@@ -63,19 +63,19 @@ pub(super) fn once(
     }
 }
 
-/// Refusal of a request whose body was not read.
+/// Returns the error response for a body that could not be read.
 pub(super) fn unread(error: BodyError) -> Refusal {
     let status = error.status().as_u16();
     match error {
         BodyError::TooLarge => {
-            let message = format!("A request has at most {} bytes", REQUEST_BYTES_MAX);
+            let message = format!("The request body must be at most {} bytes", REQUEST_BYTES_MAX);
             Refusal::plain(status, message)
         }
         _ => Refusal::plain(status, format!("The body cannot be read: {error}")),
     }
 }
 
-/// Refuses a body that is not JSON, which is also what a form on a web page sends.
+/// Rejects content types other than JSON, which also blocks HTML form submissions.
 fn check_type(request: &Request) -> Result<(), Refusal> {
     let Some(given) = request.headers().get(CONTENT_TYPE) else { return Ok(()) };
     let given = given.to_str().unwrap_or_default();
@@ -92,7 +92,7 @@ impl Call {
         self.app.service.get().ok_or_else(Refusal::unknown_leader)
     }
 
-    /// Answers a question about the state.
+    /// Runs a query on the state.
     pub(super) fn read<T>(
         &self,
         question: impl FnOnce(&Registry) -> Result<T, Refusal>,
@@ -100,7 +100,7 @@ impl Call {
         self.service()?.store.read(question)
     }
 
-    /// Answers a question that takes long, on a thread where it keeps no other request waiting.
+    /// Runs an expensive query on a blocking thread, so that it does not delay other requests.
     pub(super) async fn compute<T: Send + 'static>(
         &self,
         question: impl FnOnce(&Self, &Registry) -> Result<T, Refusal> + Send + 'static,
@@ -120,7 +120,7 @@ impl Call {
         .await
     }
 
-    /// Carries out a change.
+    /// Decides and commits a write.
     pub(super) async fn change<T: Send + 'static>(
         &self,
         decide: impl FnOnce(&Registry) -> Decided<T> + Send + 'static,
@@ -128,18 +128,18 @@ impl Call {
         self.service()?.write(decide).await
     }
 
-    /// The subject of that name, in the context of the path unless the name has one.
+    /// Parses a subject name. An unqualified name is placed in the path's context.
     pub(super) fn subject(&self, name: &str) -> Subject {
         Subject::parse_within(name, &self.context)
     }
 
-    /// The subject of that name, or the one that it stands for.
+    /// Parses a subject name and resolves any alias.
     pub(super) fn resolved(&self, name: &str) -> Result<Subject, Refusal> {
         let subject = self.subject(name);
         self.read(|registry| Ok(registry.resolve(&subject)))
     }
 
-    /// The context of the path, as settings know it; `None` without one.
+    /// Returns the path's context as a settings scope, or `None` for the default context.
     pub(super) fn scope(&self) -> Option<Subject> {
         (self.context != DEFAULT_CONTEXT).then(|| Subject::of_context(&self.context))
     }
@@ -154,12 +154,12 @@ impl Call {
         found.map(|(_, value)| value.clone()).collect()
     }
 
-    /// A flag; everything but `true` means no, as in Java.
+    /// Returns a boolean parameter. As in Java, anything other than `true` is false.
     pub(super) fn flag(&self, name: &str) -> bool {
         self.text(name).is_some_and(|value| value.eq_ignore_ascii_case("true"))
     }
 
-    /// The part of a list that the parameters `offset` and `limit` ask for.
+    /// Applies the `offset` and `limit` parameters to a list.
     pub(super) fn page<T>(&self, items: impl IntoIterator<Item = T>) -> Result<Vec<T>, Refusal> {
         let offset = usize::try_from(self.number("offset", 0)?).unwrap_or_default();
         let limit = self.number("limit", -1)?;
@@ -172,7 +172,7 @@ impl Call {
         number.map_err(|_| Refusal::plain(404, "HTTP 404 Not Found"))
     }
 
-    /// The body as JSON.
+    /// Deserializes the JSON body.
     pub(super) fn body<T: DeserializeOwned>(&self) -> Result<T, Refusal> {
         serde_json::from_slice(&self.body).map_err(|error| Refusal::plain(400, error.to_string()))
     }

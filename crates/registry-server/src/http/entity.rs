@@ -1,4 +1,4 @@
-//! Schemas as clients send and see them.
+//! The JSON representation of schemas in requests and responses.
 
 use ottla_registry::schema::tags::{EntityTags, TagChanges};
 use ottla_registry::schema::{InvalidSchema, ParsedSchema, SchemaType};
@@ -30,11 +30,11 @@ pub(super) struct SchemaBody {
 }
 
 impl SchemaBody {
-    /// The schema that a call registers or asks for.
+    /// Parses the schema that a request registers or looks up.
     pub(super) fn of(call: &Call) -> Result<(Self, SchemaRequest), Refusal> {
         let mut body: Self = call.body()?;
         let request = SchemaRequest {
-            // A client can ask for it, and cannot ask for its absence.
+            // A client can enable normalization, but cannot disable it.
             normalize: call.flag("normalize").then_some(true),
             force: call.flag("force"),
             ..body.take_request()?
@@ -42,7 +42,7 @@ impl SchemaBody {
         Ok((body, request))
     }
 
-    /// The schema of the body, with what belongs to it.
+    /// Moves the schema and its references, metadata, rules and tags out of the body.
     pub(super) fn take_request(&mut self) -> Result<SchemaRequest, Refusal> {
         let schema_type = match self.schema_type.as_deref() {
             None | Some("") => SchemaType::Avro,
@@ -77,7 +77,7 @@ pub(super) struct SchemaEntity {
     pub(super) version: Option<i32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) id: Option<i32>,
-    /// Clients that write ids into headers need it.
+    /// Required by clients that write schema IDs to record headers.
     pub(super) guid: String,
     pub(super) schema_type: SchemaType,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -89,7 +89,7 @@ pub(super) struct SchemaEntity {
     pub(super) schema: String,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) schema_tags: Vec<EntityTags>,
-    /// Time of the version's record, in milliseconds since 1970.
+    /// The timestamp of the version's record, in milliseconds since the Unix epoch.
     #[serde(rename = "ts", skip_serializing_if = "Option::is_none")]
     pub(super) timestamp_ms: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -130,7 +130,7 @@ impl SchemaEntity {
     }
 }
 
-/// The forms of a schema that a client asks for by parameters.
+/// The output options for a schema, taken from query parameters.
 pub(super) struct Presentation<'a> {
     format: Option<&'a str>,
     has_qualified_references: bool,
@@ -146,7 +146,8 @@ impl<'a> Presentation<'a> {
         }
     }
 
-    /// Brings an entity of a schema in `context` into these forms. Formats that its type does not have are passed over.
+    /// Applies the options to a schema in `context`. A format that the schema type does not support
+    /// is ignored.
     pub(super) fn apply(
         &self,
         registry: &Registry,

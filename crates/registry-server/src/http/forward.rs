@@ -1,5 +1,5 @@
-//! Requests that this instance does not answer from what it knows at once: changes go to the instance that writes, and
-//! what is not found may be in records that another one has just written.
+//! Middleware for requests that local state alone cannot serve. Writes are forwarded to the leader.
+//! A read that finds nothing is retried if another instance has just written new records.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,29 +22,29 @@ use crate::election::{Identity, Leader};
 use crate::error::{Refusal, Repeat};
 use crate::service::Service;
 
-/// Time for which a change is tried.
+/// How long a write is retried.
 const PATIENCE: Duration = Duration::from_secs(20);
-/// Wait between two attempts, in which the other instance can finish its own changes.
+/// Backoff between attempts, which lets a competing instance finish its own writes.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Longest wait for the brokers to tell whether another instance has written, before something is said not to be there.
+/// Timeout for fetching the topic's end offset before a 404 is returned.
 const LOOK_AGAIN_MAX: Duration = Duration::from_millis(100);
-/// Longest wait for what it has written.
+/// Timeout for catching up to that end offset.
 const READ_MAX: Duration = Duration::from_secs(2);
 
 /// Marks a request that comes from another instance.
 const FORWARDED: HeaderName = HeaderName::from_static("x-forward");
 
-/// Marks a request that may have been carried out before, though its answer was lost.
+/// Marks the retry of a request that may have taken effect although its response was lost.
 pub(super) const REPEATED: HeaderName = HeaderName::from_static("x-repeated");
 
-/// Headers that a request keeps on its way to another instance.
+/// Headers that are copied to a forwarded request.
 const KEPT: [HeaderName; 3] = [AUTHORIZATION, CONTENT_TYPE, REPEATED];
 
-/// Has the elected instance carry out a change.
+/// Routes a write to the leader, with retries.
 ///
-/// An instance that cannot reach the elected one carries the change out itself if transactions keep the two apart, so
-/// that a killed one is missed for no longer than it takes to find out.
+/// If the leader is unreachable and can be fenced through transactions, this instance performs the
+/// write itself. A crashed leader therefore blocks writes only until the connection attempt fails.
 pub(super) async fn to_writer(
     State(app): State<Arc<App>>,
     request: Request,
@@ -89,14 +89,15 @@ pub(super) async fn to_writer(
     }
 }
 
-/// True unless a request that was carried out is answered in another way the second time, as a deletion is.
+/// Returns true if repeating a successful request gives the same response, which is not the case
+/// for a DELETE.
 fn is_same_again(parts: &Parts) -> bool {
     parts.method != Method::DELETE
 }
 
-/// The other instance that carries out a change; `None` for this one.
+/// Returns the instance to forward a write to, or `None` to handle it locally.
 async fn writer_for(service: &Service, parts: &Parts) -> Result<Option<Identity>, Refusal> {
-    // What another instance has sent is not sent on: the two may disagree for a moment on who was elected.
+    // Do not forward a request twice, because two instances may briefly disagree about the leader.
     if parts.headers.contains_key(FORWARDED) && service.config.may_write {
         return Ok(None);
     }
@@ -107,7 +108,8 @@ async fn writer_for(service: &Service, parts: &Parts) -> Result<Option<Identity>
     }
 }
 
-/// Sends a change to another instance. `None` if that is gone and this instance may take its place.
+/// Forwards a write to the leader. Returns `None` if the leader is unreachable and this instance
+/// may write instead.
 async fn forward(
     service: &Service,
     leader: &Identity,
@@ -140,14 +142,14 @@ async fn forward(
     let limit = service.config.forward_timeout;
     let answer = tokio::select! {
         answer = service.http.exchange(request, limit) => answer,
-        // A process that hangs or a machine that is gone may not even end the connection.
+        // A hung process or a failed machine may never close the connection.
         () = service.election().await.ended(leader), if is_same_again(parts) => {
             return failed(Repeat::IfSame, &"another instance was elected");
         }
     };
     match answer {
         Ok(answer) => {
-            // Whoever made the change here finds it here.
+            // Catch up so that the client can read its own write from this instance.
             if let Err(error) = service.store.catch_up().await {
                 tracing::warn!(%error, "cannot read up to the leader's last change: schemas may be stale");
             }
@@ -165,7 +167,7 @@ async fn forward(
     }
 }
 
-/// Answers what is not found once more, if another instance has written in the meantime.
+/// Retries a read that returned 404 if another instance has written new records in the meantime.
 pub(super) async fn look_again(
     State(app): State<Arc<App>>,
     request: Request,
@@ -185,7 +187,7 @@ pub(super) async fn look_again(
     if response.status() != StatusCode::NOT_FOUND {
         return response;
     }
-    // While the brokers do not answer, what this instance has read is all there is.
+    // If the brokers do not respond, fall back to the local result.
     let end = tokio::time::timeout(LOOK_AGAIN_MAX, service.store.committed_end()).await;
     let Ok(Ok(end)) = end else { return response };
     if end <= position {

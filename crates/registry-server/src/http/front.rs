@@ -1,4 +1,4 @@
-//! Checks in front of the endpoints: requests from pages of other sites, and users.
+//! Checks that run before the endpoints: cross-origin protection and authentication.
 
 use axum::body::Body;
 use axum::extract::{Request, State};
@@ -10,18 +10,18 @@ use ottla_http_server::{Denied, Gate, HttpConfig};
 use super::reply::typed;
 use crate::error::Refusal;
 
-/// Rules of a listener.
+/// The access rules of a listener.
 #[derive(Clone)]
 pub(super) struct Front {
     pub gate: Gate,
     pub http: HttpConfig,
 }
 
-/// Lets a request pass that no page of another site has sent, and whose user is known.
+/// Rejects requests from disallowed origins and from unauthenticated or unauthorized users.
 pub(super) async fn check(State(front): State<Front>, request: Request, next: Next) -> Response {
     let Front { gate, http } = front;
     let is_question = gate.is_question(&request);
-    let foreign = "Host or Origin names another site: access.control.allow.origin says whose pages are answered";
+    let foreign = "Host or Origin names another site: list the allowed origins in access.control.allow.origin";
     let answer = |request: Request| async move {
         if is_question {
             return Response::new(Body::empty());

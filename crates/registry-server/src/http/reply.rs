@@ -1,4 +1,4 @@
-//! Responses: JSON, in the content type that the client prefers.
+//! JSON responses and content negotiation.
 
 use axum::body::Body;
 use axum::extract::Request;
@@ -10,14 +10,14 @@ use serde::Serialize;
 
 use crate::error::Refusal;
 
-/// Content types of responses, the preferred one first.
+/// Response content types, in order of preference.
 const TYPES: [&str; 3] = [
     "application/vnd.schemaregistry.v1+json",
     "application/vnd.schemaregistry+json",
     "application/json",
 ];
 
-/// A JSON text.
+/// A JSON response body.
 pub(super) struct Reply(String);
 
 impl Reply {
@@ -26,7 +26,7 @@ impl Reply {
         text.map(Self).map_err(|error| Refusal::plain(500, error.to_string()))
     }
 
-    /// A text as it is, such as a schema.
+    /// Creates a response from a verbatim string, such as a schema.
     pub(super) fn text(text: String) -> Self {
         Self(text)
     }
@@ -51,7 +51,7 @@ impl IntoResponse for Refusal {
         let body = serde_json::to_string(&body).unwrap_or_default();
         let mut response = Response::new(Body::from(body));
         *response.status_mut() = status;
-        // For the one who forwards requests.
+        // The forwarding middleware uses this to decide whether to retry.
         response.extensions_mut().insert(self.repeat);
         response
     }
@@ -66,7 +66,7 @@ pub(super) async fn finish(request: Request, next: Next) -> Response {
     };
     let mut response = next.run(request).await;
     let status = response.status();
-    // Responses of this server have no content type until here.
+    // Handlers never set a content type, so a response that has one came from the router.
     let is_routers =
         response.headers().contains_key(CONTENT_TYPE) || status == StatusCode::METHOD_NOT_ALLOWED;
     if is_routers {
@@ -77,7 +77,7 @@ pub(super) async fn finish(request: Request, next: Next) -> Response {
     if status == StatusCode::NO_CONTENT { response } else { with_type(response, content_type) }
 }
 
-/// A response in the preferred content type.
+/// Sets the default content type on a response.
 pub(super) fn typed(response: Response) -> Response {
     with_type(response, TYPES[0])
 }
@@ -87,8 +87,8 @@ fn with_type(mut response: Response, content_type: &'static str) -> Response {
     response
 }
 
-/// The content type that a client gets; `None` if it accepts none of them. The client's preference counts before this
-/// server's.
+/// Negotiates the content type, giving the client's preferences priority over the server's. Returns
+/// `None` if the client accepts no supported type.
 fn accepted(headers: &HeaderMap) -> Option<&'static str> {
     let values = headers.get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok());
     let ranges: Vec<Range> = values.flat_map(|value| value.split(',')).map(Range::parse).collect();
@@ -100,7 +100,7 @@ fn accepted(headers: &HeaderMap) -> Option<&'static str> {
         covering.map(|range| range.quality).fold(0.0, f32::max)
     };
     let rated = TYPES.into_iter().map(|content_type| (quality(content_type), content_type));
-    // The first of equals is the one that this server prefers.
+    // On a tie, the server's order of preference decides.
     rated
         .rev()
         .filter(|(quality, _)| *quality > 0.0)
@@ -108,7 +108,7 @@ fn accepted(headers: &HeaderMap) -> Option<&'static str> {
         .map(|best| best.1)
 }
 
-/// Content types that a client accepts, such as `application/*; q=0.5`.
+/// A media range in an `Accept` header, such as `application/*; q=0.5`.
 struct Range {
     kind: String,
     subtype: String,
@@ -120,7 +120,7 @@ impl Range {
         let mut parts = text.split(';').map(str::trim);
         let name = parts.next().unwrap_or_default().to_ascii_lowercase();
         let quality = parts.find_map(|parameter| parameter.strip_prefix("q=")?.trim().parse().ok());
-        // A lone star stands for all types, as browsers' scripts send it.
+        // A bare `*`, which browser scripts send, matches all types.
         let (kind, subtype) =
             name.split_once('/').unwrap_or((&name, if name == "*" { "*" } else { "" }));
         Self { kind: kind.to_owned(), subtype: subtype.to_owned(), quality: quality.unwrap_or(1.0) }

@@ -1,4 +1,4 @@
-//! `/schemas`: schemas by id, by GUID, and all of them.
+//! The `/schemas` endpoints, which list schemas and look them up by ID or GUID.
 
 use std::collections::BTreeSet;
 
@@ -140,7 +140,7 @@ pub(super) async fn list(call: Call) -> Result<Reply, Refusal> {
     Reply::of(&call.page(entities)?)
 }
 
-/// Returns true if a schema has a rule of one of these types, or none is asked for.
+/// Returns true if `types` is empty or the schema has a rule of one of these types.
 fn has_rule(content: &Content, types: &[String]) -> bool {
     let has = |rules: &RuleSet| {
         let all = [&rules.migration_rules, &rules.domain_rules, &rules.encoding_rules];
@@ -151,8 +151,8 @@ fn has_rule(content: &Content, types: &[String]) -> bool {
     types.is_empty() || content.rule_set.as_ref().is_some_and(has)
 }
 
-/// The context that an id belongs to: that of the parameter `subject`, or of the path. A subject without a context is
-/// looked for in all of them.
+/// Returns the context in which to resolve an ID, from the `subject` parameter or else from the
+/// path. An unqualified subject is searched for in all contexts.
 fn context_of(registry: &Registry, call: &Call, id: i32) -> String {
     let subject = call.subject(call.text("subject").unwrap_or_default());
     let has_id = |subject: &Subject| {

@@ -1,4 +1,4 @@
-//! The registry itself: its cluster, version and kind.
+//! Endpoints that describe the registry itself: its cluster, version and deployment type.
 
 use serde_json::json;
 

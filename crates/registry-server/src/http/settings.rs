@@ -1,4 +1,4 @@
-//! `/config` and `/mode`, of all subjects, of a context, or of one subject.
+//! The `/config` and `/mode` endpoints, at the global, context and subject levels.
 
 use axum::extract::Path;
 use ottla_registry::state::settings::{ConfigChange, level_named};
@@ -12,10 +12,11 @@ use super::reply::Reply;
 use super::subjects::unexpected;
 use crate::error::Refusal;
 
-/// The member that holds the level in requests and their answers. Elsewhere it is `compatibilityLevel`.
+/// The name of the level field in update requests and their responses. Everywhere else it is
+/// `compatibilityLevel`.
 const LEVEL: &str = "compatibility";
 const LEVEL_ELSEWHERE: &str = "compatibilityLevel";
-/// Names of policies count in any case.
+/// The policy field, whose value is case-insensitive.
 const POLICY: &str = "compatibilityPolicy";
 
 pub(super) async fn config(call: Call) -> Result<Reply, Refusal> {
@@ -34,7 +35,7 @@ fn show_config(subject: Option<&Subject>, call: &Call) -> Result<Reply, Refusal>
     Reply::of(&config)
 }
 
-/// The scope of settings that a name in a path stands for. The default context has those of all subjects.
+/// Returns the settings scope for a name in a path. The default context maps to the global scope.
 fn scope_named(name: &str, call: &Call) -> Result<Option<Subject>, Refusal> {
     let subject = call.subject(name);
     if !subject.can_have_settings() {
@@ -55,7 +56,7 @@ pub(super) async fn update_subject_config(
     update(scope_named(&name, &call)?, &call).await
 }
 
-/// Changes the settings that the body has. The answer has all of the subject.
+/// Updates the settings in the request body, and responds with all of the subject's settings.
 async fn update(subject: Option<Subject>, call: &Call) -> Result<Reply, Refusal> {
     let mut members: Map<String, Value> = call.body()?;
     if let Some(level) = members.remove(LEVEL) {
@@ -139,7 +140,7 @@ async fn change_mode(subject: Option<Subject>, call: &Call) -> Result<Reply, Ref
     check_mutable(call)?;
     let body: ModeBody = call.body()?;
     let Some(name) = body.mode else {
-        // No mode ends the one that there may be.
+        // A missing mode deletes the current mode, if any.
         if call.read(|registry| Ok(registry.mode(subject.as_ref()).is_ok()))? {
             call.write(Request::DeleteMode { subject, recursive: false }).await?;
         }

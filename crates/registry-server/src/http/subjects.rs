@@ -1,4 +1,4 @@
-//! `/subjects`, `/compatibility` and `/contexts`.
+//! The `/subjects`, `/compatibility` and `/contexts` endpoints.
 
 use axum::extract::Path;
 use axum::http::StatusCode;
@@ -14,7 +14,7 @@ use super::entity::{Presentation, SchemaBody, SchemaEntity};
 use super::reply::Reply;
 use crate::error::Refusal;
 
-/// The beginning of names of subjects: in one context, or behind `:*:` in all.
+/// A subject name prefix. It applies to one context, or to all contexts if it starts with `:*:`.
 pub(super) struct Prefix {
     context: Option<String>,
     name: String,
@@ -56,7 +56,7 @@ pub(super) async fn versions(Path(name): Path<String>, call: Call) -> Result<Rep
     let (deleted, deleted_only) = (call.flag("deleted"), call.flag("deletedOnly"));
     let as_negative = call.flag("deletedAsNegative");
     let numbers = call.read(|registry| {
-        // The subject has to be there as the first two flags say.
+        // Only `deleted` and `deletedOnly` determine whether the subject is found.
         registry.versions(&subject, deleted || deleted_only)?;
         let versions = registry.versions(&subject, deleted || deleted_only || as_negative)?;
         let shown = versions
@@ -96,7 +96,7 @@ fn entity(call: &Call, name: &str, number: &str) -> Result<SchemaEntity, Refusal
     })
 }
 
-/// A version in the forms that the client asks for.
+/// Renders a version with the requested output options.
 fn shown(
     call: &Call,
     registry: &Registry,
@@ -107,7 +107,7 @@ fn shown(
     Presentation::of(call).apply(registry, &subject.context, &version.content, entity)
 }
 
-/// The latest version whose metadata has these properties.
+/// Returns the latest version whose metadata has the requested properties.
 pub(super) async fn with_metadata(Path(name): Path<String>, call: Call) -> Result<Reply, Refusal> {
     let subject = call.resolved(&name)?;
     let wanted: Vec<_> = call.texts("key").into_iter().zip(call.texts("value")).collect();
@@ -140,8 +140,8 @@ pub(super) async fn referenced_by(
     Reply::of(&ids)
 }
 
-/// The answer to a registration: the version as it is stored. A descriptor in base64 is answered as it was sent, for its
-/// client keeps the answer and reads it again.
+/// Builds the response to a registration from the stored version. A Base64 descriptor is echoed
+/// unchanged, because the client caches the response and parses it again.
 pub(super) fn registered(
     call: &Call,
     subject: &Subject,
@@ -151,7 +151,7 @@ pub(super) fn registered(
     let Response::Registered { id, version } = response else { return Err(unexpected()) };
     let entity = call.read(|registry| {
         let found = registry.version(subject, VersionNumber::Number(*version), true);
-        // It may be deleted again already.
+        // The version may already have been deleted.
         let Ok((number, found)) = found else { return Ok(None) };
         let entity = SchemaEntity {
             version: Some(number),
@@ -172,10 +172,10 @@ pub(super) fn registered(
 pub(super) async fn register(Path(name): Path<String>, call: Call) -> Result<Reply, Refusal> {
     let subject = call.resolved(&name)?;
     let (body, schema) = SchemaBody::of(&call)?;
-    // Clients send -1 for no id and 0 for no version; version -1 is the next one.
+    // Clients send -1 for no ID and 0 for no version. Version -1 means the next version.
     let id = body.id.filter(|id| *id > 0);
     let version = body.version.filter(|version| *version != 0);
-    // No file of Protobuf has these characters alone.
+    // A `.proto` file never consists only of Base64 characters.
     let is_descriptor = schema.schema_type == SchemaType::Protobuf
         && !schema.schema.is_empty()
         && schema.schema.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+/=".contains(&byte));
@@ -273,7 +273,7 @@ pub(super) async fn delete_context(
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-/// An answer to another request than the one that was decided.
+/// Returns the internal error for a response whose type does not match the request.
 pub(super) fn unexpected() -> Refusal {
-    Refusal::plain(500, "the registry gave an unexpected answer")
+    Refusal::plain(500, "the registry produced an unexpected response")
 }

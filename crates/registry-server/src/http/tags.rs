@@ -1,4 +1,4 @@
-//! `/subjects/…/versions/…/tags`: new versions with other tags.
+//! The `/subjects/…/versions/…/tags` endpoint, which registers a new version with modified tags.
 
 use axum::extract::Path;
 use ottla_registry::schema::tags::{EntityTags, TagChanges};

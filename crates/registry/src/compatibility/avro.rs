@@ -1,5 +1,5 @@
-//! Resolution of data that was written with one Avro schema and is read with another, as `SchemaCompatibility`
-//! of Apache Avro sees it.
+//! Checks whether an Avro reader schema can read data from a writer schema, following Apache Avro's
+//! `SchemaCompatibility`.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fmt;
@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use crate::schema::avro::{AvroSchema, Field, Kind, Named, Primitive, Record, Symbols, TypeId};
 
-/// Kinds of reasons why data cannot be read.
+/// The reason why data cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IncompatibilityType {
     NameMismatch,
@@ -16,7 +16,7 @@ pub enum IncompatibilityType {
     ReaderFieldMissingDefaultValue,
     TypeMismatch,
     MissingUnionBranch,
-    /// A field of the reader stands for several of the writer, by its name and its aliases.
+    /// A reader field matches several writer fields through its name and aliases.
     AmbiguousField,
 }
 
@@ -38,13 +38,13 @@ impl IncompatibilityType {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Incompatibility {
     pub kind: IncompatibilityType,
-    /// Steps in the reader's schema, such as `/fields/1/type`.
+    /// Path in the reader schema, such as `/fields/1/type`.
     pub location: String,
     pub message: String,
 }
 
 impl Incompatibility {
-    /// The incompatibility as clients are shown it, for a reader and a writer of those names.
+    /// Formats the client-facing message. `reader` and `writer` are the labels of the two schemas.
     #[must_use]
     pub fn describe(&self, reader: &str, writer: &str) -> String {
         let Self { kind, location, message } = self;
@@ -80,7 +80,7 @@ impl Incompatibility {
             }
             IncompatibilityType::AmbiguousField => {
                 format!(
-                    "{location}: the {reader} field stands for several fields of the {writer} schema"
+                    "{location}: the {reader} field matches several fields of the {writer} schema"
                 )
             }
         };
@@ -97,7 +97,7 @@ impl fmt::Display for Incompatibility {
     }
 }
 
-/// Every reason why `reader` cannot read what `writer` writes.
+/// Returns every reason why `reader` cannot read data written with `writer`.
 #[must_use]
 pub fn incompatibilities(reader: &AvroSchema, writer: &AvroSchema) -> Vec<Incompatibility> {
     let postponed = vec![(reader.root(), writer.root(), String::new())];
@@ -111,17 +111,17 @@ pub fn incompatibilities(reader: &AvroSchema, writer: &AvroSchema) -> Vec<Incomp
 
 type Found = Rc<[Incompatibility]>;
 
-/// Types inside types that are followed at once.
+/// Maximum recursion depth. Deeper pairs of types are postponed.
 const DEPTH_MAX: usize = 100;
 
 struct Check<'a> {
     reader: &'a AvroSchema,
     writer: &'a AvroSchema,
-    /// Results for each pair of types, nothing while a pair is being checked. A pair keeps the location at
-    /// which it was first met, as in Apache's library.
+    /// The result for each pair of types, empty while the pair is being checked. As in Apache Avro,
+    /// a pair keeps the location where it was first seen.
     known: HashMap<(TypeId, TypeId), Found>,
     depth: usize,
-    /// Pairs that were too deep inside. They count as compatible until it is their turn.
+    /// Pairs beyond `DEPTH_MAX`. They are assumed to be compatible until they are checked.
     postponed: Vec<(TypeId, TypeId, String)>,
 }
 
@@ -159,7 +159,7 @@ impl Check<'_> {
                     .collect()
             }
             (Kind::Union(branches), _) => {
-                // Unions can have many records: those of other names need no closer look.
+                // A union can have many records, so skip those whose names do not match.
                 let fits = |branch: &TypeId| {
                     let is_alike = match (self.reader.kind(*branch).named(), writer.named()) {
                         (Some(reader), Some(writer)) => are_alike(reader, writer),
@@ -240,7 +240,7 @@ impl Check<'_> {
                 }
                 [] if field.default.is_some() => {}
                 [] => match self.reader.kind(field.schema) {
-                    // Apache's library compares such a field with the whole record, which never fits.
+                    // Apache Avro compares such a field with the whole record, which never matches.
                     Kind::Enum(_, Symbols { default: Some(_), .. }) => {
                         all.extend_from_slice(&self.pair(
                             field.schema,
@@ -290,7 +290,8 @@ fn reads(reader: Primitive, writer: Primitive) -> bool {
         )
 }
 
-/// Names match without their namespaces, or by an alias with its own.
+/// Returns true if the unqualified names are equal, or a reader alias equals the writer's full
+/// name.
 fn are_alike(reader: &Named, writer: &Named) -> bool {
     reader.name.simple == writer.name.simple || reader.aliases.contains(&writer.name)
 }

@@ -1,13 +1,13 @@
-//! A kind of difference between two schemas, and the list that comparisons fill.
+//! Kinds of differences between two schemas, and the list in which a comparison collects them.
 
 use std::fmt;
 
-/// Strictness about properties beside those that a schema lists.
+/// How strictly undeclared properties are checked.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Policy {
     #[default]
     Strict,
-    /// Readers ignore properties that they do not know, whatever their schema says of them.
+    /// Assumes that readers ignore unknown properties, regardless of what their schema allows.
     Lenient,
 }
 
@@ -18,10 +18,11 @@ enum Verdict {
     Incompatible,
 }
 
-/// A kind of difference: its name, and whether the update still reads what the original allows.
+/// A kind of difference: its name, and whether the updated schema can still read all data that the
+/// original allows.
 ///
-/// In the description `{path}` stands for where it is, `{reader}` and `{writer}` for `new` and `old` or the
-/// reverse.
+/// The description is a template. `{path}` is replaced by the location, and `{reader}` and
+/// `{writer}` by `new` and `old` or vice versa.
 #[derive(Clone, Copy, Debug)]
 pub struct Change {
     pub name: &'static str,
@@ -55,11 +56,11 @@ impl Change {
     }
 }
 
-/// One difference: `KIND #/path` when displayed.
+/// A single difference, displayed as `KIND #/path`.
 #[derive(Clone, Debug)]
 pub struct Difference {
     pub change: Change,
-    /// Steps from the root, each behind a slash.
+    /// Path from the root, with a slash before each segment.
     path: String,
 }
 
@@ -69,7 +70,7 @@ impl Difference {
         if self.path.is_empty() { "#/".to_owned() } else { format!("#{}", self.path) }
     }
 
-    /// The difference as clients are shown it, for a reader and a writer of those names.
+    /// Formats the client-facing message. `reader` and `writer` are the labels of the two schemas.
     #[must_use]
     pub fn message(&self, reader: &str, writer: &str) -> String {
         let description = self
@@ -88,11 +89,11 @@ impl fmt::Display for Difference {
     }
 }
 
-/// Differences that are kept of one comparison. Schemas that use the same part again and again could have any
-/// number.
+/// Maximum number of differences kept per comparison. Without a limit, schemas that reuse a
+/// subschema many times could produce arbitrarily many.
 const DIFFERENCES_MAX: usize = 1_000;
 
-/// Differences in the order in which they were found, with paths from where the comparison began.
+/// Differences in the order they were found. Paths are relative to the start of the comparison.
 #[derive(Clone, Debug, Default)]
 pub struct Differences(Vec<Difference>);
 
@@ -107,7 +108,7 @@ impl Differences {
         self.add_below("", found);
     }
 
-    /// Adds what was found below `path`.
+    /// Adds the differences in `found`, prefixing their paths with `path`.
     pub(super) fn add_below(&mut self, path: &str, found: &Self) {
         for difference in &found.0 {
             self.push(Difference {
@@ -118,7 +119,8 @@ impl Differences {
     }
 
     fn push(&mut self, difference: Difference) {
-        // The first that breaks compatibility under each policy is always kept: it decides the verdict.
+        // Always keep the first breaking difference under each policy, because it determines the
+        // verdict.
         let decides =
             |policy| !difference.change.is_compatible(policy) && self.are_compatible(policy);
         if self.0.len() < DIFFERENCES_MAX || decides(Policy::Strict) || decides(Policy::Lenient) {

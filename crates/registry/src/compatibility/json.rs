@@ -1,5 +1,5 @@
-//! Differences between two JSON Schemas, and whether a reader with the update accepts all that the original
-//! allows.
+//! Compares two JSON Schemas to determine whether the updated schema accepts every value that the
+//! original allows.
 
 mod array;
 mod changes;
@@ -15,8 +15,9 @@ use crate::schema::json_schema::{JsonSchema, Kind, Node, NodeId, Rest};
 
 /// Lists all changes from `original` to `update`.
 ///
-/// A pair of schemas that is met again while it is being compared is taken for compatible. Where that was wrong, others
-/// may have been judged by it, so all are compared once more with what is known to be incompatible.
+/// A pair of subschemas that recurs during its own comparison is assumed to be compatible. Other
+/// results may depend on that assumption, so the comparison is repeated with the pairs known to be
+/// incompatible until that set stops changing.
 #[must_use]
 pub fn differences(original: &JsonSchema, update: &JsonSchema, policy: Policy) -> Differences {
     let mut left = COMPARISONS_MAX;
@@ -69,7 +70,8 @@ impl<'a> Side<'a> {
         self.schema.node(self.id).1
     }
 
-    /// The rule for what is not listed: that of the keyword for it, or else for what no keyword speaks of.
+    /// Returns the rule for undeclared properties or items: `rest` if it restricts them, otherwise
+    /// the `unevaluated` schema.
     fn or_unevaluated(self, rest: Rest, unevaluated: Option<NodeId>) -> Rest {
         match (rest, unevaluated) {
             (Rest::Allowed, Some(unevaluated)) => match self.at(unevaluated).node().kind {
@@ -86,7 +88,7 @@ impl<'a> Side<'a> {
     }
 }
 
-/// Returns true if two schemas have rules of one kind, which can be compared.
+/// Returns true if two nodes are of the same kind, so that their constraints can be compared.
 fn is_same_kind(old: &Node, new: &Node) -> bool {
     std::mem::discriminant(&old.kind) == std::mem::discriminant(&new.kind)
         && old.is_constant == new.is_constant
@@ -94,11 +96,11 @@ fn is_same_kind(old: &Node, new: &Node) -> bool {
 
 type Pair = ((usize, NodeId), (usize, NodeId));
 
-/// Comparisons of a schema inside the old one with a schema inside the new one. Lists of choices need one for each pair
-/// of them, so a text of a megabyte could ask for billions.
+/// Maximum number of subschema comparisons. Alternatives are compared pairwise, so a one-megabyte
+/// schema could otherwise require billions.
 const COMPARISONS_MAX: usize = 250_000;
 
-/// Schemas inside schemas that are followed at once.
+/// Maximum recursion depth. Deeper pairs of subschemas are postponed.
 const DEPTH_MAX: usize = 60;
 
 struct Comparison<'a> {
@@ -109,14 +111,15 @@ struct Comparison<'a> {
     open: HashSet<Pair>,
     /// Differences of the pairs that an earlier round found incompatible.
     incompatible: HashMap<Pair, Rc<Differences>>,
-    /// A pair that is being compared was taken for compatible.
+    /// True if a pair was assumed to be compatible while it was still being compared.
     has_assumed: bool,
-    /// Comparisons that may still be made.
+    /// Remaining comparison budget.
     left: usize,
     depth: usize,
-    /// Paths from the root to where the comparison is.
+    /// Path segments from the root to the current pair.
     trail: Vec<String>,
-    /// Pairs that were too deep inside, with their paths. They count as compatible until it is their turn.
+    /// Pairs beyond `DEPTH_MAX`, with their paths. They are assumed to be compatible until they are
+    /// checked.
     postponed: Vec<(String, Side<'a>, Side<'a>)>,
 }
 
@@ -145,7 +148,8 @@ impl<'a> Comparison<'a> {
         found
     }
 
-    /// Takes comparisons off those that are left. Without enough of them the schemas count as incompatible.
+    /// Deducts `comparisons` from the budget. If the budget is exhausted, reports the schemas as
+    /// incompatible and returns false.
     fn spend(&mut self, comparisons: usize, found: &mut Differences) -> bool {
         let left = self.left.checked_sub(comparisons);
         self.left = left.unwrap_or_default();
@@ -219,19 +223,19 @@ impl<'a> Comparison<'a> {
                 self.arrays((original, old), (update, new), found)
             }
             (Kind::Not(old), Kind::Not(new)) => {
-                // What is excluded may only shrink, so the two change places.
+                // The set of excluded values may only shrink, so compare in the opposite direction.
                 let reversed = self.compare(update.at(*new), original.at(*old));
                 let fits = reversed.are_compatible(self.policy);
                 let change =
                     if fits { changes::NOT_TYPE_NARROWED } else { changes::NOT_TYPE_EXTENDED };
                 found.add(change, "/not");
             }
-            // Conditions are not looked into.
+            // Conditional subschemas are not compared.
             _ => {}
         }
     }
 
-    /// Compares schemas that either side may lack, which means that it allows everything.
+    /// Compares optional subschemas. A missing subschema allows any value.
     fn optional(
         &mut self,
         (original, old): (Side<'a>, Option<NodeId>),

@@ -1,5 +1,5 @@
-//! Differences between two files of Protocol Buffers, and whether a reader with the update understands what a
-//! writer with the original sends.
+//! Compares two Protobuf files to determine whether the updated schema can read data written with
+//! the original.
 
 mod changes;
 mod fields;
@@ -41,7 +41,7 @@ pub fn differences(original: &ProtobufSchema, update: &ProtobufSchema) -> Differ
     found
 }
 
-/// The places in both files that are being compared.
+/// The current scope in each of the two files.
 #[derive(Clone, Debug)]
 struct Scopes<'s> {
     old: Scope<'s>,
@@ -54,7 +54,7 @@ impl<'s> Scopes<'s> {
     }
 }
 
-/// Messages of the same name from other files, or from one of the two and another file.
+/// Two messages with the same name, at least one of which is imported.
 #[derive(Clone, Debug)]
 struct Pair<'s> {
     /// The name without its package.
@@ -65,13 +65,14 @@ struct Pair<'s> {
 
 struct Comparison<'s> {
     names: (&'s Names<'s>, &'s Names<'s>),
-    /// Original messages that are being compared, by their addresses. What they hold of themselves counts as equal.
+    /// Addresses of the original messages that are being compared. Recursive occurrences are
+    /// assumed to be equal.
     open: HashSet<usize>,
-    /// Differences of imported messages that were compared, by the addresses of both.
+    /// Cached differences between imported messages, keyed by the addresses of both messages.
     known: HashMap<(usize, usize), Rc<Differences>>,
     depth: usize,
-    /// Pairs that were too deep inside, with the paths of their fields. They count as compatible until it is
-    /// their turn.
+    /// Pairs beyond the depth limit, with the paths of their fields. They are assumed to be
+    /// compatible until they are checked.
     postponed: Vec<(Pair<'s>, String)>,
 }
 
@@ -136,7 +137,7 @@ impl<'s> Comparison<'s> {
     }
 }
 
-/// Messages with their positions, by name.
+/// Returns the messages and their indexes, by name.
 fn messages(types: &[Type]) -> BTreeMap<&str, (usize, &Message)> {
     let messages = types.iter().filter_map(Type::message).enumerate();
     messages.map(|(index, message)| (message.name.as_str(), (index, message))).collect()
@@ -151,7 +152,7 @@ fn enumerations(types: &[Type]) -> BTreeMap<&str, &Enumeration> {
 }
 
 fn enumeration(old: &Enumeration, new: &Enumeration, path: &str, found: &mut Differences) {
-    // A number with several names has the last one.
+    // If a number has aliases, the last name wins.
     let values = |kind: &Enumeration| -> BTreeMap<i32, String> {
         kind.constants.iter().map(|constant| (constant.number, constant.name.clone())).collect()
     };

@@ -1,4 +1,5 @@
-//! Names that a schema's metadata reserves: they stay reserved, and no field takes one of them.
+//! Checks the names that a schema's metadata reserves. They must stay reserved, and no field may
+//! use them.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +7,7 @@ use super::change::{Change, Differences};
 use crate::schema::{ParsedSchema, SchemaType};
 
 const REMOVED: &str = "{path}: reserved by the {writer} schema, and not by the {reader} schema";
-const CONFLICT: &str = "{path}: reserved, and yet a field of the {reader} schema";
+const CONFLICT: &str = "{path}: reserved, but used as a field of the {reader} schema";
 
 const FIELD_REMOVED: Change = Change::incompatible("RESERVED_FIELD_REMOVED", REMOVED);
 const FIELD_CONFLICT: Change =
@@ -15,7 +16,8 @@ const PROPERTY_REMOVED: Change = Change::incompatible("RESERVED_PROPERTY_REMOVED
 const PROPERTY_CONFLICT: Change =
     Change::incompatible("RESERVED_PROPERTY_CONFLICTS_WITH_PROPERTY", CONFLICT);
 
-/// Compares the lists of reserved names of two schemas, and the second one's with its fields. Names are between commas.
+/// Compares two comma-separated lists of reserved names, and checks the updated list against the
+/// fields of `schema`.
 #[must_use]
 pub fn differences(original: &str, update: &str, schema: &ParsedSchema) -> Differences {
     let (removed, conflict) = match schema.schema_type() {

@@ -1,4 +1,5 @@
-//! Decoding of Protobuf messages within the limit. The size of the result is measured on the wire format first.
+//! Decodes Protobuf messages within the memory limit. A first pass over the wire format measures
+//! the decoded size.
 
 use std::collections::HashMap;
 
@@ -7,7 +8,8 @@ use protox::prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescri
 
 use super::{Budget, TooLarge, VALUE_BYTES};
 
-/// The limit on messages inside each other. It exceeds that of the decoder, which does not look into `google.protobuf.Any`.
+/// Maximum nesting depth of messages. It is higher than the decoder's limit, because the decoder
+/// does not descend into `google.protobuf.Any`.
 const DEPTH_MAX: usize = 128;
 
 const ANY: &str = "google.protobuf.Any";

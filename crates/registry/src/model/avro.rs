@@ -1,4 +1,4 @@
-//! The model of an Avro schema.
+//! Builds the type model of an Avro schema.
 
 use ottla_java::json::Json;
 
@@ -10,7 +10,8 @@ impl Model {
     /// Builds the model of an Avro schema.
     #[must_use]
     pub fn from_avro(schema: &AvroSchema) -> Self {
-        // The keys of maps have no type in the schema. Their type follows the schema's own.
+        // Map keys have no type in the schema, so a string type is appended after the schema's own
+        // types.
         let key = TypeId::new(schema.type_count());
         let ids = (0..schema.type_count()).map(TypeId::new);
         let mut types: Vec<Type> = ids.map(|id| type_of(schema, id, key)).collect();

@@ -1,8 +1,8 @@
-//! The branches of a union that hold a JSON value.
+//! Selects the union branches that hold a JSON value.
 //!
-//! Unlike Avro, JSON does not say which branch a value belongs to, and with `anyOf` its members can be spread over several.
-//! The branch that keeps the most of the value is selected. Further branches are selected if they keep members that would
-//! otherwise be lost.
+//! Unlike Avro, JSON does not record which branch a value belongs to, and with `anyOf` its members
+//! can be spread over several branches. The branch that preserves the most data is selected.
+//! Further branches are selected if they preserve members that would otherwise be lost.
 
 use std::cmp::Reverse;
 use std::collections::HashSet;
@@ -12,14 +12,14 @@ use ottla_java::json::Json;
 use super::{Kind, Model, TypeId};
 use crate::decoding::{Budget, TooLarge};
 
-/// The levels of unions inside a branch that are compared. The work grows exponentially with them, so deeper unions are
-/// assumed to hold their values.
+/// Maximum depth to which unions nested in a branch are compared. The work grows exponentially with
+/// the depth, so deeper unions are assumed to match.
 const NESTED_UNIONS_MAX: usize = 1;
 
-/// The bytes that a comparison counts as, so that the decoding limit bounds the time too.
+/// The bytes charged per comparison, so that the decoding limit also bounds the running time.
 const COMPARISON_BYTES: usize = 2;
 
-/// The integers up to which a double is exact.
+/// A double represents all integers up to this value exactly.
 const EXACT_DOUBLE_MAX: u64 = 1 << 53;
 
 /// A type that JSON values are read into.
@@ -108,7 +108,7 @@ pub fn merge_branch(merged: &mut Json, branch: Json) {
 struct Fit {
     /// The addresses of the values that the type holds, including nested ones.
     kept: Vec<*const Json>,
-    /// Nested values that the type has a field for, but of another type.
+    /// The number of nested values whose field has a different type.
     mismatches: usize,
     /// Values that the type holds only after a conversion.
     conversions: usize,

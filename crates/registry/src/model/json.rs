@@ -26,7 +26,7 @@ use crate::schema::{InvalidSchema, SchemaType};
 /// The limit on visits of subschemas and members. Combinations of branches can grow exponentially.
 const STEPS_MAX: usize = 1_000_000;
 
-/// The limit on unions that are directly inside each other. Deeper ones, and those that contain themselves, allow any value.
+/// Maximum depth of directly nested unions. Deeper unions and recursive unions allow any value.
 const UNION_DEPTH_MAX: usize = 32;
 
 type Result<T> = std::result::Result<T, InvalidSchema>;
@@ -522,8 +522,8 @@ fn is_same_scalar(left: &Type, right: &Type) -> bool {
     is_same_kind && left.logical == right.logical
 }
 
-/// Lets unions that contain themselves, or too many levels of other unions, allow any value. Code that descends into the
-/// branches of a union without descending into the value then always ends.
+/// Replaces recursive and too deeply nested unions with `Kind::Any`. This guarantees termination
+/// for code that descends into union branches without descending into the value.
 fn cut_union_cycles(types: &mut [Type]) {
     let is_union = |resolved: &Type| matches!(resolved.kind, Kind::Union { .. });
     let mut is_finite: Vec<bool> = types.iter().map(|resolved| !is_union(resolved)).collect();

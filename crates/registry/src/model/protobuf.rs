@@ -1,4 +1,4 @@
-//! The model of a Protobuf message.
+//! Builds the type model of a Protobuf message.
 
 use std::collections::{HashMap, VecDeque};
 

@@ -1,7 +1,7 @@
-//! Avro schemas, as Apache's library for Java reads and writes them.
+//! Avro schemas, parsed and printed as by Apache Avro's Java library.
 //!
-//! The text of a schema is the one of that library: attributes in its order, names without the namespace that
-//! they inherit, unknown attributes kept. Clients compare such texts.
+//! Clients compare schema strings, so the output must match that library exactly: attributes appear
+//! in the same order, inherited namespaces are omitted, and unknown attributes are preserved.
 
 pub mod binary;
 mod defaults;
@@ -14,7 +14,7 @@ use std::collections::HashMap;
 use super::{Dependency, InvalidSchema};
 use crate::json::{Json, Members};
 
-/// The place of a type in its schema.
+/// The index of a type within its schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TypeId(usize);
 
@@ -30,16 +30,16 @@ impl TypeId {
     }
 }
 
-/// An Avro schema whose names are all known.
+/// An Avro schema with all names resolved.
 #[derive(Clone, Debug)]
 pub struct AvroSchema {
     types: Vec<AvroType>,
     root: TypeId,
-    /// Number of types that come from other schemas. The text only names these.
+    /// The number of types from referenced schemas. These types are printed by name only.
     referenced: usize,
 }
 
-/// A type and the attributes that Avro gives no meaning.
+/// A type and its custom attributes.
 #[derive(Clone, Debug)]
 pub struct AvroType {
     pub kind: Kind,
@@ -99,7 +99,7 @@ impl Primitive {
     }
 }
 
-/// A name and the namespace that it is in, if any.
+/// A name with an optional namespace.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Name {
     pub simple: String,
@@ -107,7 +107,8 @@ pub struct Name {
 }
 
 impl Name {
-    /// Takes the namespace out of a name with dots; other names are in `namespace`.
+    /// Splits a dotted name into its namespace and simple name. An unqualified name takes
+    /// `namespace`.
     fn new(name: &str, namespace: Option<&str>) -> Self {
         let (namespace, simple) = name
             .rsplit_once('.')
@@ -118,7 +119,7 @@ impl Name {
         }
     }
 
-    /// The name with its namespace.
+    /// Returns the fully qualified name.
     #[must_use]
     pub fn full(&self) -> String {
         match &self.namespace {
@@ -127,9 +128,10 @@ impl Name {
         }
     }
 
-    /// The name as it is written where `namespace` applies.
+    /// Returns the name as it is written inside the enclosing `namespace`.
     fn within(&self, namespace: Option<&str>) -> String {
-        // The short form of a type named as a primitive would mean the primitive.
+        // A type that shares its name with a primitive must stay qualified, or it would be read as
+        // the primitive.
         if self.namespace.as_deref() == namespace && Primitive::named(&self.simple).is_none() {
             self.simple.clone()
         } else {
@@ -163,18 +165,18 @@ pub struct Field {
     pub documentation: Option<String>,
     pub schema: TypeId,
     pub default: Option<Json>,
-    /// Unless it is ascending.
+    /// The sort order, or `None` for ascending.
     pub order: Option<&'static str>,
     pub aliases: Vec<String>,
     pub attributes: Members,
 }
 
 impl AvroSchema {
-    /// Parses `text`, which may name the types of `dependencies`. Names and default values are checked in a `new`
-    /// schema only.
+    /// Parses `text`, which may refer to types in `dependencies`. Names and default values are
+    /// validated only if `new` is set.
     ///
     /// # Errors
-    /// When Apache's library would refuse it.
+    /// Fails if Apache Avro would reject the schema.
     pub fn parse(
         text: &str,
         dependencies: &[Dependency],
@@ -206,7 +208,7 @@ impl AvroSchema {
         &self.types[id.0].kind
     }
 
-    /// The attributes of a type that Avro gives no meaning, such as `logicalType`.
+    /// Returns the custom attributes of a type, including `logicalType`.
     #[must_use]
     pub fn attributes(&self, id: TypeId) -> &Members {
         &self.types[id.0].attributes
@@ -228,13 +230,13 @@ impl AvroSchema {
         print::text(self, false)
     }
 
-    /// The text with unknown attributes and aliases in the order of their names.
+    /// Returns the text with custom attributes and aliases sorted by name.
     #[must_use]
     pub fn normalized_text(&self) -> String {
         print::text(self, true)
     }
 
-    /// The canonical text with the types of other schemas written out.
+    /// Returns the canonical text with referenced types inlined.
     #[must_use]
     pub fn resolved_text(&self) -> String {
         print::text(&Self { referenced: 0, ..self.clone() }, false)
@@ -247,7 +249,7 @@ impl AvroSchema {
 }
 
 impl Kind {
-    /// The type's name, for those that have one.
+    /// Returns the name of a record, enum or fixed type, and `None` for other types.
     #[must_use]
     pub fn named(&self) -> Option<&Named> {
         match self {
@@ -256,13 +258,13 @@ impl Kind {
         }
     }
 
-    /// Returns the type's name without its namespace, or the word for a type that has no name.
+    /// Returns the unqualified name of a named type, or the type keyword of an unnamed type.
     #[must_use]
     pub fn simple_name(&self) -> &str {
         self.named().map_or(self.word(), |named| named.name.simple.as_str())
     }
 
-    /// The word that a schema has for this kind of type.
+    /// Returns the type keyword, such as `record` or `string`.
     #[must_use]
     pub fn word(&self) -> &'static str {
         match self {

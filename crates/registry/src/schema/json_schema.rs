@@ -1,7 +1,7 @@
-//! JSON Schema, drafts 4 to 2020-12. A schema that names no draft has draft 7.
+//! JSON Schema, drafts 4 to 2020-12. The default is draft 7.
 //!
-//! The text stays as it was written but for its spaces. For comparisons it is loaded into [`Node`]s, in which
-//! every reference is resolved and all drafts look the same.
+//! The schema text is preserved except for whitespace. For compatibility checks, it is loaded into
+//! [`Node`]s, which have all references resolved and the same form for every draft.
 
 mod documents;
 mod linked;
@@ -20,7 +20,7 @@ use super::{Dependency, InvalidSchema};
 use crate::json::Json;
 use crate::model::Model;
 
-/// A JSON Schema that was understood.
+/// A parsed JSON Schema.
 #[derive(Clone, Debug)]
 pub struct JsonSchema {
     text: Json,
@@ -31,11 +31,12 @@ pub struct JsonSchema {
 }
 
 impl JsonSchema {
-    /// Parses `text`. References are looked up by URI in the schema itself and in `dependencies`; nothing is
-    /// fetched.
+    /// Parses `text`. References are resolved by URI against the schema itself and `dependencies`,
+    /// and are never fetched over the network.
     ///
     /// # Errors
-    /// When it is not JSON, a keyword has a value that it cannot have, or a reference leads nowhere.
+    /// Fails if the text is not JSON, a keyword has an invalid value, or a reference cannot be
+    /// resolved.
     pub fn parse(text: &str, dependencies: &[Dependency]) -> Result<Self, InvalidSchema> {
         let json = Json::parse(text)
             .map_err(|error| InvalidSchema::new(format!("Invalid JSON: {error}")))?;
@@ -49,11 +50,11 @@ impl JsonSchema {
         self.root
     }
 
-    /// The node of that id, behind all references.
+    /// Follows references from `id`, and returns the target node and its ID.
     #[must_use]
     pub fn node(&self, id: NodeId) -> (NodeId, &Node) {
         let mut id = id;
-        // A reference to itself has no end; it allows everything, as a schema without rules does.
+        // The bound stops reference cycles. Like an empty schema, a cycle allows any value.
         for _ in 0..self.nodes.len() {
             match self.nodes[id.0].kind {
                 Kind::Reference(target) => id = target,
@@ -63,11 +64,11 @@ impl JsonSchema {
         (id, &self.nodes[id.0])
     }
 
-    /// The schema and, behind it, those that references lead to, each once. In place of a reference, `$ref` is the number of
-    /// its target in this list.
+    /// Returns the schema, followed by each distinct reference target. Every `$ref` is replaced by
+    /// the index of its target in this list.
     ///
     /// # Errors
-    /// When one of them is not JSON.
+    /// Fails if a document is not valid JSON.
     pub fn linked(&self) -> Result<Vec<Json>, InvalidSchema> {
         linked::link(&self.text, &self.dependencies)
     }
@@ -85,7 +86,7 @@ impl JsonSchema {
         self.text.to_string()
     }
 
-    /// The text with the members of every object in the order of their names.
+    /// Returns the text with the members of every object sorted by name.
     #[must_use]
     pub fn normalized_text(&self) -> String {
         self.text.clone().sorted().to_string()

@@ -1,4 +1,5 @@
-//! Protocol Buffers: the text of a `.proto` file, or a file descriptor in base64, as some clients send it.
+//! Protobuf schemas, given as `.proto` text or as the Base64 file descriptor that some clients
+//! send.
 
 mod earlier;
 pub(crate) mod source;
@@ -20,32 +21,34 @@ use super::{Dependency, InvalidSchema};
 use source::names::Names;
 use source::{Message, Source, describe, normal, read, write};
 
-/// Name of the schema itself among the files that it imports.
+/// The file name under which the schema itself is compiled.
 const NAME: &str = "schema";
 
-/// A file of Protocol Buffers whose types are all known.
+/// A parsed Protobuf file.
 #[derive(Clone, Debug)]
 pub struct ProtobufSchema {
     source: Arc<Source>,
     references: Arc<Vec<Source>>,
     normal: Arc<Source>,
-    /// The text as it came, while a compiler accepts it.
+    /// The original text, if it compiles.
     compiled: Option<Arc<str>>,
     file: FileDescriptor,
 }
 
 impl ProtobufSchema {
-    /// Parses a file, with the files that it refers to. Google's own types and Confluent's are always there.
+    /// Parses a file and the files that it references. Google's and Confluent's well-known types
+    /// are always available.
     ///
-    /// Options that nobody defined are accepted, and imports that are not there as long as no type comes from them.
+    /// Undefined options are accepted, as are missing imports whose types are not used.
     ///
     /// # Errors
-    /// When the text is not understood, or a type is not known.
+    /// Fails if the text cannot be parsed or a type cannot be resolved.
     pub fn parse(text: &str, dependencies: &[Dependency]) -> Result<Self, InvalidSchema> {
         Self::parse_as(text, dependencies, true)
     }
 
-    /// The same for a schema that is not `new`: its types may be unknown, since registries did not always look for them.
+    /// Like `parse`, but allows unresolved types unless the schema is `new`, because older
+    /// registries did not check them.
     pub(super) fn parse_as(
         text: &str,
         dependencies: &[Dependency],
@@ -71,7 +74,7 @@ impl ProtobufSchema {
             });
             compile_normal(&normal, others.collect()).ok()
         });
-        // Messages that no compiler takes can be kept, but not read.
+        // A schema that does not compile can be stored, but cannot be used to decode messages.
         let file = file.map_or_else(|| compile("", &[]), Ok)?;
         Ok(Self {
             source: Arc::new(source),
@@ -82,25 +85,27 @@ impl ProtobufSchema {
         })
     }
 
-    /// The file with all types resolved. It has no messages if a compiler would refuse them.
+    /// Returns the compiled file descriptor. It has no messages if the schema does not compile.
     #[must_use]
     pub fn file(&self) -> &FileDescriptor {
         &self.file
     }
 
-    /// The text in one layout, without comments.
+    /// Returns the text in canonical formatting, without comments.
     #[must_use]
     pub fn canonical_text(&self) -> String {
         write::text(&self.source)
     }
 
-    /// The text with full names of types, and imports, fields and options in one order.
+    /// Returns the text with fully qualified type names, and with imports, fields and options
+    /// sorted.
     #[must_use]
     pub fn normalized_text(&self) -> String {
         write::text(&self.normal)
     }
 
-    /// The text by which version 0.1.0 stored the schema, or none if it refused it.
+    /// Returns the text that Ottla 0.1.0 stored for this schema, or `None` if that version rejected
+    /// the schema.
     #[must_use]
     pub fn earlier_text(&self, is_normalized: bool) -> Option<String> {
         let text = self.compiled.as_ref()?;
@@ -110,7 +115,7 @@ impl ProtobufSchema {
         })
     }
 
-    /// The file's descriptor in base64.
+    /// Returns the Base64-encoded file descriptor.
     #[must_use]
     pub fn descriptor_text(&self) -> String {
         let mut file = self.file.file_descriptor_proto().clone();
@@ -118,15 +123,16 @@ impl ProtobufSchema {
         STANDARD.encode(file.encode_to_vec())
     }
 
-    /// Returns true if one of the messages at the top has that field.
+    /// Returns true if any top-level message has a field named `name`.
     #[must_use]
     pub fn has_top_level_field(&self, name: &str) -> bool {
         let mut messages = self.visible().messages();
         messages.any(|message| message.fields.iter().any(|field| field.name == name))
     }
 
-    /// The message at a path of indexes, as records name it: in the file, then among those that were declared inside that
-    /// one. The entries of maps do not count.
+    /// Returns the message that a record's message indexes select, or `None` if there is no such
+    /// message. The first index selects a top-level message, and each further index selects a
+    /// nested message. Map entries are not counted.
     #[must_use]
     pub fn message_at(&self, indexes: &[usize]) -> Option<MessageDescriptor> {
         let (first, inner) = indexes.split_first()?;
@@ -142,7 +148,8 @@ impl ProtobufSchema {
         self.file.parent_pool().get_message_by_name(&name)
     }
 
-    /// The path of indexes of a message by its name, with or without the file's package.
+    /// Returns the message indexes for `name`, which may omit the file's package. Returns `None` if
+    /// there is no such message.
     #[must_use]
     pub fn indexes_of(&self, name: &str) -> Option<Vec<usize>> {
         let source = self.visible();
@@ -158,7 +165,8 @@ impl ProtobufSchema {
         Some(indexes)
     }
 
-    /// The file whose messages records are of: this one, or the only one that it passes on, if it has no types itself.
+    /// Returns the file that message indexes refer to. This is the schema itself, unless it
+    /// consists only of a single public import.
     fn visible(&self) -> &Source {
         let source = &*self.source;
         let is_empty = source.types.is_empty()
@@ -184,7 +192,8 @@ impl ProtobufSchema {
     }
 }
 
-/// Drops the names in JSON that a compiler adds: whoever reads the descriptor would take them for options.
+/// Removes the default JSON names that the compiler adds. Readers of the descriptor would mistake
+/// them for explicit options.
 fn without_usual_names(message: &mut DescriptorProto) {
     for field in &mut message.field {
         let usual = earlier::camel_case(field.name());
@@ -193,7 +202,7 @@ fn without_usual_names(message: &mut DescriptorProto) {
     message.nested_type.iter_mut().for_each(without_usual_names);
 }
 
-/// The file of a text, or of a descriptor in base64.
+/// Parses either `.proto` text or a Base64 file descriptor.
 fn source_of(text: &str) -> Result<Source, InvalidSchema> {
     read::source(text).or_else(|error| {
         let bytes = STANDARD.decode(text.trim()).ok().filter(|bytes| !bytes.is_empty());
@@ -213,8 +222,8 @@ fn compile(text: &str, dependencies: &[Dependency]) -> Result<FileDescriptor, In
     pool.get_file_by_name(NAME).ok_or_else(|| InvalidSchema::new("the schema is empty"))
 }
 
-/// Compiles files in their normal form without what a compiler may not know: names are complete there, so that each file
-/// can import all others.
+/// Compiles normalized files, stripped of anything that the compiler might not recognize. Their
+/// names are fully qualified, so each file can safely import all preceding files.
 fn compile_normal(
     schema: &Source,
     references: Vec<(&str, Source)>,
@@ -243,7 +252,7 @@ fn plain_text(source: &Source, imported: &[Dependency]) -> String {
     write::text(&plain)
 }
 
-/// The files that a schema can import. Nothing is read from a disk.
+/// The files that a schema can import. Nothing is read from disk.
 struct Files {
     texts: HashMap<String, String>,
     google: GoogleFileResolver,
@@ -258,13 +267,14 @@ impl FileResolver for Files {
         let text = text.ok_or_else(|| protox::Error::file_not_found(name))?;
         let parsed = protox_parse::parse(name, text);
         let file = parsed.or_else(|error| descriptor(name, text).ok_or(error))?;
-        // Places of mistakes are not shown, and to find each would take as long as to read the file.
+        // Drop the source locations. They are never reported, and computing each one costs a pass
+        // over the file.
         let file = FileDescriptorProto { source_code_info: None, ..file };
         Ok(File::from_file_descriptor_proto(file))
     }
 }
 
-/// The file that `text` describes, when it is a descriptor in base64.
+/// Decodes `text` as a Base64 file descriptor.
 fn descriptor(name: &str, text: &str) -> Option<FileDescriptorProto> {
     let bytes = STANDARD.decode(text.trim()).ok().filter(|bytes| !bytes.is_empty())?;
     let mut file = FileDescriptorProto::clone(
@@ -400,7 +410,7 @@ service Orders {
         let text = r#"syntax = "proto3"; package p; import "google/api/annotations.proto"; import "x.proto";
             message A { string t = 1 [(validate.rules).string = { min_len: 1, in: ["a", "b"] }]; q.C c = 2;
               google.protobuf.Timestamp at = 3; }"#;
-        // The reference has another name than the import.
+        // The reference name differs from the import name.
         let reference = "syntax = \"proto3\"; package q; message C { int32 n = 1; }";
         let dependency = Dependency { name: "other".to_owned(), schema: reference.to_owned() };
         let schema = ProtobufSchema::parse(text, &[dependency]).unwrap();

@@ -1,4 +1,4 @@
-//! Tags that a schema carries on its records and fields, such as `PII`.
+//! Tags, such as `PII`, on the records and fields of a schema.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +11,7 @@ pub(super) const ATTRIBUTE: &str = "confluent:tags";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Entity {
-    /// Names from the outside to the inside, between dots: `com.acme.Order.id` in Avro, `object.id` in JSON Schema,
+    /// The dot-separated path: `com.acme.Order.id` in Avro, `object.id` in JSON Schema, or
     /// `Order.id` in Protobuf.
     pub entity_path: String,
     pub entity_type: EntityKind,
@@ -41,7 +41,7 @@ impl EntityTags {
 }
 
 impl Entity {
-    /// The names of the path.
+    /// Returns the path segments.
     pub(super) fn names(&self) -> Vec<&str> {
         self.entity_path.trim_start_matches('.').split('.').collect()
     }
@@ -64,7 +64,7 @@ impl TagChanges {
         self.added.is_empty() && self.removed.is_empty()
     }
 
-    /// The entities to change, each once.
+    /// Returns the distinct entities to change.
     pub(super) fn entities(&self) -> Vec<&Entity> {
         let mut entities: Vec<&Entity> = Vec::new();
         for change in self.added.iter().chain(&self.removed) {
@@ -75,7 +75,7 @@ impl TagChanges {
         entities
     }
 
-    /// The tags that an entity with these has afterwards.
+    /// Applies the changes for `entity` to its current `tags`.
     pub(super) fn apply(&self, entity: &Entity, mut tags: Vec<String>) -> Vec<String> {
         let of_entity = |changes: &[EntityTags]| -> Vec<String> {
             let own = changes.iter().filter(|change| change.schema_entity == *entity);
@@ -93,7 +93,7 @@ impl TagChanges {
 }
 
 impl ParsedSchema {
-    /// Records and fields that have tags.
+    /// Returns the records and fields that have tags.
     #[must_use]
     pub fn tags(&self) -> Vec<EntityTags> {
         match self {
@@ -103,10 +103,10 @@ impl ParsedSchema {
         }
     }
 
-    /// The canonical text with other tags.
+    /// Returns the canonical text with the tag changes applied.
     ///
     /// # Errors
-    /// When the schema has no such record or field.
+    /// Fails if a change names a record or field that does not exist.
     pub fn retagged_text(&self, changes: &TagChanges) -> Result<String, InvalidSchema> {
         match self {
             Self::Avro(schema) => schema.retagged_text(changes),

@@ -1,12 +1,12 @@
-//! Associations: which subjects hold the schemas of a resource, which is always a topic.
+//! Associations link a resource, which is always a topic, to the subjects that hold its schemas.
 //!
-//! A strong association belongs to its topic: it begins with the topic, nothing about it changes, and its subject is
-//! named after the topic. A weak one borrows a subject that others may use as well. All associations of a topic are of
-//! one kind.
+//! A strong association is owned by its topic: it is created with the topic, is immutable, and uses
+//! a subject named after the topic. A weak association refers to a subject that other topics may
+//! share. A topic's associations are either all strong or all weak.
 //!
 //! # Layout
-//! - [`request`]: what clients ask for, and what can be refused without looking at any state
-//! - `decide`: associations begin, change and end
+//! - [`request`]: request types and stateless validation
+//! - `decide`: creates, updates and deletes associations
 
 mod decide;
 pub mod request;
@@ -23,7 +23,7 @@ use super::subject::Subject;
 pub use decide::{Associated, AssociationsResponse};
 pub use request::{AssociationRequest, AssociationsRequest, Operation, OperationsRequest};
 
-/// Numbers of refusals that only associations have.
+/// Errors that are specific to associations.
 pub(super) mod refusals {
     use super::super::error::RequestError;
 
@@ -88,7 +88,7 @@ pub enum Lifecycle {
     Weak,
 }
 
-/// One association, as its record has it.
+/// An association, as stored in its record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Association {
@@ -120,7 +120,7 @@ impl Association {
     }
 }
 
-/// Conditions that an association has to meet. What is missing or empty excludes none.
+/// Selects associations. A field that is `None` or empty matches any association.
 #[derive(Clone, Debug, Default)]
 pub struct AssociationFilter {
     pub subject: Option<String>,
@@ -148,7 +148,7 @@ impl AssociationFilter {
     }
 }
 
-/// All associations, in the order in which they are listed.
+/// All associations, in listing order.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Associations(BTreeMap<AssociationKey, Association>);
 
@@ -162,7 +162,7 @@ impl Associations {
 }
 
 impl Registry {
-    /// The associations that meet these conditions.
+    /// Returns the associations that match `filter`.
     #[must_use]
     pub fn associations(&self, filter: &AssociationFilter) -> Vec<&Association> {
         self.associations.0.values().filter(|found| filter.accepts(found)).collect()
@@ -173,7 +173,8 @@ impl Registry {
         self.associations(&AssociationFilter { subject, ..AssociationFilter::default() })
     }
 
-    /// Refuses to take the schemas of a topic away, or to refer to those that belong to one.
+    /// Rejects a request that would delete a topic's schemas or reference a strongly associated
+    /// subject.
     pub(super) fn check_associations(&self, request: &Request) -> Result<(), RequestError> {
         if self.associations.0.is_empty() {
             return Ok(());

@@ -1,4 +1,5 @@
-//! Contents of schemas, which are the same wherever they are registered: text, references, metadata and rules.
+//! The content of a schema, independent of where it is registered: text, references, metadata and
+//! rules.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,15 +8,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::schema::SchemaType;
 
-/// The property of the metadata that repeats a schema's version.
+/// The metadata property that holds a schema's version number.
 pub(super) const VERSION: &str = "confluent:version";
 
-/// A schema's use of another one that is registered.
+/// A reference to another registered schema.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Reference {
     pub name: String,
     pub subject: String,
-    /// -1 for the latest.
+    /// The referenced version, or -1 for the latest.
     pub version: i32,
 }
 
@@ -31,7 +32,7 @@ pub struct Metadata {
     pub sensitive: BTreeSet<String>,
 }
 
-/// Rules that serializers run. The registry keeps them and does not look inside.
+/// Rules that serializers run. The registry stores them without evaluating them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct RuleSet {
@@ -53,10 +54,10 @@ pub struct Rule {
     pub name: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub doc: Option<String>,
-    /// `TRANSFORM` unless it says otherwise.
+    /// Defaults to `TRANSFORM`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
-    /// `WRITEREAD` unless it says otherwise.
+    /// Defaults to `WRITEREAD`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mode: Option<String>,
     #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
@@ -74,7 +75,7 @@ pub struct Rule {
     pub disabled: bool,
 }
 
-/// A schema without the places where it is registered.
+/// A schema, independent of the subjects and versions under which it is registered.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Content {
     pub schema_type: SchemaType,
@@ -95,7 +96,7 @@ impl From<[u8; 16]> for Guid {
 }
 
 impl Guid {
-    /// The digest's bytes, as records have them.
+    /// Returns the bytes of the digest, as they appear in records.
     #[must_use]
     pub fn bytes(&self) -> &[u8; 16] {
         &self.0
@@ -129,13 +130,13 @@ impl std::str::FromStr for Guid {
     }
 }
 
-/// A text that is no GUID.
+/// A string that is not a valid GUID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a GUID has 32 hexadecimal digits")]
 pub struct InvalidGuid;
 
 impl Content {
-    /// The GUID that Confluent's registry gives the same schema.
+    /// Computes the GUID in the same way as Confluent Schema Registry.
     #[must_use]
     pub fn guid(&self) -> Guid {
         let mut digest = Md5::new();
@@ -145,7 +146,7 @@ impl Content {
             digest.update(&reference.subject);
             digest.update(reference.version.to_be_bytes());
         }
-        // A one tells what is empty from what is missing.
+        // The marker byte distinguishes an empty value from a missing value.
         if let Some(metadata) = &self.metadata {
             digest.update([1]);
             metadata.update(&mut digest);
@@ -159,8 +160,8 @@ impl Content {
         Guid(digest.finalize().into())
     }
 
-    /// Returns true if a client that sends this schema means `known`, the version `number` of a subject. The property
-    /// that repeats the version may be in one of the two alone.
+    /// Returns true if this schema, as sent by a client, matches `known`, which is version `number`
+    /// of a subject. Either side may lack the `confluent:version` property.
     pub(super) fn means(&self, known: &Self, number: i32) -> bool {
         let version = |content: &Self| content.property(VERSION).map(str::to_owned);
         let same_metadata = match (version(self), version(known)) {
@@ -175,7 +176,7 @@ impl Content {
             && is_same(&self.rule_set, &known.rule_set)
     }
 
-    /// Returns true if two versions of a subject tell their readers the same.
+    /// Returns true if the contents are equal apart from the `confluent:version` property.
     pub(super) fn repeats(&self, other: &Self) -> bool {
         let content =
             |content: &Self| Self { metadata: content.without_version(), ..content.clone() };
@@ -188,7 +189,7 @@ impl Content {
         metadata
     }
 
-    /// A property of the metadata.
+    /// Returns a metadata property, if it is set.
     #[must_use]
     pub fn property(&self, name: &str) -> Option<&str> {
         self.metadata.as_ref()?.properties.get(name).map(String::as_str)
@@ -205,7 +206,7 @@ fn is_same<T: Default + PartialEq>(one: &Option<T>, other: &Option<T>) -> bool {
 }
 
 impl Metadata {
-    /// These values, and those of `other` where they say nothing.
+    /// Merges this metadata over `other`. On a conflict, this metadata wins.
     pub(super) fn over(mut self, other: &Self) -> Self {
         for (path, tags) in &other.tags {
             self.tags.entry(path.clone()).or_insert_with(|| tags.clone());
@@ -231,7 +232,7 @@ impl Metadata {
 }
 
 impl RuleSet {
-    /// These rules behind those of `other` that have other names.
+    /// Appends these rules to the rules of `other`, replacing any with the same name.
     pub(super) fn over(self, other: &Self) -> Self {
         let merge = |rules: Vec<Rule>, others: &[Rule]| -> Vec<Rule> {
             let is_kept = |other: &&Rule| rules.iter().all(|rule| rule.name != other.name);
@@ -275,7 +276,7 @@ impl RuleSet {
     }
 }
 
-/// Longest name of a rule.
+/// Maximum length of a rule name.
 const NAME_CHARACTERS_MAX: usize = 256;
 
 fn check_name(name: &str) -> Result<(), String> {

@@ -1,4 +1,4 @@
-//! Deletion, first so that it can be undone, then for good.
+//! Soft and hard deletion of subjects and versions, and deletion of contexts.
 
 use super::error::{ErrorCode, RegistryError};
 use super::record::{Record, SchemaValue};
@@ -6,7 +6,8 @@ use super::registry::{Registry, Version, VersionNumber};
 use super::subject::Subject;
 
 impl Registry {
-    /// Deletes all versions of a subject, or those that were deleted before for good, with its settings.
+    /// Soft-deletes all versions of a subject. With `permanent`, hard-deletes a soft-deleted
+    /// subject and its settings.
     pub(super) fn delete_subject(
         &self,
         subject: Subject,
@@ -26,7 +27,8 @@ impl Registry {
             .filter(|(_, version)| permanent || !version.deleted)
             .map(|(number, _)| *number)
             .collect();
-        // A subject may refer to itself: all of it goes.
+        // References from within the subject do not block this, because all of its versions are
+        // deleted.
         let mut referrers = self.referrers(&subject, permanent).into_iter();
         if let Some(referrer) = referrers
             .find(|referrer| referrer.subject != subject && numbers.contains(&referrer.target))
@@ -81,7 +83,7 @@ impl Registry {
         Ok((number, records))
     }
 
-    /// Deletes for good what was deleted in a subject, a context or everywhere.
+    /// Hard-deletes the soft-deleted versions in a subject, a context or the whole registry.
     pub(super) fn clear_deleted(
         &self,
         subject: Option<&Subject>,
@@ -102,7 +104,7 @@ impl Registry {
         Ok(records)
     }
 
-    /// Ends a subject's own mode and compatibility.
+    /// Returns tombstones for the subject-level mode and config.
     fn without_settings(&self, subject: &Subject) -> Vec<Record> {
         let subject = Some(subject.clone());
         let mut records = Vec::new();
@@ -115,7 +117,7 @@ impl Registry {
         records
     }
 
-    /// Removes the settings of a context without subjects.
+    /// Removes the settings of a context, which must have no subjects.
     pub(super) fn delete_context(&self, context: &str) -> Result<Vec<Record>, RegistryError> {
         if self.subjects(true).any(|subject| subject.context == context) {
             let message = format!("The specified context '{context}' is not empty.");
@@ -138,7 +140,7 @@ impl Registry {
     }
 }
 
-/// The end of a version.
+/// Returns the tombstone for a version.
 pub(super) fn gone(subject: &Subject, version: i32) -> Record {
     Record::Schema { subject: subject.clone(), version, value: None }
 }

@@ -1,4 +1,5 @@
-//! All records of the topic: those of subjects and their settings, and the kinds that came later.
+//! All record types of the `_schemas` topic: subjects and their settings, plus the newer context
+//! and association records.
 
 use serde::{Deserialize, Serialize};
 
@@ -17,12 +18,12 @@ pub(super) const TENANT: &str = "default";
 #[non_exhaustive]
 pub enum Entry {
     Subjects(Record),
-    /// A context that is there, with or without subjects, or that was deleted.
+    /// Creates or deletes a context. A context can exist without subjects.
     Context {
         name: String,
         exists: bool,
     },
-    /// Without a value the association has ended.
+    /// Sets an association, or deletes it if `value` is `None`.
     Association {
         key: AssociationKey,
         value: Option<Association>,
@@ -55,10 +56,10 @@ struct ContextValue<'a> {
 }
 
 impl Entry {
-    /// The record's key and value.
+    /// Encodes the record's key and value. A value of `None` is a tombstone.
     ///
     /// # Panics
-    /// Never: names and texts always have a JSON form.
+    /// Never in practice, because every field can be serialized as JSON.
     #[must_use]
     pub fn encode(&self) -> (Vec<u8>, Option<Vec<u8>>) {
         match self {
@@ -71,10 +72,10 @@ impl Entry {
         }
     }
 
-    /// The key alone.
+    /// Encodes only the key.
     ///
     /// # Panics
-    /// Never: names always have a JSON form.
+    /// Never in practice, because every field can be serialized as JSON.
     #[must_use]
     pub fn key(&self) -> Vec<u8> {
         match self {
@@ -87,7 +88,7 @@ impl Entry {
         }
     }
 
-    /// Returns true if the record ends the state of its key.
+    /// Returns true if the record is a tombstone that deletes state.
     #[must_use]
     pub fn is_end(&self) -> bool {
         match self {
@@ -97,12 +98,13 @@ impl Entry {
         }
     }
 
-    /// Reads a record, or nothing for a kind that is not known or whose state has ended.
+    /// Decodes a record. Returns `None` for an unknown key type, or for a tombstone that has no
+    /// effect.
     ///
     /// # Errors
-    /// When the key or the value is not what its kind has.
+    /// Fails if the key or value is malformed.
     pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Self>, RecordError> {
-        // Most records are those of subjects, so that only the others are looked at twice.
+        // Try subject records first. They are the most common, so few keys are parsed twice.
         if let Some(record) = Record::decode(key, value)? {
             return Ok(Some(Self::Subjects(record)));
         }
@@ -144,10 +146,11 @@ impl Registry {
         }
     }
 
-    /// Decides a request: the records that carry it out, and its answer once they are committed.
+    /// Decides a request. Returns the records to write, and the response to send once they are
+    /// committed.
     ///
     /// # Errors
-    /// When Confluent's registry would refuse it, with its number.
+    /// Fails with Confluent's error code if Confluent Schema Registry would reject the request.
     pub fn decide_change(&self, request: Request) -> Result<(Response, Vec<Entry>), RequestError> {
         self.check_associations(&request)?;
         let deleted = match &request {
@@ -162,7 +165,8 @@ impl Registry {
         Ok((response, entries))
     }
 
-    /// The records, behind those of contexts that they are the first in.
+    /// Converts records to entries, prepending a context record if they register the first schema
+    /// in that context.
     pub(super) fn with_contexts(&self, records: Vec<Record>) -> Vec<Entry> {
         let new = records.iter().find_map(|record| match record {
             Record::Schema { subject, value: Some(_), .. } => Some(&subject.context),

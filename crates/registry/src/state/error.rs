@@ -1,10 +1,10 @@
-//! Refusals, with the codes and messages that clients of Confluent's registry know.
+//! Errors, with the codes and messages that clients of Confluent Schema Registry expect.
 
 use std::fmt;
 
 use super::subject::Subject;
 
-/// Reasons to refuse a request. The first three digits of the code are the HTTP status.
+/// The reason for rejecting a request. The first three digits of the code are the HTTP status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u32)]
 pub enum ErrorCode {
@@ -29,7 +29,7 @@ pub enum ErrorCode {
     ContextNotEmpty = 42211,
 }
 
-/// A refused request.
+/// The error for a rejected request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct RegistryError {
@@ -37,11 +37,12 @@ pub struct RegistryError {
     pub message: String,
 }
 
-/// A refused request by its number, for requests that are refused for more reasons than [`ErrorCode`] has.
+/// An error with a raw numeric code, for requests that can fail for reasons that [`ErrorCode`] does
+/// not cover.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct RequestError {
-    /// The number in `error_code` of the response.
+    /// The `error_code` of the response.
     pub number: u32,
     pub message: String,
 }
@@ -53,26 +54,26 @@ impl From<RegistryError> for RequestError {
 }
 
 impl RequestError {
-    /// The status of the HTTP response.
+    /// Returns the HTTP status code.
     #[must_use]
     pub fn status(&self) -> u16 {
         status_of(self.number)
     }
 }
 
-/// The first three digits of a code.
+/// Returns the first three digits of an error code.
 fn status_of(number: u32) -> u16 {
     u16::try_from(if number < 1_000 { number } else { number / 100 }).unwrap_or(500)
 }
 
 impl RegistryError {
-    /// The number in `error_code` of the response.
+    /// Returns the `error_code` of the response.
     #[must_use]
     pub fn number(&self) -> u32 {
         self.code as u32
     }
 
-    /// The status of the HTTP response.
+    /// Returns the HTTP status code.
     #[must_use]
     pub fn status(&self) -> u16 {
         status_of(self.number())

@@ -1,7 +1,7 @@
-//! Records of the topic `_schemas`, in the JSON that Confluent's registry writes.
+//! Records of the `_schemas` topic, in the JSON format of Confluent Schema Registry.
 //!
-//! The topic is compacted, so a key is always written with the same bytes. Other programs have others for the same key:
-//! see [`written`](super::written).
+//! The topic is compacted, so a key must always be encoded as the same bytes. Other implementations
+//! may encode the same key differently; see [`written`](super::written).
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use super::settings::{Config, Mode};
 use super::subject::{DEFAULT_CONTEXT, Subject};
 use crate::schema::SchemaType;
 
-/// A change of the registry. Without a value the key's state ends.
+/// A change to the registry. A `value` of `None` is a tombstone.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Record {
     Schema {
@@ -20,7 +20,7 @@ pub enum Record {
         version: i32,
         value: Option<SchemaValue>,
     },
-    /// Without a subject the settings are those of all.
+    /// Compatibility settings. They are global if `subject` is `None`.
     Config {
         subject: Option<Subject>,
         value: Option<Config>,
@@ -29,19 +29,20 @@ pub enum Record {
         subject: Option<Subject>,
         value: Option<Mode>,
     },
-    /// Deletes all versions up to this one, so that they can be restored.
+    /// Soft-deletes all versions up to and including `version`.
     DeleteSubject {
         subject: Subject,
         version: i32,
     },
-    /// Removes the versions that were deleted.
+    /// Removes the soft-deleted versions.
     ClearSubject {
         subject: Subject,
     },
-    /// Shows a reader how far the topic goes.
+    /// A marker that lets a reader find the end of the topic.
     Noop,
-    /// The highest id that each context ever gave, which the schemas do not show once the newest are deleted for
-    /// good. It is the value of a `NOOP`, which Confluent's registry does not read.
+    /// The highest ID ever assigned in each context, which would otherwise be lost when the newest
+    /// schemas are hard-deleted. Stored as the value of a `NOOP` record, which Confluent Schema
+    /// Registry ignores.
     LastIds(BTreeMap<String, i32>),
 }
 
@@ -53,9 +54,9 @@ pub struct SchemaValue {
     pub deleted: bool,
 }
 
-/// A record that cannot be understood.
+/// A record that cannot be decoded.
 #[derive(Debug, thiserror::Error)]
-#[error("the record is not one of a schema registry: {0}")]
+#[error("not a valid schema registry record: {0}")]
 pub struct RecordError(#[from] serde_json::Error);
 
 #[derive(Serialize, Deserialize)]
@@ -95,7 +96,7 @@ struct SchemaJson {
     subject: String,
     version: i32,
     id: i32,
-    /// Missing for Avro, which was the only one for long.
+    /// Omitted for Avro, which was originally the only format.
     #[serde(default, skip_serializing_if = "is_avro")]
     schema_type: Option<SchemaType>,
     #[serde(default, skip_serializing_if = "is_empty")]
@@ -142,10 +143,10 @@ struct LastIdsJson {
 }
 
 impl Record {
-    /// The record's key and value.
+    /// Encodes the record's key and value. A value of `None` is a tombstone.
     ///
     /// # Panics
-    /// Never: names and texts always have a JSON form.
+    /// Never in practice, because every field can be serialized as JSON.
     #[must_use]
     pub fn encode(&self) -> (Vec<u8>, Option<Vec<u8>>) {
         let value = match self {
@@ -177,10 +178,10 @@ impl Record {
         (self.key(), value)
     }
 
-    /// The key alone.
+    /// Encodes only the key.
     ///
     /// # Panics
-    /// Never: names always have a JSON form.
+    /// Never in practice, because every field can be serialized as JSON.
     #[must_use]
     pub fn key(&self) -> Vec<u8> {
         let name = |subject: &Option<Subject>| subject.as_ref().map(ToString::to_string);
@@ -200,7 +201,7 @@ impl Record {
         })
     }
 
-    /// Returns true if the record ends the state of its key.
+    /// Returns true if the record is a tombstone that deletes state.
     #[must_use]
     pub fn is_end(&self) -> bool {
         matches!(
@@ -211,12 +212,13 @@ impl Record {
         )
     }
 
-    /// Reads a record, or nothing for a kind that is not known or whose state has ended.
+    /// Decodes a record. Returns `None` for an unknown key type, or for a tombstone that has no
+    /// effect.
     ///
     /// # Errors
-    /// When the key or the value is not what its kind has.
+    /// Fails if the key or value is malformed.
     pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Self>, RecordError> {
-        // Settings of the default context are those of all subjects.
+        // The settings of the default context are the global settings.
         let subject = |name: &Option<String>| {
             let subject = name.as_deref().map(Subject::parse);
             subject.filter(|subject| *subject != Subject::of_context(DEFAULT_CONTEXT))
@@ -252,7 +254,8 @@ impl Record {
         }))
     }
 
-    /// Subject and version of a schema's record that `decode` refused, and the schema's id if the record tells it.
+    /// Extracts the subject, the version and, if readable, the ID from a schema record that
+    /// `decode` rejected.
     pub(super) fn taken(key: &[u8], value: Option<&[u8]>) -> Option<(Subject, i32, Option<i32>)> {
         let Ok(Key::Schema { subject, version, .. }) = serde_json::from_slice(key) else {
             return None;

@@ -1,4 +1,4 @@
-//! Registration and lookup of schemas.
+//! Registers schemas, looks them up, and checks their compatibility with a subject.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, PoisonError};
@@ -14,31 +14,31 @@ use super::subject::Subject;
 use crate::compatibility::{self, Level, Policy, reserved};
 use crate::schema::{Dependency, InvalidSchema, ParsedSchema};
 
-/// The property of the metadata that lists names which no field may have.
+/// The metadata property that lists reserved field names.
 const RESERVED: &str = "confluent:reserved";
 
-/// Schemas that refer to each other in a row. Their compilers call themselves for each.
+/// Maximum length of a chain of references. The schema compilers recurse once per reference.
 const REFERENCES_DEPTH_MAX: usize = 200;
 
-/// A schema and where it is.
+/// The ID and version of a registered schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Registered {
     pub id: i32,
     pub version: i32,
 }
 
-/// A schema that a client sent, with the text that is stored.
+/// A schema from a request, parsed and converted to its stored form.
 struct Sought<'r> {
     registry: &'r Registry,
     context: String,
     content: Content,
-    /// The same as version 0.1.0 stored it.
+    /// The content as Ottla 0.1.0 would have stored it.
     earlier: Option<Content>,
     parsed: ParsedSchema,
 }
 
 impl Sought<'_> {
-    /// Returns true if the client means `known`, the version `number` of a subject.
+    /// Returns true if this schema matches `known`, which is version `number` of a subject.
     fn is(&self, known: &Content, number: i32) -> bool {
         let texts = [Some(&self.content), self.earlier.as_ref()];
         if texts.into_iter().flatten().any(|content| content.means(known, number)) {
@@ -129,7 +129,8 @@ impl Registry {
                     return Err(incompatible(subject, &against));
                 }
                 let mut known = self.id_of(&subject.context, content.guid());
-                // A schema that an earlier version has stored elsewhere keeps its text and its id.
+                // If Ottla 0.1.0 registered this schema under another subject, reuse that text and
+                // ID.
                 if let (None, Some(earlier)) = (known, earlier) {
                     known = self.id_of(&subject.context, earlier.guid());
                     content = if known.is_some() { earlier } else { content };
@@ -152,8 +153,9 @@ impl Registry {
         Ok((registered, records))
     }
 
-    /// The version that has the schema as the client sent it. It is answered in every mode. Where settings add metadata or
-    /// rules, what the client sent is not what is registered.
+    /// Returns the existing version that matches the request. This succeeds in every mode. The
+    /// lookup is skipped if tags or settings would modify the schema, because the request then
+    /// differs from what is stored.
     fn already_registered(
         &self,
         subject: &Subject,
@@ -183,8 +185,8 @@ impl Registry {
         Ok(found.map(|(number, known)| Registered { id: known.id, version: *number }))
     }
 
-    /// The end of older, deleted versions with the same schema: the new one takes their place, unless others refer to
-    /// them.
+    /// Returns tombstones for older soft-deleted versions of the same schema. The new version
+    /// replaces them, unless they are still referenced.
     fn replaced(&self, subject: &Subject, registered: Registered) -> Vec<Record> {
         let stored = self.stored(subject).into_iter().flatten();
         let replaced = stored.filter(|(number, version)| {
@@ -196,7 +198,8 @@ impl Registry {
         replaced.map(|(number, _)| gone(subject, *number)).collect()
     }
 
-    /// The schema with the tags that the request changes. Its metadata tells its version then.
+    /// Applies the request's tag changes to the schema. A retagged schema also records its version
+    /// in its metadata.
     fn with_tags(
         &self,
         subject: &Subject,
@@ -228,7 +231,8 @@ impl Registry {
         Ok((SchemaRequest { schema: retagged, ..request }, version))
     }
 
-    /// The request with the latest version's text, if it has none: it changes metadata or rules alone.
+    /// Fills in the latest version's schema if the request has none and thus only changes metadata
+    /// or rules.
     fn with_text(&self, subject: &Subject, request: SchemaRequest) -> SchemaRequest {
         match self.version(subject, VersionNumber::Latest, false) {
             Ok((_, latest)) if request.schema.trim().is_empty() => SchemaRequest {
@@ -241,7 +245,8 @@ impl Registry {
         }
     }
 
-    /// Metadata and rules stay what they are when a client sends none; the settings add and replace some.
+    /// Inherits the latest version's metadata and rules if the request has none, then applies the
+    /// configured defaults and overrides.
     fn with_inherited(
         &self,
         subject: &Subject,
@@ -271,7 +276,7 @@ impl Registry {
         }
     }
 
-    /// Ids come from clients while a subject imports, and only then.
+    /// Checks that the client supplies an ID if and only if the subject is in import mode.
     fn check_mode(&self, subject: &Subject, id: Option<i32>) -> Result<(), RegistryError> {
         self.check_writable(Some(subject))?;
         match (self.mode_in_scope(Some(subject)), id) {
@@ -288,7 +293,7 @@ impl Registry {
         }
     }
 
-    /// A schema with the id that a client gives it, and the content that is stored.
+    /// Validates an import with a client-supplied ID, and returns the content to store.
     fn import(
         &self,
         subject: &Subject,
@@ -308,7 +313,8 @@ impl Registry {
         }
         let mut content = sought.content.clone();
         if let Ok((known, _)) = self.schema(&subject.context, id) {
-            // The id keeps its text, which an earlier version or another program may have written in another layout.
+            // Keep the text already stored for this ID. An earlier release or another
+            // implementation may have formatted it differently.
             content.schema.clone_from(&known.schema);
             if content != *known || !sought.is(known, version) {
                 let context = Subject::of_context(&subject.context);
@@ -320,10 +326,10 @@ impl Registry {
         Ok((Registered { id, version }, content))
     }
 
-    /// The newest version of a subject that has this schema.
+    /// Returns the newest version of a subject that matches the schema.
     ///
     /// # Errors
-    /// When the subject does not exist, the schema is invalid, or no version has it.
+    /// Fails if the subject does not exist, the schema is invalid, or no version matches.
     pub fn lookup(
         &self,
         subject: &Subject,
@@ -332,7 +338,7 @@ impl Registry {
     ) -> Result<(i32, &Version), RegistryError> {
         self.versions(subject, deleted)?;
         let config = self.config_in_scope(Some(subject));
-        // A client that sends no metadata means the version that it would get if it registered the schema.
+        // A request without metadata also matches the version that registering it would return.
         let inherited = self.with_inherited(subject, request.clone(), &config);
         let found = match self.find(subject, request, &config, deleted)? {
             None => self.find(subject, inherited, &config, deleted)?,
@@ -356,7 +362,7 @@ impl Registry {
             stored.filter(|(_, version)| deleted || !version.deleted)
         };
         let mut found = stored().find(|(number, known)| sought.is(&known.content, **number));
-        // Serializers may send an Avro schema with everything written out that it refers to.
+        // Serializers may send an Avro schema with its referenced types inlined.
         if let (None, ParsedSchema::Avro(avro), true) =
             (found, parsed, content.references.is_empty())
         {
@@ -367,8 +373,8 @@ impl Registry {
                 matches!(known, Some(Ok(ParsedSchema::Avro(known))) if known.resolved_text() == text)
             });
         }
-        // Schemas that were registered as they were written have the same meaning when their normalized texts
-        // agree.
+        // A schema that was registered without normalization still matches if the normalized texts
+        // are equal.
         if found.is_none() && normalize {
             let normalized = parsed.normalized_text();
             found = stored().find(|(_, known)| {
@@ -379,11 +385,11 @@ impl Registry {
         Ok(found.map(|(number, version)| (*number, version)))
     }
 
-    /// Reasons against registering a schema behind one version, or behind those that count by the subject's
-    /// level.
+    /// Returns the incompatibilities of a schema with `version` or, if that is `None`, with the
+    /// versions that the subject's compatibility level covers.
     ///
     /// # Errors
-    /// When the version does not exist or the schema is invalid.
+    /// Fails if the version does not exist or the schema is invalid.
     pub fn compatibility(
         &self,
         subject: &Subject,
@@ -402,7 +408,7 @@ impl Registry {
         };
         let previous = match (self.version(subject, version, false), version) {
             (Ok(previous), _) => Some(previous),
-            // Everything is compatible with nothing.
+            // Without a previous version, any schema is compatible.
             (Err(_), VersionNumber::Latest) => None,
             (Err(_), VersionNumber::Number(number)) => {
                 return Err(RegistryError::version_not_found(number));
@@ -431,7 +437,8 @@ impl Registry {
             let stored = self.stored(subject).into_iter().flatten().rev();
             stored.filter(|(_, version)| !version.deleted)
         };
-        // Names are reserved whatever the level, and against the latest schema of any group.
+        // Reserved names are checked at every level, against the latest version regardless of its
+        // compatibility group.
         let latest = stored().next().map(|(_, version)| &*version.content);
         let mut found = reserved_differences((content, parsed), latest, config);
         let level = config.compatibility_level.unwrap_or_default();
@@ -472,7 +479,7 @@ impl Registry {
         found
     }
 
-    /// The schema that a client sent, with the text that is stored.
+    /// Parses the schema in a request and converts it to its stored form.
     fn understand(
         &self,
         subject: &Subject,
@@ -515,8 +522,8 @@ impl Registry {
         Ok(Sought { registry, context, content, earlier, parsed })
     }
 
-    /// The stored text of a schema in today's layout, if it has another one: earlier versions and other programs write
-    /// others.
+    /// Returns the canonical text of a stored schema if it differs from the stored text. Earlier
+    /// releases and other implementations format schemas differently.
     fn canonical_text(&self, context: &str, content: &Content) -> Option<Arc<str>> {
         let key = (content.schema_type, content.guid());
         let lock = || self.canonical_texts.lock().unwrap_or_else(PoisonError::into_inner);
@@ -540,10 +547,10 @@ impl Registry {
         ParsedSchema::parse(content.schema_type, &content.schema, &dependencies, new)
     }
 
-    /// Every schema that the references of a subject's schema lead to, each behind those that it needs.
+    /// Returns all transitively referenced schemas, each after its own dependencies.
     ///
     /// # Errors
-    /// When one of them is not registered.
+    /// Fails if a referenced schema is not registered, or the references are nested too deeply.
     pub fn dependencies(
         &self,
         subject: &Subject,
@@ -589,7 +596,7 @@ impl Registry {
     }
 }
 
-/// Reasons against a schema because of the names that it or the one before reserves.
+/// Returns the incompatibilities caused by names that this schema or the previous version reserves.
 fn reserved_differences(
     (content, parsed): (&Content, &ParsedSchema),
     previous: Option<&Content>,
@@ -604,7 +611,7 @@ fn reserved_differences(
     found.iter().map(|difference| difference.message("new", "old")).collect()
 }
 
-/// Reasons with the settings that they follow from.
+/// Appends the applicable settings to a non-empty list of incompatibilities.
 fn with_settings(mut found: Vec<String>, config: &Config) -> Vec<String> {
     if !found.is_empty() {
         let level = config.compatibility_level.unwrap_or_default();
@@ -614,7 +621,7 @@ fn with_settings(mut found: Vec<String>, config: &Config) -> Vec<String> {
     found
 }
 
-/// A value over its default and under what replaces it.
+/// Merges a default, the schema's own value and an override, in increasing order of precedence.
 fn layered<T: Clone>(
     default: &Option<T>,
     own: Option<T>,

@@ -1,4 +1,4 @@
-//! The state that the records of the topic make up, and questions to it.
+//! The registry state that is built from the topic's records, and queries on it.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,40 +12,41 @@ use super::subject::{DEFAULT_CONTEXT, Subject};
 use super::written::ForeignKeys;
 use crate::schema::SchemaType;
 
-/// Subjects with their versions, and settings.
+/// Subjects, their versions, and settings.
 ///
-/// Schemas are kept as texts and understood when a request needs it, so that a large topic loads quickly.
+/// Schemas are stored as text and parsed on demand, so that a large topic loads quickly.
 #[derive(Clone, Debug, Default)]
 pub struct Registry {
-    /// Settings where no record has any.
+    /// The settings that apply unless a record overrides them.
     pub(super) defaults: Config,
     contexts: BTreeMap<String, Context>,
-    /// Settings of all, of contexts and of subjects.
+    /// Global (`None`), context-level and subject-level settings.
     pub(super) configs: BTreeMap<Option<Subject>, Config>,
     pub(super) modes: BTreeMap<Option<Subject>, Mode>,
-    /// Contexts with a record of their own, which stay when their subjects go.
+    /// Contexts that have a context record, and so continue to exist without subjects.
     pub(super) recorded_contexts: BTreeSet<String>,
     pub(super) associations: Associations,
     pub(super) foreign_keys: ForeignKeys,
-    /// Times of the records of versions.
+    /// The record timestamp of each version.
     pub(super) written_ms: HashMap<(Subject, i32), i64>,
     /// Versions whose records cannot be read.
     pub(super) unread: BTreeSet<(Subject, i32)>,
-    /// Texts in today's layout of the schemas that were looked at; none where the stored text has it.
-    /// A GUID does not tell the type.
+    /// Cache of canonical texts, with `None` if the stored text is already canonical. The key
+    /// includes the schema type, because the GUID does not cover it.
     pub(super) canonical_texts: Arc<Mutex<HashMap<(SchemaType, Guid), Option<Arc<str>>>>>,
 }
 
-/// A space of names and ids.
+/// A namespace for subjects and IDs.
 #[derive(Clone, Debug, Default)]
 struct Context {
     subjects: BTreeMap<String, BTreeMap<i32, Version>>,
     schemas: BTreeMap<i32, Schema>,
-    /// Schemas with their ids. An import can give the same schema several, of which the lowest counts.
+    /// The IDs of each schema. Imports can give a schema several IDs, in which case the lowest is
+    /// used.
     ids: BTreeSet<(Guid, i32)>,
-    /// The highest id that was ever given, as far as records tell.
+    /// The highest ID that the records show was ever assigned.
     last_id: i32,
-    /// Versions whose records do not even tell their ids.
+    /// Versions whose records are so malformed that even the ID is unreadable.
     without_id: BTreeSet<(String, i32)>,
 }
 
@@ -54,8 +55,8 @@ impl Context {
         self.ids.range((guid, i32::MIN)..=(guid, i32::MAX)).next().map(|(_, id)| *id)
     }
 
-    /// The highest id that a schema may have. Ids are given one after another, so each that cannot be read is at most one
-    /// more.
+    /// Returns the highest ID that may be in use. IDs are assigned sequentially, so each unreadable
+    /// ID raises it by at most one.
     fn last_id(&self) -> i32 {
         let hidden = i32::try_from(self.without_id.len()).unwrap_or(i32::MAX);
         self.last_id.saturating_add(hidden)
@@ -66,13 +67,14 @@ impl Context {
 struct Schema {
     content: Arc<Content>,
     guid: Guid,
-    /// Subjects and versions that have it, deleted ones included, in order. There is mostly one.
+    /// The subjects and versions that use this schema, sorted and including soft-deleted versions.
+    /// There is usually only one.
     versions: Vec<(String, i32)>,
 }
 
 /// A version of a subject whose schema refers to another version.
 pub(super) struct Referrer {
-    /// The version that it refers to.
+    /// The referenced version number.
     pub(super) target: i32,
     pub(super) subject: Subject,
     pub(super) id: i32,
@@ -86,7 +88,7 @@ pub struct Version {
     pub deleted: bool,
 }
 
-/// A version that a request asks for.
+/// The version specified in a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum VersionNumber {
     Latest,
@@ -94,10 +96,10 @@ pub enum VersionNumber {
 }
 
 impl VersionNumber {
-    /// Reads a version as clients send it: `latest`, -1, or a number from one on.
+    /// Parses `latest`, -1 or a positive integer.
     ///
     /// # Errors
-    /// For any other text.
+    /// Fails for any other string.
     pub fn parse(text: &str) -> Result<Self, RegistryError> {
         match text.parse::<i32>() {
             Ok(-1) => Ok(Self::Latest),
@@ -115,13 +117,14 @@ impl VersionNumber {
 }
 
 impl Registry {
-    /// A registry without records. `defaults` apply where none has other settings.
+    /// Creates an empty registry. `defaults` apply unless a record overrides them.
     #[must_use]
     pub fn new(defaults: Config) -> Self {
         Self { defaults, ..Self::default() }
     }
 
-    /// Contexts that have or had subjects, until they are deleted, and the default one.
+    /// Returns the default context and every context that has had a subject and has not been
+    /// deleted.
     #[must_use]
     pub fn contexts(&self) -> BTreeSet<&str> {
         let used = self.contexts.iter().filter(|(_, context)| !context.subjects.is_empty());
@@ -129,8 +132,8 @@ impl Registry {
         used.chain(self.recorded_contexts.iter().map(String::as_str)).collect()
     }
 
-    /// The subject, or the one of that name in another context that `is_wanted`: a name without a context stands for
-    /// all of them.
+    /// Returns `subject` if it satisfies `is_wanted`. Otherwise, an unqualified name is searched
+    /// for in the other contexts. Falls back to `subject` if nothing matches.
     #[must_use]
     pub fn in_any_context(
         &self,
@@ -146,7 +149,8 @@ impl Registry {
         others.find(is_wanted).unwrap_or_else(|| subject.clone())
     }
 
-    /// Subjects with a version, or with any when the `deleted` ones count.
+    /// Returns the subjects that have a version. Soft-deleted versions are considered only if
+    /// `deleted` is set.
     pub fn subjects(&self, deleted: bool) -> impl Iterator<Item = Subject> + '_ {
         self.contexts.iter().flat_map(move |(context, in_context)| {
             let shown = in_context.subjects.iter().filter(move |(_, versions)| {
@@ -156,7 +160,7 @@ impl Registry {
         })
     }
 
-    /// The subject that a name stands for.
+    /// Resolves an alias. Any other subject is returned unchanged.
     #[must_use]
     pub fn resolve(&self, subject: &Subject) -> Subject {
         let alias =
@@ -165,7 +169,7 @@ impl Registry {
             .map_or_else(|| subject.clone(), |alias| Subject::parse_within(alias, &subject.context))
     }
 
-    /// Names that stand for a subject.
+    /// Returns the aliases of a subject.
     #[must_use]
     pub fn aliases_of(&self, subject: &Subject) -> Vec<Subject> {
         let names = self.configs.iter().filter_map(|(name, config)| {
@@ -176,10 +180,11 @@ impl Registry {
         names.collect()
     }
 
-    /// Versions of a subject by their numbers.
+    /// Returns the versions of a subject by number, including soft-deleted versions if `deleted` is
+    /// set.
     ///
     /// # Errors
-    /// When the subject has none.
+    /// Fails if the subject has no such versions.
     pub fn versions(
         &self,
         subject: &Subject,
@@ -197,10 +202,10 @@ impl Registry {
         }
     }
 
-    /// One version of a subject, with its number.
+    /// Returns a version of a subject and its number.
     ///
     /// # Errors
-    /// When the subject or the version does not exist.
+    /// Fails if the subject or the version does not exist.
     pub fn version(
         &self,
         subject: &Subject,
@@ -210,7 +215,7 @@ impl Registry {
         let stored =
             self.stored(subject).ok_or_else(|| RegistryError::subject_not_found(subject))?;
         let found = match number {
-            // The latest version is never a deleted one.
+            // `latest` never resolves to a soft-deleted version.
             VersionNumber::Latest => stored.iter().rfind(|(_, version)| !version.deleted),
             VersionNumber::Number(number) => {
                 stored.get_key_value(&number).filter(|(_, version)| deleted || !version.deleted)
@@ -226,10 +231,10 @@ impl Registry {
         found.map(|(number, version)| (*number, version)).ok_or_else(missing)
     }
 
-    /// The schema of an id, and where it is registered. Ids belong to a context.
+    /// Returns the schema with this ID in `context`, and the subjects and versions that use it.
     ///
     /// # Errors
-    /// When the context has no such id.
+    /// Fails if the context has no such ID.
     pub fn schema(
         &self,
         context: &str,
@@ -244,7 +249,7 @@ impl Registry {
         Ok((&schema.content, versions.collect()))
     }
 
-    /// The ids that a schema has, by context.
+    /// Returns the ID of a schema in each context that has the schema.
     #[must_use]
     pub fn ids_of(&self, guid: Guid) -> BTreeMap<&str, i32> {
         let ids = self
@@ -254,13 +259,14 @@ impl Registry {
         ids.collect()
     }
 
-    /// Ids of the schemas that refer to a version and that are registered somewhere.
+    /// Returns the IDs of the schemas that reference a version, excluding soft-deleted schemas.
     #[must_use]
     pub fn referenced_by(&self, subject: &Subject, number: i32) -> Vec<i32> {
         self.referring_ids(subject, number, false)
     }
 
-    /// The same, of schemas too whose versions were all deleted, if the `deleted` ones count.
+    /// Returns the IDs of the schemas that reference a version. If `deleted` is set, includes
+    /// schemas whose versions are all soft-deleted.
     #[must_use]
     pub fn referring_ids(&self, subject: &Subject, number: i32, deleted: bool) -> Vec<i32> {
         let referrers = self.referrers(subject, deleted).into_iter();
@@ -269,7 +275,7 @@ impl Registry {
         ids.into_iter().collect()
     }
 
-    /// The versions whose schemas refer to a subject.
+    /// Returns the versions whose schemas reference `subject`.
     pub(super) fn referrers(&self, subject: &Subject, deleted: bool) -> Vec<Referrer> {
         let mut found = Vec::new();
         for (context, in_context) in &self.contexts {
@@ -296,41 +302,42 @@ impl Registry {
         self.contexts.get(&subject.context)?.subjects.get(&subject.name)
     }
 
-    /// The id that a schema has in a context.
+    /// Returns the ID of a schema in a context.
     pub(super) fn id_of(&self, context: &str, guid: Guid) -> Option<i32> {
         self.contexts.get(context)?.id_of(guid)
     }
 
-    /// An id that no schema of the context had.
+    /// Returns an ID that has never been used in the context.
     pub(super) fn next_id(&self, context: &str) -> Result<i32, RegistryError> {
         let next = self.last_id(context).checked_add(1);
-        next.ok_or_else(|| RegistryError::not_permitted("No id is left"))
+        next.ok_or_else(|| RegistryError::not_permitted("Schema IDs are exhausted"))
     }
 
-    /// The number of a subject's next version. It is higher than those of deleted versions, and of versions that cannot be
-    /// read.
+    /// Returns the next version number of a subject. It is higher than any soft-deleted or
+    /// unreadable version.
     pub(super) fn next_version(&self, subject: &Subject) -> Result<i32, RegistryError> {
         let stored = self.stored(subject).and_then(BTreeMap::last_key_value);
         let unread = (subject.clone(), i32::MIN)..=(subject.clone(), i32::MAX);
         let unread = self.unread.range(unread).next_back().map(|(_, last)| *last);
         let last = stored.map(|(last, _)| *last).max(unread).unwrap_or(0);
         let next = last.checked_add(1);
-        next.ok_or_else(|| RegistryError::not_permitted("No number is left for a version"))
+        next.ok_or_else(|| RegistryError::not_permitted("Version numbers are exhausted"))
     }
 
-    /// The highest id that a context ever gave, 0 when it gave none.
+    /// Returns the highest ID ever assigned in a context, or 0 if there is none.
     #[must_use]
     pub fn last_id(&self, context: &str) -> i32 {
         self.contexts.get(context).map_or(0, Context::last_id)
     }
 
-    /// The highest ids of all contexts, as a record that outlives the schemas.
+    /// Returns a record that preserves the highest ID of each context, even after its schemas are
+    /// deleted.
     pub(super) fn last_ids(&self) -> Record {
         let given = self.contexts.iter().filter(|(_, context)| context.last_id() > 0);
         Record::LastIds(given.map(|(name, context)| (name.clone(), context.last_id())).collect())
     }
 
-    /// Returns true if records do not tell the highest id of the context.
+    /// Returns true if the context has records whose IDs are unreadable.
     pub(super) fn has_hidden_ids(&self, context: &str) -> bool {
         self.contexts.get(context).is_some_and(|context| !context.without_id.is_empty())
     }
@@ -381,7 +388,7 @@ impl Registry {
         }
     }
 
-    /// Keeps the id of a version whose record cannot be read from being given again.
+    /// Prevents reuse of the ID of a version whose record is unreadable.
     pub(super) fn reserve_id(&mut self, subject: &Subject, number: i32, id: Option<i32>) {
         let context = self.contexts.entry(subject.context.clone()).or_default();
         match id {
@@ -390,7 +397,7 @@ impl Registry {
         }
     }
 
-    /// Frees the number of a version whose record could not be read, and not its id.
+    /// Releases the version number of an unreadable record. Its ID stays reserved.
     fn forget_unread(&mut self, subject: &Subject, number: i32) {
         if !self.unread.remove(&(subject.clone(), number)) {
             return;

@@ -1,4 +1,4 @@
-//! Requests that change the registry, and the machine that decides them.
+//! Write requests, and the state machine that decides them.
 
 use ottla_machine::{Answer, Decision, Machine, Millis, Offset, Token};
 
@@ -19,25 +19,26 @@ pub struct SchemaRequest {
     pub references: Vec<Reference>,
     pub metadata: Option<Metadata>,
     pub rule_set: Option<RuleSet>,
-    /// The subject's settings decide when the client does not.
+    /// Whether to normalize the schema. `None` uses the subject's setting.
     pub normalize: Option<bool>,
-    /// Registers the schema although it is incompatible.
+    /// Registers the schema even if it is incompatible.
     pub force: bool,
-    /// Tags that the schema gets or loses on its way.
+    /// Tags to add or remove before the schema is registered.
     pub tags: TagChanges,
-    /// Keeps the tags that the latest version has.
+    /// Copies the tags of the latest version.
     pub propagate_tags: bool,
 }
 
-/// A change that a client asks for. Without a subject, settings are those of all.
+/// A write request. A `subject` of `None` addresses the global settings.
 #[derive(Clone, Debug)]
 pub enum Request {
     Register {
         subject: Subject,
         schema: SchemaRequest,
-        /// Given in mode `IMPORT` only.
+        /// The ID to use. Only allowed in `IMPORT` mode.
         id: Option<i32>,
-        /// The number of the new version, or -1 for the next one. The schema's metadata repeats it then.
+        /// The new version number, or -1 for the next number. If set, the number is also stored in
+        /// the schema's metadata.
         version: Option<i32>,
     },
     DeleteSubject {
@@ -63,7 +64,8 @@ pub enum Request {
     },
     DeleteMode {
         subject: Option<Subject>,
-        /// Also the modes of the subjects in the context, or of all.
+        /// Also deletes the modes of all subjects in the context or, without a `subject`, in the
+        /// registry.
         recursive: bool,
     },
     DeleteContext {
@@ -87,10 +89,11 @@ pub enum Response {
 }
 
 impl Registry {
-    /// Decides a request: the records that carry it out, and its answer once they are committed.
+    /// Decides a request. Returns the records to write, and the response to send once they are
+    /// committed.
     ///
     /// # Errors
-    /// When Confluent's registry would refuse it, with its code.
+    /// Fails with Confluent's error code if Confluent Schema Registry would reject the request.
     pub fn decide_request(
         &self,
         request: Request,

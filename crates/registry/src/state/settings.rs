@@ -1,4 +1,4 @@
-//! Modes and compatibility, of all subjects, of a context, or of one subject.
+//! Modes and compatibility settings at the global, context and subject levels.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -17,9 +17,9 @@ pub enum Mode {
     #[default]
     Readwrite,
     Readonly,
-    /// As `READONLY`; of all subjects it overrides their own modes.
+    /// Like `READONLY`, but when set globally it overrides subject-level modes.
     ReadonlyOverride,
-    /// Schemas come with the ids and versions that they have elsewhere.
+    /// Schemas are registered with the IDs and versions from another registry.
     Import,
     /// Schemas come from another registry, to which requests are forwarded.
     Forward,
@@ -34,10 +34,10 @@ impl Mode {
         ("FORWARD", Self::Forward),
     ];
 
-    /// The mode of that name, in any case.
+    /// Parses a mode name, ignoring case.
     ///
     /// # Errors
-    /// When there is none.
+    /// Fails if the name is unknown.
     pub fn named(name: &str) -> Result<Self, RegistryError> {
         let found = Self::ALL.into_iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
         found.map(|(_, mode)| mode).ok_or_else(|| {
@@ -46,7 +46,7 @@ impl Mode {
         })
     }
 
-    /// Returns true if schemas come with ids from elsewhere.
+    /// Returns true if clients supply the schema IDs.
     pub(super) fn is_import(self) -> bool {
         matches!(self, Self::Import | Self::Forward)
     }
@@ -56,60 +56,63 @@ impl Mode {
     }
 }
 
-/// Settings of compatibility. What is missing comes from the context, then from all subjects.
+/// Compatibility settings. A subject without settings inherits them from its context, and then from
+/// the global settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Config {
-    /// The subject that this name stands for.
+    /// The subject for which this name is an alias.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub alias: Option<String>,
-    /// The same for encryption keys, which Confluent's registry keeps by subject.
+    /// The alias for data encryption keys, which Confluent Schema Registry stores per subject.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub alias_for_deks: Option<String>,
-    /// Normalizes schemas when a request does not say it.
+    /// Whether to normalize schemas if a request does not specify it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub normalize: Option<bool>,
-    /// Checks the fields that the metadata reserves.
+    /// Whether to check the field names that the metadata reserves.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub validate_fields: Option<bool>,
-    /// Checks names and default values of new schemas, unless it is false.
+    /// Whether to validate the names and default values of new schemas. Defaults to true.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub validate_new_schemas: Option<bool>,
-    /// Kept for clients.
+    /// Stored for clients, but not used by the registry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub validate_rules: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub compatibility_level: Option<Level>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub compatibility_policy: Option<PolicyName>,
-    /// A property of the metadata: only schemas with the same value have to be compatible.
+    /// The name of a metadata property. Only schemas with the same value for this property must be
+    /// compatible.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub compatibility_group: Option<String>,
-    /// Metadata and rules of schemas that have none of that name.
+    /// Default metadata and rules, used unless the schema has an entry with the same name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub default_metadata: Option<Metadata>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub default_rule_set: Option<RuleSet>,
-    /// Metadata and rules that replace those of schemas.
+    /// Metadata and rules that override the schema's entries.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub override_metadata: Option<Metadata>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub override_rule_set: Option<RuleSet>,
 }
 
-/// A policy as it is written.
+/// The value of the `compatibilityPolicy` setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum PolicyName {
     Strict,
     Lenient,
-    /// Confluent's checks for tables of Flink and Iceberg, which come on top of the strict ones. They are not served.
+    /// The strict checks plus Confluent's checks for Flink and Iceberg tables. Not supported.
     Logical,
 }
 
-/// Refusal of [`PolicyName::Logical`].
+/// The error message for [`PolicyName::Logical`].
 pub(super) const NO_LOGICAL: &str =
-    "The compatibility policy LOGICAL is not served. Set compatibilityPolicy to STRICT or LENIENT.";
+    "The compatibility policy LOGICAL is not supported. Set compatibilityPolicy to STRICT or \
+     LENIENT.";
 
 impl From<PolicyName> for Policy {
     fn from(name: PolicyName) -> Self {
@@ -120,10 +123,10 @@ impl From<PolicyName> for Policy {
     }
 }
 
-/// The level of that name, in any case.
+/// Parses a compatibility level name, ignoring case.
 ///
 /// # Errors
-/// When there is none.
+/// Fails if the name is unknown.
 pub fn level_named(name: &str) -> Result<Level, RegistryError> {
     Level::named(name).ok_or_else(|| {
         let message = "Invalid compatibility level. Valid values are none, backward, forward, full, \
@@ -132,19 +135,19 @@ pub fn level_named(name: &str) -> Result<Level, RegistryError> {
     })
 }
 
-/// A change of settings by their names: null removes one, and those that are not named stay.
+/// A partial update of settings. Null removes a setting, and omitted settings are unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ConfigChange {
     members: Map<String, Value>,
-    /// The settings that it leads to where there were none.
+    /// The result of applying the update to an empty config.
     asked: Config,
 }
 
 impl ConfigChange {
-    /// A change that a client sent.
+    /// Validates an update from a client.
     ///
     /// # Errors
-    /// A setting has a value that it cannot have.
+    /// Fails if a setting has an invalid value.
     pub fn new(members: Map<String, Value>) -> Result<Self, RegistryError> {
         let change = Self { members, asked: Config::default() };
         Ok(Self { asked: change.over(&Config::default())?, ..change })
@@ -173,21 +176,21 @@ impl From<Config> for ConfigChange {
     }
 }
 
-/// Places whose settings apply where a subject has none of its own, the nearest first. Settings of all subjects, which
-/// have no name, are those of the default context alone.
+/// Returns the scopes that a subject inherits settings from, innermost first. The unnamed global
+/// scope applies only to the default context.
 fn enclosing(subject: Option<&Subject>) -> [Option<Subject>; 2] {
     let context = subject.filter(|subject| subject.context != DEFAULT_CONTEXT);
     let context = context.map(|subject| Subject::of_context(&subject.context));
     [context, Some(Subject::of_context(GLOBAL_CONTEXT))]
 }
 
-/// Returns true if settings that were never set have their defaults there, instead of being missing.
+/// Returns true if reading unset settings in this scope returns the defaults instead of an error.
 fn has_defaults(subject: Option<&Subject>) -> bool {
     subject.is_none_or(|subject| subject.context == GLOBAL_CONTEXT)
 }
 
 impl Registry {
-    /// Settings that apply to a subject, or to all.
+    /// Returns the effective settings of a subject, or the effective global settings for `None`.
     #[must_use]
     pub fn config_in_scope(&self, subject: Option<&Subject>) -> Config {
         let leveled = |config: &Config| Config {
@@ -211,14 +214,14 @@ impl Registry {
             };
         }
         let found = enclosing(subject).into_iter().find_map(|scope| self.configs.get(&scope));
-        // A name stands for another one by itself, not because its context does.
+        // An alias is never inherited from the context.
         Config { alias: None, ..found.map_or_else(|| self.defaults.clone(), leveled) }
     }
 
-    /// A subject's own settings, or those of all subjects.
+    /// Returns the subject-level settings, or the global settings for `None`.
     ///
     /// # Errors
-    /// When the subject has none.
+    /// Fails if the subject has no subject-level settings.
     pub fn config(&self, subject: Option<&Subject>) -> Result<Config, RegistryError> {
         match (self.configs.get(&subject.cloned()), subject) {
             (Some(config), _) => Ok(Config {
@@ -235,7 +238,7 @@ impl Registry {
         }
     }
 
-    /// The mode that applies to a subject, or to all.
+    /// Returns the effective mode of a subject, or the effective global mode for `None`.
     #[must_use]
     pub fn mode_in_scope(&self, subject: Option<&Subject>) -> Mode {
         if self.modes.get(&None) == Some(&Mode::ReadonlyOverride) {
@@ -245,10 +248,10 @@ impl Registry {
         scopes.into_iter().find_map(|scope| self.modes.get(&scope)).copied().unwrap_or_default()
     }
 
-    /// A subject's own mode, or that of all subjects.
+    /// Returns the subject-level mode, or the global mode for `None`.
     ///
     /// # Errors
-    /// When the subject has none.
+    /// Fails if the subject has no subject-level mode.
     pub fn mode(&self, subject: Option<&Subject>) -> Result<Mode, RegistryError> {
         match (self.modes.get(&subject.cloned()), subject) {
             (Some(mode), _) => Ok(*mode),
@@ -291,8 +294,8 @@ impl Registry {
         Ok((config, vec![Record::Config { subject, value: None }]))
     }
 
-    /// Sets a mode. Only an empty registry, context or subject can begin to import, unless it is forced. What was deleted
-    /// there is then deleted for good, so that no number of a version is taken.
+    /// Sets a mode. Unless `force` is set, only an empty registry, context or subject can switch to
+    /// import mode. Its soft-deleted versions are then hard-deleted, to free their version numbers.
     pub(super) fn set_mode(
         &self,
         subject: Option<Subject>,
@@ -317,7 +320,8 @@ impl Registry {
         Ok((mode, records))
     }
 
-    /// Deletes the mode of a subject or a context, and with `recursive` those of the context's subjects.
+    /// Deletes the mode of a subject or context. With `recursive`, also deletes the modes of the
+    /// context's subjects.
     pub(super) fn delete_mode(
         &self,
         subject: Option<Subject>,

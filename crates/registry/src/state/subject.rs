@@ -1,17 +1,16 @@
-//! Names of subjects and of the contexts that they are in.
+//! Subject names and their contexts.
 
 use std::fmt;
 
-/// The context of names that have none.
+/// The context of unqualified names.
 pub const DEFAULT_CONTEXT: &str = ".";
 
 /// The context whose settings apply to all contexts. It has no subjects.
 pub const GLOBAL_CONTEXT: &str = ".__GLOBAL";
 
-/// A subject in its context: `:.context:name`, or the name alone in the default context.
+/// A subject in a context, written as `:.context:name`, or as just the name in the default context.
 ///
-/// With an empty name it stands for the context itself, which can have a mode and a compatibility level of its
-/// own.
+/// An empty name denotes the context itself, which can have its own mode and compatibility level.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Subject {
     /// Begins with a dot.
@@ -20,7 +19,7 @@ pub struct Subject {
 }
 
 impl Subject {
-    /// Reads a name as clients send it. A name without a context is in `context`.
+    /// Parses a subject name. An unqualified name is placed in `context`.
     #[must_use]
     pub fn parse_within(text: &str, context: &str) -> Self {
         let qualified = text
@@ -31,13 +30,13 @@ impl Subject {
         Self { context: context.to_owned(), name: name.to_owned() }
     }
 
-    /// Reads a name as clients send it.
+    /// Parses a subject name. An unqualified name is placed in the default context.
     #[must_use]
     pub fn parse(text: &str) -> Self {
         Self::parse_within(text, DEFAULT_CONTEXT)
     }
 
-    /// The context itself.
+    /// Returns the value that denotes the context itself.
     #[must_use]
     pub fn of_context(context: &str) -> Self {
         Self { context: context.to_owned(), name: String::new() }
@@ -73,7 +72,8 @@ impl Subject {
 }
 
 impl Subject {
-    /// The beginning of refusals, in the words of Confluent's registry: the default context has no name there.
+    /// Returns the start of an error message as Confluent words it, with an empty name for the
+    /// default context.
     pub(super) fn in_context(&self) -> String {
         let context = match self.context.as_str() {
             DEFAULT_CONTEXT => String::new(),

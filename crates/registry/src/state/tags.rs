@@ -1,6 +1,7 @@
-//! New versions that have another one's schema with other tags, metadata or rules.
+//! Registers an existing version's schema again with different tags, metadata or rules.
 //!
-//! As in Confluent's registry, each such request makes a version, even if it changes nothing.
+//! As in Confluent Schema Registry, every such request creates a version, even if it changes
+//! nothing.
 
 use super::content::{Metadata, RuleSet};
 use super::entry::Entry;
@@ -11,25 +12,26 @@ use super::request::{Request, Response, SchemaRequest};
 use super::subject::Subject;
 use crate::schema::tags::TagChanges;
 
-/// Changes of a version, which make it a new one. What is missing stays.
+/// The changes from which a new version is derived. Omitted fields are unchanged.
 #[derive(Clone, Debug, Default)]
 pub struct TagRequest {
-    /// The number that the new version has to have.
+    /// The expected number of the new version.
     pub new_version: Option<i32>,
     pub tags: TagChanges,
     pub metadata: Option<Metadata>,
     pub rule_set: Option<RuleSet>,
-    /// Rules to add to those of the version before. Given instead of a rule set.
+    /// Rules to merge into the previous version's rules. Cannot be combined with `rule_set`.
     pub rules_to_merge: Option<RuleSet>,
-    /// Names of rules to take from the version before. Given instead of a rule set.
+    /// Names of rules to remove from the previous version's rules. Cannot be combined with
+    /// `rule_set`.
     pub rules_to_remove: Option<Vec<String>>,
 }
 
 impl Registry {
-    /// Registers a version's schema again with these changes.
+    /// Registers a version's schema again with the requested changes.
     ///
     /// # Errors
-    /// When the version or a tagged field does not exist, or the result cannot be registered.
+    /// Fails if the version or a tagged field does not exist, or the result cannot be registered.
     pub fn decide_tags(
         &self,
         subject: &Subject,
@@ -63,8 +65,8 @@ impl Registry {
         })
     }
 
-    /// The outcome of a request that may have been carried out before, though its answer was lost: the latest version, where
-    /// a new one would only repeat it.
+    /// Deduplicates a retry whose first attempt may have succeeded. If the new version would
+    /// duplicate the latest version, returns the latest version and no entries.
     #[must_use]
     pub fn without_repetition(
         &self,
@@ -77,7 +79,7 @@ impl Registry {
                 return None;
             };
             let (version, latest) = self.version(subject, VersionNumber::Latest, false).ok()?;
-            // Imported versions are to be what they are elsewhere.
+            // Imported versions must mirror the source registry, including duplicates.
             let is_repeated = !self.mode_in_scope(Some(subject)).is_import()
                 && new.content.repeats(&latest.content);
             is_repeated.then_some(Response::Registered { id: latest.id, version })
@@ -88,7 +90,7 @@ impl Registry {
         }
     }
 
-    /// The rules of the version before the new one, with the changes.
+    /// Returns the previous version's rules with the requested changes applied.
     fn merged_rules(&self, subject: &Subject, request: &TagRequest) -> Option<RuleSet> {
         let before = request
             .new_version

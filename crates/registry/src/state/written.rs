@@ -1,7 +1,8 @@
-//! Records as they stand in the topic, beyond what they say: the bytes of their keys, and their times.
+//! Tracks how records are stored in the topic: the exact bytes of their keys, and their timestamps.
 //!
-//! Another program may have written a key with its members in another order, or with spaces. Compaction looks at the
-//! bytes alone, so a state has only ended when each key that holds it has a tombstone.
+//! Another implementation may have encoded a key with a different member order or with whitespace.
+//! Compaction compares only bytes, so state is fully deleted only when every encoding of its key
+//! has a tombstone.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,12 +12,13 @@ use super::record::Record;
 use super::registry::Registry;
 use super::subject::Subject;
 
-/// Keys that other programs wrote, by the key that this one writes for the same state.
+/// Key encodings written by other implementations, indexed by Ottla's encoding of the same key.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ForeignKeys {
-    /// Keys that hold a value. The own key is among them only if another one got the tombstone.
+    /// The encodings that still hold a value. Ottla's encoding is included only if a tombstone was
+    /// written under another encoding.
     held: BTreeMap<Vec<u8>, BTreeSet<Vec<u8>>>,
-    /// Own keys whose state has ended although a key still holds a value.
+    /// Keys, in Ottla's encoding, that were deleted but still have a value under some encoding.
     unfinished: BTreeSet<Vec<u8>>,
 }
 
@@ -45,7 +47,8 @@ impl ForeignKeys {
         }
     }
 
-    /// The keys that a tombstone needs. The own one comes last, so that nothing is left behind it.
+    /// Returns the encodings that need a tombstone. Ottla's encoding comes last, so that applying
+    /// its tombstone clears the entry.
     fn ending(&self, own: Vec<u8>) -> Vec<Vec<u8>> {
         let held = self.held.get(&own).into_iter().flatten();
         held.filter(|key| **key != own).cloned().chain([own.clone()]).collect()
@@ -53,7 +56,7 @@ impl ForeignKeys {
 }
 
 impl Registry {
-    /// Applies one record of the topic, which stands there under `key`.
+    /// Applies a record that is stored in the topic under the raw `key`.
     pub fn apply_written(&mut self, key: &[u8], entry: &Entry, timestamp_ms: i64) {
         self.foreign_keys.apply(key, entry.key(), entry.is_end());
         self.apply_entry(entry);
@@ -62,31 +65,32 @@ impl Registry {
         }
     }
 
-    /// Applies a record that [`Entry::decode`] refused. Data may refer to the id of its schema, and other programs may
-    /// understand it: no other schema gets its id or its place.
+    /// Applies a record that [`Entry::decode`] rejected. Its ID and version are reserved, because
+    /// data may refer to the ID and other implementations may be able to read the record.
     pub fn apply_unread(&mut self, key: &[u8], value: Option<&[u8]>) {
         let Some((subject, version, id)) = Record::taken(key, value) else { return };
-        // A tombstone for the version has to reach this key as well.
+        // A tombstone for this version must also be written under this key.
         self.foreign_keys.apply(key, gone(&subject, version).key(), false);
         self.reserve_id(&subject, version, id);
         self.unread.insert((subject, version));
     }
 
-    /// Keys under which a record has to be written: its own, and for the end of a state all that hold it.
+    /// Returns the keys to write an entry under: Ottla's encoding and, for a tombstone, every other
+    /// encoding that holds a value.
     #[must_use]
     pub fn keys_of(&self, entry: &Entry) -> Vec<Vec<u8>> {
         if entry.is_end() { self.foreign_keys.ending(entry.key()) } else { vec![entry.key()] }
     }
 
-    /// Keys that still hold what was deleted. They need tombstones before anything else is written, or it comes back
-    /// once the tombstone of the other key is compacted away.
+    /// Returns the keys that still hold deleted state. Write tombstones for them before anything
+    /// else, or the state reappears once compaction removes the tombstone under the other encoding.
     #[must_use]
     pub fn unfinished_keys(&self) -> Vec<Vec<u8>> {
         let own = self.foreign_keys.unfinished.iter().cloned();
         own.flat_map(|own| self.foreign_keys.ending(own)).collect()
     }
 
-    /// Time of the record that a version of a subject has, in milliseconds since 1970.
+    /// Returns the timestamp of a version's record in milliseconds since the Unix epoch, if known.
     #[must_use]
     pub fn written_ms(&self, subject: &Subject, version: i32) -> Option<i64> {
         self.written_ms.get(&(subject.clone(), version)).copied()

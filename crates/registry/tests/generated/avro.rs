@@ -1,4 +1,4 @@
-//! Generated types and values in Avro.
+//! Encodes generated types and values as Avro.
 
 use super::{SCALE, Type, Value, write_varint};
 

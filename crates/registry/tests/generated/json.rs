@@ -1,4 +1,4 @@
-//! Generated types and values in JSON Schema, which has many ways to declare the same type.
+//! Encodes generated types and values as JSON Schema, which has many ways to declare the same type.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -84,7 +84,8 @@ impl SchemaWriter<'_> {
         }
     }
 
-    /// Declares the first field in `properties`, and the others in one of the places that can declare members.
+    /// Declares the first field in `properties`, and the other fields through one of the keywords
+    /// that can declare members.
     fn object(&mut self, fields: &[(String, Type)]) -> String {
         let (first, others) = fields.split_at(1);
         let name = &first[0].0;

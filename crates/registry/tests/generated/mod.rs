@@ -22,21 +22,21 @@ pub struct Case {
     pub leaves: Vec<Leaf>,
 }
 
-/// A scalar within a value. Each has a different number of seven digits.
+/// A scalar within a value. Each leaf has a unique seven-digit number.
 #[derive(Clone, Debug)]
 pub enum Leaf {
-    /// An integer, a double, a string or a map's key, whose text contains this text.
+    /// An integer, double, string or map key whose text contains this string.
     Plain(String),
-    /// Bytes that are this text in ASCII.
+    /// The ASCII bytes of this string.
     Bytes(String),
-    /// A decimal with two digits after the point, by its unscaled value.
+    /// The unscaled value of a decimal with scale 2.
     Decimal(i64),
     /// Milliseconds since 1970.
     Timestamp(i64),
 }
 
-/// Calls `check` with the cases of many seeds. It returns the text of the decoded value, and `forms` returns the texts of which
-/// one must be in it for a leaf.
+/// Calls `check`, which returns the decoded value as text, on the cases of many seeds. For each
+/// leaf, that text must contain one of the strings that `forms` returns.
 pub fn check_leaves(check: impl Fn(&Case) -> String, forms: impl Fn(&Leaf) -> Vec<String>) {
     for seed in seeds(150) {
         let _seed = Seed(seed);
@@ -61,7 +61,7 @@ enum Type {
     Double,
     String,
     Bytes,
-    /// An enum with this symbol as its second.
+    /// An enum whose second symbol is this string.
     Enum(String),
     Decimal,
     Timestamp,
@@ -70,7 +70,7 @@ enum Type {
     Map(Box<Type>),
     Record(Vec<(String, Type)>),
     Union(Vec<Type>),
-    /// A record with a string and, optionally, itself.
+    /// A recursive record with a string and an optional nested record.
     Chain,
 }
 
@@ -116,7 +116,7 @@ impl Generator {
 
     fn record(&mut self, depth: usize) -> Type {
         let count = self.dice.between(1, 4);
-        // The names are not made of digits, so that no leaf is found in a name.
+        // Names contain no digits, so that they cannot match a leaf.
         let name =
             |number: i64| number.to_string().bytes().map(|digit| char::from(digit + 49)).collect();
         Type::Record((0..count).map(|_| (name(self.number()), self.field(depth + 1))).collect())

@@ -1,4 +1,5 @@
-//! Generated types and values in Protobuf. A union is a `oneof`, and the first message is the value's.
+//! Encodes generated types and values as Protobuf. A union becomes a `oneof`, and the first message
+//! is the root type.
 
 use super::{SCALE, Type, Value, write_varint};
 

@@ -1,16 +1,16 @@
-//! The type of a union that a value belongs to.
+//! Selects the union branch that a value belongs to.
 
 use ottla_registry::json::Json;
 use ottla_registry::schema::avro::{AvroSchema, Kind, Primitive, TypeId};
 
 use super::Form;
 
-/// The name of a union's type in Avro's JSON encoding.
+/// Returns the name of a union branch in Avro's JSON encoding.
 pub(super) fn tag(kind: &Kind) -> String {
     kind.named().map_or_else(|| kind.word().to_owned(), |named| named.name.full())
 }
 
-/// Index of the branch of a value, and the value itself.
+/// Returns the index of the branch for `value`, and the value without its tag.
 pub(super) fn find<'a>(
     schema: &AvroSchema,
     branches: &[TypeId],
@@ -34,7 +34,7 @@ pub(super) fn find<'a>(
     Some((index, value))
 }
 
-/// Returns true if a value looks like one of that type. Values inside it are not looked at.
+/// Returns true if `value` has the shape of `kind`. Nested values are not checked.
 fn fits(kind: &Kind, value: &Json) -> bool {
     match (kind, value) {
         (Kind::Primitive(primitive), value) => match (primitive, value) {
@@ -69,7 +69,7 @@ fn is_bytes(value: &Json) -> bool {
     value.as_array().is_some_and(|items| items.iter().all(|item| byte(item).is_some()))
 }
 
-/// A number that is a byte.
+/// Converts a number from 0 to 255 to a byte.
 pub(super) fn byte(value: &Json) -> Option<u8> {
     match value {
         Json::Number(number) => number.as_u64().and_then(|number| u8::try_from(number).ok()),

@@ -1,4 +1,4 @@
-//! Avro's binary encoding into JSON.
+//! Decodes Avro binary data to JSON.
 
 use ottla_registry::json::{Json, Members};
 use ottla_registry::schema::avro::binary::{InvalidData, Reader};
@@ -8,10 +8,10 @@ use serde_json::Number;
 use super::{Form, branch};
 use crate::error::Error;
 
-/// Reads one value, which takes up all of `bytes`.
+/// Decodes a single value, which must consume all of `bytes`.
 ///
 /// # Errors
-/// When they were not written with this schema.
+/// Fails if the bytes are not valid for `schema`.
 pub fn decode(schema: &AvroSchema, bytes: &[u8], form: Form) -> Result<Json, Error> {
     let mut decoder = Decoder { schema, reader: Reader::new(bytes), form };
     let value = decoder.value(schema.root()).map_err(|error| Error::data(error.to_string()))?;
@@ -106,7 +106,8 @@ impl Decoder<'_> {
             Primitive::Long => Json::Number(self.reader.number()?.into()),
             Primitive::Float => {
                 let number = f32::from_le_bytes(self.reader.array()?);
-                // The shortest digits that mean this float, not those of the double that it equals.
+                // Use the shortest decimal form of the `f32`. Widening it to `f64` would add
+                // spurious digits.
                 float(number.to_string().parse().unwrap_or(f64::from(number)))
             }
             Primitive::Double => float(f64::from_le_bytes(self.reader.array()?)),

@@ -1,4 +1,4 @@
-//! JSON into Avro's binary encoding.
+//! Encodes JSON as Avro binary data.
 
 use ottla_registry::framing::write_number;
 use ottla_registry::json::Json;
@@ -8,10 +8,10 @@ use ottla_registry::schema::avro::{AvroSchema, Kind, Primitive, Record, TypeId};
 use super::{Form, branch};
 use crate::error::Error;
 
-/// Appends a value to `out`. A record's missing fields get their defaults.
+/// Appends the encoded value to `out`. Missing record fields take their default values.
 ///
 /// # Errors
-/// When the value does not fit the schema, with its place.
+/// Fails if the value does not match the schema. The error includes the path of the mismatch.
 pub fn encode(
     schema: &AvroSchema,
     value: &Json,
@@ -76,7 +76,7 @@ impl<'a> Encoder<'a> {
         for field in &record.fields {
             match (members.and_then(|members| members.get(&field.name)), &field.default) {
                 (Some(value), _) => self.below(field.name.clone(), field.schema, value, form)?,
-                // The default of a union has no tag.
+                // The default value of a union is not tagged.
                 (None, Some(default)) => {
                     self.below(field.name.clone(), field.schema, default, Form::Plain)?;
                 }
@@ -116,7 +116,7 @@ impl<'a> Encoder<'a> {
             }
             _ => {
                 let word = Kind::Primitive(primitive).word();
-                return Err(Error::data(format!("{}: {value} is no {word}", self.place())));
+                return Err(Error::data(format!("{}: {value} is not a valid {word}", self.place())));
             }
         }
         Ok(())
@@ -140,7 +140,7 @@ impl<'a> Encoder<'a> {
     }
 }
 
-/// A number, or one of those that JSON has no form for.
+/// Reads a number, or the string form of NaN or infinity, which JSON numbers cannot represent.
 fn float(value: &Json) -> Option<f64> {
     match value {
         Json::Number(number) => number.as_f64(),

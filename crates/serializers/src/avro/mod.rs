@@ -1,8 +1,8 @@
-//! Avro's binary data, written from JSON and read into it.
+//! Conversion between Avro binary data and JSON.
 //!
 //! # Layout
-//! - `encode`, `decode`: by the schema that the data was written with
-//! - `branch`: which type of a union a value is
+//! - `encode`, `decode`: conversion using the writer schema
+//! - `branch`: selects the union branch for a value
 
 mod branch;
 mod decode;
@@ -11,12 +11,14 @@ mod encode;
 pub use decode::decode;
 pub use encode::encode;
 
-/// The way in which JSON shows what it has no type for.
+/// The JSON representation of unions and bytes, which have no JSON equivalent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form {
-    /// Avro's JSON encoding: a union's value is `{"string":"x"}`, bytes are a text with one character for each.
+    /// Avro's JSON encoding: a union value is tagged, as in `{"string":"x"}`, and bytes are a
+    /// string with one character per byte.
     Tagged,
-    /// As `serde` sees Rust types: values of unions stand for themselves, bytes are a list of numbers.
+    /// The form that `serde` uses for Rust types: union values are untagged, and bytes are an array
+    /// of numbers.
     Plain,
 }
 
@@ -35,7 +37,7 @@ mod tests {
         bytes.iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
-    /// Encodes JSON, and returns the bytes and what is read from them.
+    /// Encodes `json`, and returns the bytes and the result of decoding them.
     fn both_ways(schema_text: &str, json: &str, form: Form) -> Result<(String, String), String> {
         let schema = schema(schema_text);
         let mut bytes = Vec::new();

@@ -1,8 +1,13 @@
-//! The node's own catalog. Its state is in the store alone, so tables outlive the cluster.
+//! The built-in catalog. All of its state is in object storage, so tables outlive the cluster.
 //!
-//! A table's versions are `metadata/v1.metadata.json`, `v2`…, and the highest number is the current one. A commit writes the
-//! next number if it is absent. Old versions are deleted, so a writer that is far behind finds its number absent as well: a
-//! commit counts only if its number is the highest afterwards.
+//! A table's versions are `metadata/v1.metadata.json`, `v2` and so on, and the highest number is
+//! current. A commit creates the next version with a conditional put, so only one of several
+//! writers that start from the same version succeeds.
+//!
+//! The conditional put is not sufficient by itself. Old versions are deleted, so a very stale
+//! writer can also find its next number free. A commit therefore succeeds only if a subsequent
+//! listing shows that its number is the highest. The file of a stale writer is harmless, because it
+//! never becomes the highest version.
 
 use std::sync::Arc;
 
@@ -24,13 +29,13 @@ impl BucketCatalog {
         Self { store }
     }
 
-    /// Names of all tables.
+    /// Returns the names of all tables.
     pub async fn names(&self) -> Result<Vec<String>, StoreError> {
         let (prefix, mut names) = (folder(""), Vec::new());
         let mut after = None;
         while let Some(first) = self.store.list(&prefix, after.as_deref()).await?.first() {
             let rest = first.key.strip_prefix(&prefix).and_then(|rest| rest.split_once('/'));
-            // `0` follows `/`, so the next page begins behind this table's files.
+            // `0` sorts right after `/`, so the next listing starts after this table's files.
             after = Some(rest.map_or_else(|| first.key.clone(), |(name, _)| folder(name) + "0"));
             names.extend(rest.map(|(name, _)| name.to_owned()));
         }
@@ -38,7 +43,7 @@ impl BucketCatalog {
         Ok(names)
     }
 
-    /// The current version of a table.
+    /// Returns the current version of a table, or `None` if the table does not exist.
     pub async fn load(&self, name: &str) -> Result<Option<Version>, Error> {
         let Some(number) = self.newest(name).await? else { return Ok(None) };
         let key = key(name, number);
@@ -53,7 +58,8 @@ impl BucketCatalog {
     }
 
     async fn create(&self, name: &str, mode: Mode) -> Result<Version, Error> {
-        // The hint is written after a version. A new table would delete the data files of the old one as orphans.
+        // The hint is written after a version, so a hint without versions means that metadata was
+        // lost. A new table would then delete the old data files as orphans.
         match self.store.size(&hint_key(name)).await {
             Err(StoreError::NotFound { .. }) => {}
             Err(error) => return Err(error.into()),
@@ -66,13 +72,13 @@ impl BucketCatalog {
             Err(StoreError::AlreadyExists { .. }) => {}
             Err(error) => return Err(error.into()),
         }
-        self.load(name).await?.ok_or(Error::Outdated("the new table is not listed in the store"))
+        self.load(name).await?.ok_or(Error::Outdated("the new table is not listed in the bucket"))
     }
 
     fn lost_metadata(&self, name: &str) -> Error {
         Error::Catalog(format!(
-            "the table at {} has lost its metadata files; hint: put them back, or delete the whole folder to write the \
-             table from scratch",
+            "the table at {} has lost its metadata files; hint: put them back, or delete the \
+             whole directory to write the table from scratch",
             self.store.url(&folder(name))
         ))
     }
@@ -85,7 +91,7 @@ impl Catalog for BucketCatalog {
             Some(version) => version,
             None => self.create(name, mode).await?,
         };
-        // The last writer may have ended between its commit and the hint.
+        // The previous writer may have crashed between its commit and the update of the hint.
         let (key, number) = (hint_key(name), Bytes::from(version.number().to_string()));
         if self.store.get(&key).await.as_ref() != Ok(&number) {
             self.store.put(&key, number).await?;
@@ -96,18 +102,18 @@ impl Catalog for BucketCatalog {
     async fn commit(&self, name: &str, base: &Version, commit: &Commit) -> Result<Version, Error> {
         let applied = base.table.apply(commit, &base.location, now_ms());
         let applied = applied.map_err(|refusal| Error::Catalog(refusal.to_string()))?;
-        // A table whose folder was deleted must not come back without its files.
+        // Do not resurrect a table whose directory was deleted, because its files are gone.
         self.store.size(&key(name, base.number())).await?;
         let number = base.number().saturating_add(1);
         let key = key(name, number);
         self.store.put_if_absent(&key, applied.table.to_bytes().into()).await?;
         if self.newest(name).await? != Some(number) {
-            return Err(Error::Catalog("another writer has made a later version".to_owned()));
+            return Err(Error::Catalog("another writer has committed a later version".to_owned()));
         }
         self.store.put(&hint_key(name), number.to_string().into()).await?;
         let files = TableFolder::new(Arc::clone(&self.store), &applied.table.location)?;
         if let Err(error) = files.delete(&applied.unused).await {
-            tracing::debug!(%error, "an old version of a table is left to the search for orphans");
+            tracing::debug!(%error, "cannot delete an old table version; leaving it to orphan file cleanup");
         }
         Ok(Version { location: self.store.url(&key), table: applied.table })
     }
@@ -127,7 +133,8 @@ fn key(name: &str, number: u64) -> String {
     format!("{}/metadata/v{number}.metadata.json", folder(name))
 }
 
-/// The file with the number of the current version, for readers without a catalog.
+/// Returns the key of the file that holds the current version number, for readers without a
+/// catalog.
 fn hint_key(name: &str) -> String {
     format!("{}/metadata/version-hint.text", folder(name))
 }

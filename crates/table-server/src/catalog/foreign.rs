@@ -1,4 +1,5 @@
-//! A REST catalog of others. It keeps the tables' metadata; their files lie in the node's store all the same.
+//! A client for an external REST catalog. The catalog manages the table metadata, but the files are
+//! still stored in the node's bucket.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +19,7 @@ use crate::error::Error;
 use crate::files::ROOT;
 
 const TIMEOUT: Duration = Duration::from_mins(1);
-/// Status by which older catalogs say that a token has expired.
+/// The HTTP status with which older catalogs report an expired token.
 const TOKEN_EXPIRED: u16 = 419;
 
 pub(crate) struct ForeignCatalog {
@@ -26,7 +27,7 @@ pub(crate) struct ForeignCatalog {
     store: Arc<dyn ObjectStore>,
     http: HttpClient,
     token: Mutex<Option<Secret>>,
-    /// URI of the warehouse's namespaces, once the catalog has told it.
+    /// The warehouse's namespaces URI, cached after the catalog's configuration is fetched.
     namespaces: Mutex<Option<String>>,
 }
 
@@ -60,16 +61,18 @@ impl ForeignCatalog {
         Ok(format!("{}/{namespace}/tables", self.namespaces_uri().await?))
     }
 
-    /// Names of topics need no escapes.
+    /// Returns the URI of a table. Topic names need no escaping.
     async fn table_uri(&self, name: &str) -> Result<String, Error> {
         Ok(format!("{}/{name}", self.tables_uri().await?))
     }
 
     async fn create(&self, name: &str, mode: Mode) -> Result<Version, Error> {
         let namespace = json!({"namespace": self.config.namespace.split('.').collect::<Vec<_>>()});
-        // It may exist, or be another user's to create: the request for the table tells.
+        // Ignore the status. The namespace may exist, or only another user may be allowed to create
+        // it. Creating the table reveals any problem.
         self.ask(&self.namespaces_uri().await?, Some(&namespace)).await?;
-        // The files of a dropped table of this name must not count as orphans of the new one.
+        // Use a unique location, so that the files of a dropped table with this name are not
+        // treated as orphans of the new table.
         let location = self.store.url(&format!("{ROOT}foreign/{name}-{:08x}", random() as u32));
         let table = TableMetadata::create_request(name, Some(&location), mode);
         let version =
@@ -78,7 +81,8 @@ impl ForeignCatalog {
         Ok(version)
     }
 
-    /// Sends GET, or POST with a body; once more with a new token if the catalog asks for one.
+    /// Sends a GET, or a POST if there is a body. Retries once with a new token if the token is
+    /// rejected.
     async fn ask(&self, uri: &str, body: Option<&Value>) -> Result<Answer, Error> {
         let method = if body.is_some() { Method::POST } else { Method::GET };
         let body = Bytes::from(body.map(Value::to_string).unwrap_or_default());
@@ -146,15 +150,16 @@ impl Catalog for ForeignCatalog {
 }
 
 impl Answer {
-    /// The body of an answer to a request for `wanted`, unless that was refused.
+    /// Returns the body of a successful response. `wanted` describes the request in the error
+    /// message.
     fn accepted(self, wanted: &str) -> Result<Value, Error> {
         let Self { status, body } = self;
         if status.is_success() {
             return Ok(body);
         }
         let reasons = [&body["error"]["message"], &body["error_description"], &body["error"]];
-        let reason = reasons.into_iter().find_map(Value::as_str).unwrap_or("no reason is given");
-        Err(Error::Catalog(format!("the request for {wanted} was answered {status}: {reason}")))
+        let reason = reasons.into_iter().find_map(Value::as_str).unwrap_or("no reason given");
+        Err(Error::Catalog(format!("the request for {wanted} failed with {status}: {reason}")))
     }
 
     fn version(self, wanted: &str) -> Result<Version, Error> {

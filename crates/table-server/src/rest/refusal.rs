@@ -1,4 +1,4 @@
-//! Answers in JSON, and errors as the REST catalog's specification has them.
+//! JSON responses, and errors in the format of the REST catalog specification.
 
 use std::fmt::Display;
 
@@ -7,10 +7,10 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use serde_json::{Value, json};
 
-/// A request that is not carried out.
+/// An error response.
 pub(super) struct Refusal {
     pub status: StatusCode,
-    /// Name of the exception that clients make of it.
+    /// The name of the exception that clients raise.
     kind: &'static str,
     pub message: String,
 }
@@ -32,7 +32,7 @@ impl Refusal {
         Self::new(StatusCode::NOT_FOUND, kind, message)
     }
 
-    /// The store or the cluster is away.
+    /// Creates the error for when object storage or the cluster is unavailable.
     pub fn unavailable(error: impl Display) -> Self {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailableException", error)
     }

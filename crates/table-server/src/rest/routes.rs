@@ -1,4 +1,4 @@
-//! The endpoints of the catalog.
+//! The REST catalog endpoints.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -16,10 +16,10 @@ use super::refusal::{Refusal, reply};
 use super::users::{Login, TOKEN_LIFETIME, User};
 use crate::catalog::NAMESPACE;
 
-/// Largest request for a token.
+/// Maximum body size of a token request.
 const FORM_BYTES_MAX: usize = 64 << 10;
 
-/// The endpoints that clients are told of. They ask for no others.
+/// The advertised endpoints. Clients call only these.
 const ENDPOINTS: [&str; 6] = [
     "GET /v1/{prefix}/namespaces",
     "GET /v1/{prefix}/namespaces/{namespace}",
@@ -39,7 +39,7 @@ pub(super) async fn answer(rest: &Rest, request: Request) -> Result<Response, Re
     }
     let user = rest.users.log_in(Login::of(&head.headers), peer(&head)).await?;
     let found = match (&head.method, &path[..]) {
-        // Clients report their scans.
+        // Accept and discard the scan metrics that clients report.
         (&Method::POST, ["v1", "namespaces", _, "tables", _, "metrics"]) => None,
         (&Method::HEAD, _) => read(rest, &user, &path, "").await.map(|_| None)?,
         (&Method::GET, _) => {
@@ -47,7 +47,8 @@ pub(super) async fn answer(rest: &Rest, request: Request) -> Result<Response, Re
         }
         _ => {
             return Err(Refusal::forbidden(
-                "This catalog is read-only: its tables are written from their topics, by ottla.iceberg.mode",
+                "This catalog is read-only: its tables are written from topics that set \
+                 ottla.iceberg.mode",
             ));
         }
     };
@@ -96,7 +97,8 @@ async fn load_table(rest: &Rest, user: &User, name: &str) -> Result<Value, Refus
     }))
 }
 
-/// Grants a token for a name and a password, or for a token that is still good. Errors are those of OAuth 2.
+/// Issues a token in exchange for a username and password, or for a valid token. Errors use the
+/// OAuth 2 format.
 async fn token(rest: &Rest, head: &Parts, body: Body) -> Response {
     const EXCHANGE: &str = "urn:ietf:params:oauth:grant-type:token-exchange";
     let refused = |status, error: &str, description: &str| {
@@ -107,7 +109,7 @@ async fn token(rest: &Rest, head: &Parts, body: Body) -> Response {
         Err(error) => return refused(error.status(), "invalid_request", &error.to_string()),
     };
     if !["client_credentials", EXCHANGE].contains(&parameter(&form, "grant_type")) {
-        let served = "grant_type is client_credentials, or the exchange of a token";
+        let served = "grant_type must be client_credentials or a token exchange";
         return refused(StatusCode::BAD_REQUEST, "unsupported_grant_type", served);
     }
     let login = match (parameter(&form, "client_id"), parameter(&form, "client_secret")) {
@@ -139,7 +141,7 @@ fn peer(head: &Parts) -> IpAddr {
     head.extensions.get::<Peer>().map_or(Ipv4Addr::UNSPECIFIED.into(), |peer| peer.address.ip())
 }
 
-/// Other names could lead out of the folder of tables.
+/// Returns true for a valid topic name. Other names could escape the directory of the tables.
 fn is_topic_name(name: &str) -> bool {
     let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     name.len() < 250 && name.bytes().all(is_legal) && !matches!(name, "." | "..")

@@ -1,4 +1,5 @@
-//! Users of the catalog, which are the cluster's. Each request logs in there, so a changed password or ACL counts at once.
+//! Authenticates catalog users against the Kafka cluster. Every request is checked with the
+//! cluster, so password and ACL changes take effect immediately.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -23,21 +24,22 @@ use parking_lot::Mutex;
 use super::refusal::Refusal;
 use crate::catalog::random;
 
-/// Time for which a granted token counts, and for which the mechanism of a password is remembered.
+/// How long an issued token is valid, and how long the SASL mechanism for a password is cached.
 pub(super) const TOKEN_LIFETIME: Duration = Duration::from_hours(1);
-/// Logins that are remembered. One more replaces the oldest.
+/// Maximum number of cached credentials. When the cache is full, the oldest entry is evicted.
 const KNOWN_MAX: usize = 10_000;
-/// A user with this many remembered logins replaces only their own, and so cannot end the tokens of all others.
+/// A user with this many entries evicts only their own, and so cannot invalidate everyone else's
+/// tokens.
 const KNOWN_OF_USER: usize = KNOWN_MAX / 10;
 
-/// Defaults of the users' clients: a request waits for each answer.
+/// Settings of the per-user clients. Timeouts are short, because an HTTP request is waiting.
 const CLIENT_DEFAULTS: [(&str, &str); 3] = [
     ("client.id", "ottla-catalog"),
     ("request.timeout.ms", "10000"),
     ("default.api.timeout.ms", "10000"),
 ];
 
-/// The login that a request shows.
+/// The credentials that a request presents.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(super) enum Login {
     Password { user: String, password: String },
@@ -45,7 +47,7 @@ pub(super) enum Login {
 }
 
 impl Login {
-    /// Reads `Authorization`: Basic or Bearer.
+    /// Parses a Basic or Bearer `Authorization` header.
     pub fn of(headers: &HeaderMap) -> Option<Self> {
         let (scheme, text) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
         let text = text.trim();
@@ -63,7 +65,7 @@ impl Login {
     }
 }
 
-/// A client of the cluster that acts for the sender of one request.
+/// A Kafka client that acts on behalf of the sender of one request.
 pub(super) struct User {
     settings: Properties,
     client: Cluster,
@@ -75,13 +77,13 @@ impl User {
         Ok(Self { client: Cluster::new(config.config).map_err(Refusal::unavailable)?, settings })
     }
 
-    /// The user, if the cluster takes the login in these settings.
+    /// Returns the user if the cluster accepts the credentials in `settings`.
     async fn checked(settings: Properties) -> Result<Option<Self>, Refusal> {
         let user = Self::new(settings)?;
         Ok(is_let_in(&user.client).await.map_err(Refusal::unavailable)?.then_some(user))
     }
 
-    /// Keeps the topics that the user may read. ACLs decide about deleted ones too.
+    /// Returns the topics that the user may read. ACLs also apply to deleted topics.
     pub async fn readable(&self, topics: Vec<String>) -> Result<Vec<String>, Refusal> {
         let topic = |name| MetadataRequestTopic { name: Some(name), ..Default::default() };
         let request = MetadataRequest {
@@ -103,13 +105,13 @@ impl User {
 }
 
 pub(super) struct Users {
-    /// Settings of clients, without a login.
+    /// Client settings without credentials.
     client: Properties,
     mechanisms: Vec<Mechanism>,
     takes_tokens: bool,
     brake: Mutex<Brake>,
     pending: PendingLogins,
-    /// Passwords that the cluster has taken and tokens that were granted here, with their settings and their time.
+    /// Accepted passwords and issued tokens, with their client settings and creation times.
     known: Mutex<HashMap<Login, (Properties, Instant)>>,
 }
 
@@ -137,7 +139,7 @@ impl Users {
         if !self.must_log_in() {
             return User::new(self.client.clone());
         }
-        let missing = "A login of the cluster is needed: a name with its password, or a token";
+        let missing = "Cluster credentials are required: a username and password, or a token";
         let login = login.ok_or_else(|| Refusal::unauthorized(missing))?;
         let (name, user) = match &login {
             Login::Password { user, password } => {
@@ -147,16 +149,16 @@ impl Users {
             Login::Token(token) => ("BearerToken".to_owned(), self.by_token(&login, token).await?),
         };
         user.ok_or_else(|| {
-            // Brokers see the catalog's address only.
+            // Log the client's address here, because brokers see only the catalog's address.
             tracing::info!(
                 target: "ottla_audit",
                 "Principal = {name} is Denied to log in to the Iceberg catalog from host = {peer}"
             );
-            Refusal::unauthorized("The password is wrong, or the token counts no more")
+            Refusal::unauthorized("The password is wrong, or the token is no longer valid")
         })
     }
 
-    /// A token that stands for the user's login, in this process.
+    /// Issues a token for the user's credentials. It is valid only in this process.
     pub fn grant(&self, user: User) -> String {
         let token = format!("{:032x}{:032x}", random(), random());
         self.remember(Login::Token(token.clone()), user.settings);
@@ -182,8 +184,8 @@ impl Users {
         password: &str,
         peer: IpAddr,
     ) -> Result<Option<User>, Refusal> {
-        // The lookup and the count are one step. Otherwise a guess could be compared with the remembered passwords
-        // without being counted.
+        // Look up and count the attempt in one step. Otherwise a guess could be compared with the
+        // cached passwords without being counted.
         let ask_brake = || {
             let remembered = self.remembered(login);
             let mut brake = self.brake.lock();
@@ -203,7 +205,8 @@ impl Users {
                 }
                 return Ok(found);
             };
-            // The brake has not counted this login, so other logins need not wait for it.
+            // The rate limiter has not counted this attempt, so other attempts need not wait for
+            // it.
             drop(pending);
             if let Some(user) = self.check_remembered(login, settings).await? {
                 return Ok(Some(user));
@@ -235,7 +238,7 @@ impl Users {
         (since.elapsed() < TOKEN_LIFETIME).then(|| settings.clone())
     }
 
-    /// Checks a remembered login at the cluster, and forgets the login if the cluster rejects it.
+    /// Checks cached credentials with the cluster, and evicts them if they are rejected.
     async fn check_remembered(
         &self,
         login: &Login,
@@ -263,7 +266,7 @@ impl Users {
     }
 }
 
-/// Logs and rejects an attempt that has to wait.
+/// Logs and rejects a throttled attempt.
 fn throttled(user: &str, peer: IpAddr, pause: Duration) -> Refusal {
     let user = visible(user);
     tracing::info!(

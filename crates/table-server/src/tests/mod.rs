@@ -1,4 +1,4 @@
-//! Writers of one table on a store in memory, whose time is paused.
+//! Tests the writers of one table on in-memory object storage, with a paused clock.
 
 mod rows;
 
@@ -25,7 +25,7 @@ use crate::writing::table::Table;
 
 const FOLDER: &str = "iceberg/topics/t";
 
-/// Limits at which each round of upkeep has work.
+/// Limits that give every maintenance round something to do.
 const EAGER: Limits = Limits {
     file_bytes: 1 << 20,
     files_per_merge: 2,
@@ -54,7 +54,7 @@ async fn write(table: &mut Table, count: i64) -> Result<i64, Error> {
     table.commit().await.map(|()| first + count)
 }
 
-/// Number of rows, after a check that they are the topic's first records, each once.
+/// Checks that the rows are a prefix of the topic without duplicates, and returns their count.
 async fn checked_rows(store: &Arc<MemoryStore>) -> i64 {
     let version = BucketCatalog::new(store.clone()).load("t").await.expect("loaded");
     let rows = rows::rows(&**store, &version.expect("a table").table).await;
@@ -63,7 +63,8 @@ async fn checked_rows(store: &Arc<MemoryStore>) -> i64 {
     rows.len() as i64
 }
 
-/// A writer that is killed again and again. Returns the highest offset that it was told to be committed.
+/// Runs a writer that is killed repeatedly. Returns the highest offset whose commit was
+/// acknowledged.
 async fn live(store: &Arc<MemoryStore>, dice: &SeededRandom) -> i64 {
     let mut committed = 0;
     for _ in 0..5 {
@@ -127,7 +128,7 @@ async fn a_writer_whose_next_version_was_deleted_as_old_commits_nothing() {
     let version = |number| format!("{FOLDER}/metadata/v{number}.metadata.json");
     assert!(!store.keys().contains(&version(2)));
     assert!(catalog.commit("t", &old, &nothing).await.is_err());
-    // A request that is repeated late may bring its own version back.
+    // A delayed retry may recreate the old version that it originally wrote.
     store.put(&version(1), old.table.to_bytes().into()).await.expect("written");
     assert!(catalog.commit("t", &old, &nothing).await.is_err());
     let hint = store.get(&format!("{FOLDER}/metadata/version-hint.text")).await;

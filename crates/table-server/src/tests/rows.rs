@@ -1,4 +1,4 @@
-//! The rows of a table that is only appended to, as its files have them.
+//! Reads the rows of an append-only table directly from its files.
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -6,7 +6,7 @@ use ottla_data_files::parquet::{Reader, Value};
 use ottla_object_store::{ObjectStore, list_all};
 use ottla_tables::{Error, Files, TableMetadata, upkeep};
 
-/// Partition, offset, and the columns behind `kafka`.
+/// The partition, the offset, and the columns after `kafka`.
 pub type Row = (i32, i64, Vec<Value>);
 
 struct Stored<'a>(&'a dyn ObjectStore);
@@ -23,12 +23,12 @@ impl Files for Stored<'_> {
     }
 }
 
-/// The rows of the current snapshot, in the order of their offsets.
+/// Returns the rows of the current snapshot in offset order.
 pub async fn rows(store: &dyn ObjectStore, table: &TableMetadata) -> Vec<Row> {
     let objects = list_all(store, "iceberg/").await.expect("listed");
     let mut locations: Vec<String> = objects.iter().map(|object| store.url(&object.key)).collect();
     locations.retain(|location| location.starts_with(&format!("{}/data/", table.location)));
-    // Without older snapshots, all files but those of the current one are orphans.
+    // With the older snapshots removed, every file outside the current snapshot is an orphan.
     let snapshots = Vec::from_iter(table.current_snapshot().cloned());
     let (files, current) = (Stored(store), TableMetadata { snapshots, ..table.clone() });
     let listing = locations.iter().map(|location| (location.clone(), 0)).collect();

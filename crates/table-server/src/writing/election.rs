@@ -1,7 +1,8 @@
-//! The node that writes each table, among the members of a group.
+//! Assigns each table to one node, using a Kafka group.
 //!
-//! The group only tells which nodes are alive; each of them computes the same owner for a table. Elections spare work: that
-//! no row is doubled does not depend on them.
+//! The group only establishes which nodes are alive. Each node then computes the same owner for a
+//! table by rendezvous hashing. The election only avoids wasted work: even if two nodes write the
+//! same table, compare-and-set commits prevent duplicate rows.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,7 +22,7 @@ use tokio::time::sleep;
 use crate::topics::TableTopic;
 
 const GROUP: &str = "ottla-tables";
-/// Pause after the coordinator has refused the node.
+/// Backoff after a failure to join the group.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
 
 /// A node that writes tables.
@@ -36,7 +37,7 @@ impl Member {
         [&self.node_id.to_be_bytes()[..], &[u8::from(self.has_registry)]].concat().into()
     }
 
-    /// An assignment is all members, one after the other.
+    /// Decodes an assignment, which is the concatenation of all encoded members.
     fn decode_all(bytes: &[u8]) -> Vec<Self> {
         let decode = |&[id @ .., has_registry]: &[u8; 5]| Self {
             node_id: i32::from_be_bytes(id),
@@ -49,14 +50,15 @@ impl Member {
 /// This node as a member of the group.
 pub(super) struct Election {
     own: Member,
-    /// The members after the last rebalance. They count on while the coordinator is away.
+    /// The members as of the last rebalance. The list stays in effect while the coordinator is
+    /// unavailable.
     members: watch::Receiver<Vec<Member>>,
     stop: oneshot::Sender<()>,
     following: JoinHandle<()>,
 }
 
 impl Election {
-    /// Joins the group, which continues in the background and reports its failures to `job`.
+    /// Joins the group. A background task maintains the membership and reports failures to `job`.
     pub fn join(client: &ClientConfig, own: Member, job: Job) -> Self {
         let (told, members) = watch::channel(Vec::new());
         let (stop, stopped) = oneshot::channel();
@@ -64,12 +66,12 @@ impl Election {
         Self { own, members, stop, following }
     }
 
-    /// True if this node writes the table of a topic.
+    /// Returns true if this node writes the topic's table.
     pub fn is_won(&self, topic: &TableTopic) -> bool {
         owner(&self.members.borrow(), topic) == Some(self.own.node_id)
     }
 
-    /// Leaves the group, so that the others take over at once.
+    /// Leaves the group, so that the other nodes take over immediately.
     pub async fn leave(self) {
         drop(self.stop);
         // It only fails if the task panicked, after which there is nothing to leave.
@@ -77,7 +79,8 @@ impl Election {
     }
 }
 
-/// The member with the highest hash, so that one that comes or goes moves only its own tables.
+/// Returns the member with the highest hash, preferring members with a registry if the topic needs
+/// one. When a member joins or leaves, only its own tables move.
 fn owner(members: &[Member], topic: &TableTopic) -> Option<i32> {
     let rank = |&Member { node_id, has_registry }: &Member| {
         let is_able = has_registry || topic.source.mode == Mode::Raw;

@@ -1,4 +1,4 @@
-//! The division of `iceberg.memory.max.bytes` among the uses that all table writers of a node have for memory.
+//! Divides `iceberg.memory.max.bytes`, which all table writers on a node share, among its uses.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -6,15 +6,16 @@ use ottla_tables::MemoryPool;
 use ottla_tables::upkeep::Limits;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-/// Tables of a node that read whole data files at the same time, to merge them or to look up keys.
+/// Maximum number of tables per node that read whole data files concurrently, for compaction or key
+/// lookups.
 pub(super) const FILE_READERS_MAX: usize = 2;
 
-/// Bounds on the bytes of one fetch.
+/// Minimum and maximum fetch size.
 const FETCH_BYTES_MIN: usize = 64 << 10;
 const FETCH_BYTES_MAX: usize = 4 << 20;
 
 pub(crate) struct Memory {
-    /// Three sixteenths are for rows that wait for a commit.
+    /// Three sixteenths are for uncommitted rows.
     pub rows: MemoryPool,
     /// A quarter is for the keys of upsert tables.
     pub keys: MemoryPool,
@@ -45,18 +46,18 @@ impl Memory {
         self.tables.store(count.max(1), Ordering::Relaxed);
     }
 
-    /// The size of one table's fetches.
+    /// Returns the fetch size for one table.
     pub fn fetch_bytes(&self) -> i32 {
         let share = self.fetch_bytes / self.tables.load(Ordering::Relaxed);
         share.clamp(FETCH_BYTES_MIN, FETCH_BYTES_MAX) as i32
     }
 
-    /// The size of a merged file.
+    /// Returns the target size of a merged file.
     pub fn file_bytes(&self) -> u64 {
         self.file_bytes
     }
 
-    /// Waits for the right to read whole data files.
+    /// Acquires a permit to read whole data files.
     pub async fn read_files(&self) -> SemaphorePermit<'_> {
         self.file_readers.acquire().await.expect("the semaphore is never closed")
     }

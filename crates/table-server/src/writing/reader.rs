@@ -1,10 +1,12 @@
-//! The committed records of a topic, from the offsets at which its table ends.
+//! Consumes a topic's committed records, resuming from the offsets stored in its table.
 //!
-//! A partition is read from the last record that the table has, and not from the next one. If the log still has that record,
-//! it has the same history as the table. Each place at which the two differ is logged and recorded in the table as a gap.
+//! Each partition is read starting at the last record in the table, rather than the record after
+//! it. If the log still contains that record, the log and the table share the same history. Any
+//! divergence, caused by truncation, retention or compaction, is logged and recorded in the table
+//! as a gap.
 //!
 //! # Layout
-//! - `continuity`: the requests that find truncations and compacted records
+//! - `continuity`: the requests that detect truncation and compacted records
 
 mod continuity;
 
@@ -21,13 +23,14 @@ use crate::catalog::now_ms;
 use crate::error::Error;
 use crate::topics::TableTopic;
 
-/// Age below which a record is taken as read on arrival, so that compaction cannot have removed the records before it.
+/// A record younger than this is assumed to have been read on arrival, so compaction cannot have
+/// removed the records before it.
 const FRESH_RECORD_MS: i64 = 10_000;
 
 pub(super) struct Reader {
     consumer: Consumer,
     opened_ms: i64,
-    /// By the index of the partition.
+    /// Indexed by partition number.
     partitions: Vec<PartitionState>,
 }
 
@@ -52,7 +55,8 @@ impl Reader {
         Ok(Self { consumer, opened_ms: now_ms(), partitions: Vec::new() })
     }
 
-    /// The next records of all partitions that the table does not have, or none after `timeout`.
+    /// Returns the next records that are not yet in the table. The result is empty if `timeout`
+    /// expires.
     pub async fn poll(
         &mut self,
         topic: &TableTopic,
@@ -63,7 +67,8 @@ impl Reader {
             self.assign(topic, writer).await?;
         }
         let polled = self.consumer.poll(timeout).await;
-        // The consumer follows a name. The offsets of a recreated topic must not apply to the old one.
+        // The consumer is assigned by topic name. The offsets of a recreated topic must not be
+        // recorded for the old topic.
         let metadata = self.consumer.cluster().metadata();
         let id = metadata.topic(&topic.name).map(|found| found.topic_id.to_string());
         if id.is_some_and(|id| id != topic.source.topic_id) {
@@ -103,12 +108,12 @@ impl Reader {
         Ok(())
     }
 
-    /// The number of offsets that the partitions are known to have after the positions.
+    /// Returns the total known lag of all partitions.
     pub fn lag(&self) -> i64 {
         self.partitions.iter().filter_map(|partition| self.consumer.lag(&partition.name)).sum()
     }
 
-    /// Starts to read the partitions that are new.
+    /// Starts consuming newly added partitions.
     async fn assign(&mut self, topic: &TableTopic, writer: &Writer) -> Result<(), Error> {
         let name = |index| TopicPartition::new(topic.name.as_str(), index);
         let names: Vec<_> = (0..topic.partitions).map(name).collect();
@@ -123,7 +128,8 @@ impl Reader {
 
     fn seek_to_table(&mut self, index: usize, writer: &Writer) -> Result<(), Error> {
         let state = &mut self.partitions[index];
-        // Only a new table starts wherever the log starts. For an older one, a later start is a gap.
+        // Only a new table may start at the log start offset. For an existing table, a later start
+        // is a gap.
         let first_offset = writer.progress().history.is_complete().then_some(0);
         let next_offset = writer.next_offset(state.name.partition).or(first_offset);
         let last = writer.progress().last_record(state.name.partition);
@@ -136,7 +142,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Checks the records of a poll against the table, and returns those that it does not have.
+    /// Checks polled records against the table, and returns the records that are not in it yet.
     async fn new_records(
         &mut self,
         records: Vec<ConsumerRecord>,
@@ -164,7 +170,8 @@ impl Reader {
         Ok(new_records)
     }
 
-    /// The offset from which the log differs from the table, if this record shows that it does.
+    /// Returns the offset at which the log diverges from the table, if this record reveals a
+    /// divergence.
     async fn find_truncation(
         &mut self,
         record: &ConsumerRecord,
@@ -185,7 +192,8 @@ impl Reader {
                 }
             }
         }
-        // The table has passed this offset when it had no record, only a transaction marker or an aborted record.
+        // The table skipped this offset as a transaction marker or an aborted record, so a record
+        // here means that the log has changed.
         let is_in_skipped_range = record.offset > last.offset
             && writer.next_offset(record.partition) > Some(record.offset);
         Ok(is_in_skipped_range.then_some(record.offset))
@@ -226,7 +234,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Moves the positions that are outside their logs, and reports what that means for the table.
+    /// Resets positions that are out of range, and reports the resulting gaps.
     async fn return_to_logs(&mut self, writer: &mut Writer) -> Result<(), Error> {
         for (index, end) in self.list_offsets(OffsetSpec::Latest).await? {
             let name = &self.partitions[index].name;
@@ -270,7 +278,7 @@ impl Reader {
         Ok(())
     }
 
-    /// An offset of each partition, by the partition's index.
+    /// Looks up the offset for `spec` in each partition, and returns it with the partition number.
     async fn list_offsets(&mut self, spec: OffsetSpec) -> Result<Vec<(usize, i64)>, Error> {
         let admin = Admin::new(self.consumer.cluster().clone());
         let queries: Vec<_> = self.partitions.iter().map(|one| (one.name.clone(), spec)).collect();

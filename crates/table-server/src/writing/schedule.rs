@@ -1,21 +1,21 @@
-//! The times of a table's next commit and of its upkeep.
+//! Schedules a table's commits and maintenance.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Time for which a table that was idle collects records before it commits them.
+/// How long a previously idle table collects records before it commits.
 const LINGER: Duration = Duration::from_secs(1);
-/// Upkeep runs after so many commits, or after this time.
+/// Maintenance runs after this many commits or after this interval, whichever comes first.
 const UPKEEP_COMMITS: u32 = 16;
 const UPKEEP_INTERVAL: Duration = Duration::from_mins(10);
-/// Time between two searches for orphans, which list all files.
+/// Interval between orphan file scans, which list all of a table's files.
 const ORPHANS_INTERVAL: Duration = Duration::from_hours(24);
 
 pub(super) struct Schedule {
     pending_since: Option<Instant>,
     committed_at: Option<Instant>,
-    /// Commits since the last upkeep.
+    /// The number of commits since the last maintenance round.
     commits: u32,
     upkeep_at: Instant,
     orphans_at: Instant,
@@ -33,12 +33,13 @@ impl Schedule {
         }
     }
 
-    /// Notes that records wait for a commit.
+    /// Notes that there are uncommitted records.
     pub fn note_pending(&mut self) {
         self.pending_since.get_or_insert_with(Instant::now);
     }
 
-    /// No record waits longer than the interval, and no two commits begin within it.
+    /// Returns the time until the next commit. No record waits longer than `interval`, and commits
+    /// start at least `interval` apart.
     pub fn until_commit(&self, interval: Duration) -> Duration {
         let Some(since) = self.pending_since else { return Duration::MAX };
         let collecting = interval.min(LINGER).saturating_sub(since.elapsed());
@@ -52,7 +53,7 @@ impl Schedule {
         self.commits += 1;
     }
 
-    /// Returns true, and schedules the next round, if upkeep is due.
+    /// Returns true if maintenance is due, and then schedules the next round.
     pub fn begin_upkeep(&mut self) -> bool {
         let is_due = self.commits >= UPKEEP_COMMITS || Instant::now() >= self.upkeep_at;
         if is_due {

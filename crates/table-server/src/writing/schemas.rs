@@ -1,4 +1,5 @@
-//! Schemas from the registry. Only its own word that it has none makes a record a bad one.
+//! Fetches schemas from the registry. A failed lookup produces a bad record only if the registry
+//! explicitly reports that the schema does not exist.
 
 use ottla_registry::framing::SchemaId;
 use ottla_registry::schema::ParsedSchema;
@@ -7,13 +8,14 @@ use ottla_supervision::JobMonitor;
 
 use crate::error::Outage;
 
-/// The registry's codes for a subject, a version and a schema that it does not have.
+/// The registry's error codes for a missing subject, version and schema.
 const NOT_FOUND: std::ops::RangeInclusive<u32> = 40401..=40403;
 
-const NO_REGISTRY: &str = "this node knows no schema registry; hint: set ottla.registry.listener, or \
+const NO_REGISTRY: &str = "this node has no schema registry configured; hint: set ottla.registry.listener, or \
      schema.registry.url in the file that ottla.iceberg.config names";
 
-/// The schema that a value of a topic names, or the reason why there is none. Waits while the registry is away.
+/// Returns the schema with this ID, or the reason why it is missing or invalid. Retries while the
+/// registry is unavailable.
 pub(super) async fn find(
     registry: Option<&RegistryClient>,
     topic: &str,

@@ -1,7 +1,8 @@
-//! Commits and upkeep of one table.
+//! Commits to one table and runs its maintenance.
 //!
-//! A commit without an answer may count, or may yet. So no failure deletes anything: the table is loaded again, and says
-//! what it has. Files that no commit came to name are found as orphans days later.
+//! A commit that gets no response may have been applied, or may still be applied later. Nothing is
+//! therefore deleted after a failure. Instead, the table is reloaded to find out what it contains.
+//! Files that never get committed are removed days later by orphan file cleanup.
 
 use std::sync::Arc;
 
@@ -16,12 +17,13 @@ use crate::error::{Error, Outage};
 use crate::files::{TableFiles, TableFolder};
 use crate::topics::TableTopic;
 
-/// Age at which files that wait for their commit are given up, long before they count as orphans.
+/// Uncommitted files are abandoned at this age, well before they could be deleted as orphans.
 const PENDING_AGE_MAX_MS: i64 = 24 * 60 * 60 * 1000;
-/// Commits with merged files in one round of upkeep. Records wait meanwhile.
+/// Maximum number of compaction commits per maintenance round. No records are written during a
+/// round.
 const MERGES_PER_ROUND: usize = 4;
 
-/// A table with its writer. After an error of `append` or `commit` it is dropped, and opened again.
+/// A table and its writer. It must be dropped and reopened after `append` or `commit` fails.
 pub(crate) struct Table {
     pub writer: Writer,
     name: String,
@@ -32,13 +34,13 @@ pub(crate) struct Table {
     catalog: Arc<dyn Catalog>,
     memory: Arc<Memory>,
     files: Arc<TableFiles>,
-    /// The newest that is known here.
+    /// The latest known version.
     version: Version,
     pending_since_ms: Option<i64>,
 }
 
 impl Table {
-    /// The table of a topic, which is created if there is none.
+    /// Opens a topic's table, creating it if it does not exist.
     pub async fn open(
         store: Arc<dyn ObjectStore>,
         catalog: Arc<dyn Catalog>,
@@ -82,7 +84,7 @@ impl Table {
         Ok(self.writer.append(record).await?)
     }
 
-    /// Makes the appended records part of the table. Waits while the store or the catalog is away.
+    /// Commits the appended records. Retries while object storage or the catalog is unavailable.
     pub async fn commit(&mut self) -> Result<(), Error> {
         let mut outage = Outage::new(&self.name, "commit", &self.files.jobs);
         loop {
@@ -115,7 +117,8 @@ impl Table {
         self.store.put(&Progress::published_key(&self.name), bytes).await
     }
 
-    /// Merges small files and manifests, and removes old snapshots with the files that only they name.
+    /// Merges small files and manifests, expires old snapshots, and deletes the files that only
+    /// those snapshots reference.
     pub async fn keep_up(&mut self, limits: &Limits) -> Result<(), Error> {
         self.reload().await?;
         let files = Arc::clone(&self.files);
@@ -140,7 +143,7 @@ impl Table {
         Ok(())
     }
 
-    /// Deletes old files that the table does not name.
+    /// Deletes old files that the table does not reference.
     pub async fn delete_orphans(&mut self) -> Result<(), Error> {
         let listing = self.files.folder.list().await?;
         self.reload().await?;
@@ -148,7 +151,7 @@ impl Table {
         let orphans = upkeep::orphans(&*self.files, table, location, listing, now_ms()).await?;
         if !orphans.is_empty() {
             let (topic, files) = (&self.name, orphans.len());
-            tracing::info!(topic, files, "deleting files that are no part of the Iceberg table");
+            tracing::info!(topic, files, "deleting orphan files of the Iceberg table");
         }
         Ok(self.files.folder.delete(&orphans).await?)
     }
@@ -167,7 +170,7 @@ impl Table {
 impl Version {
     fn follow(&mut self, next: Version) -> Result<(), Error> {
         if next.table.table_uuid != self.table.table_uuid {
-            return Err(Error::Outdated("the table was dropped, and is written anew"));
+            return Err(Error::Outdated("the table was dropped and will be written from scratch"));
         }
         *self = next;
         Ok(())

@@ -1,7 +1,8 @@
-//! Reads a topic into its table, commits, and runs the upkeep.
+//! The task that copies a topic to its table, commits, and runs maintenance.
 //!
-//! The task follows the topic's settings through a channel. When that channel is closed, the task commits the records that it
-//! has read, and ends: a deleted topic no longer has them.
+//! The task receives the topic's settings through a channel. When the channel is closed, the task
+//! commits the records that it has read before it exits, because they cannot be reread from a
+//! deleted topic.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +23,7 @@ use crate::topics::{LOOKUP_INTERVAL, TableTopic};
 
 /// Time after which a reopened table that has nothing to commit is considered recovered.
 const RECOVERY_TIME: Duration = Duration::from_secs(10);
-/// Time for which an ending task still appends the records that are already fetched.
+/// How long a stopping task keeps appending records that are already fetched.
 const DRAIN_TIME: Duration = Duration::from_secs(2);
 
 type Settings = watch::Receiver<TableTopic>;
@@ -49,7 +50,8 @@ struct Session<'a> {
     is_published: bool,
 }
 
-/// Writes the table of a topic until `settings` is closed. After any error it starts again where the table ends.
+/// Writes a topic's table until `settings` is closed. After any error, resumes from the offsets
+/// stored in the table.
 pub(super) async fn run(shared: Arc<Shared>, mut settings: Settings) {
     let name = settings.borrow().name.clone();
     tracing::info!(topic = name, "this node writes the topic's Iceberg table");
@@ -111,7 +113,8 @@ impl<'a> Session<'a> {
             if self.table.writer.has_pending() {
                 self.schedule.note_pending();
                 if !self.table.writer.is_full() && !self.schedule.until_commit(interval).is_zero() {
-                    // Records that are already fetched would keep other tables from this thread.
+                    // Yield, or a backlog of fetched records would starve the other tables on this
+                    // thread.
                     tokio::task::yield_now().await;
                     continue;
                 }
@@ -124,7 +127,7 @@ impl<'a> Session<'a> {
                 Err(error @ Error::Outdated(_)) => return Err(error),
                 Err(error) => {
                     let topic = &self.topic.name;
-                    tracing::warn!(topic, %error, "upkeep of the Iceberg table has failed, will retry");
+                    tracing::warn!(topic, %error, "maintenance of the Iceberg table has failed, will retry");
                 }
                 Ok(()) => {}
             }
@@ -162,7 +165,8 @@ impl<'a> Session<'a> {
         Ok(!records.is_empty())
     }
 
-    /// The records before an error may no longer be there to be read again.
+    /// Commits the pending records before returning `error`, because it may not be possible to read
+    /// them again.
     async fn commit_and_fail(&mut self, error: Error) -> Result<bool, Error> {
         self.commit().await?;
         Err(error)
@@ -190,7 +194,8 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
-    /// Publishes the committed progress unless that is done. A failure only makes the logs keep more, so writing continues.
+    /// Publishes the committed progress if it is not published yet. A failure only makes the logs
+    /// retain more data, so writing continues.
     async fn publish(&mut self) {
         if self.is_published || self.table.writer.has_pending() {
             return;
@@ -201,7 +206,7 @@ impl<'a> Session<'a> {
         self.jobs.publication.report(&self.topic.name, &outcome);
     }
 
-    /// Makes the last commit.
+    /// Drains the fetched records and makes the final commit.
     async fn finish(&mut self) -> Result<(), Error> {
         let deadline = Instant::now() + DRAIN_TIME;
         while Instant::now() < deadline && self.read(Duration::ZERO).await? {}
@@ -235,7 +240,7 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Runs the upkeep that is due.
+    /// Runs any maintenance that is due.
     async fn keep_up(&mut self) -> Result<(), Error> {
         if self.schedule.begin_upkeep() {
             let limits = limits(&self.topic, self.shared.memory.file_bytes());
@@ -256,7 +261,8 @@ impl<'a> Session<'a> {
 fn limits(topic: &TableTopic, file_bytes: u64) -> Limits {
     let limits = Limits { file_bytes, ..Limits::default() };
     match topic.snapshot_retention_ms {
-        // The default bound on their number must not shorten a retention that was asked for.
+        // The default limit on the number of snapshots must not shorten an explicitly configured
+        // retention.
         Some(snapshot_age_ms) => {
             Limits { snapshot_age_ms, snapshots_max: i32::MAX as usize, ..limits }
         }
@@ -272,7 +278,7 @@ async fn closed(settings: &mut Settings) {
     while settings.changed().await.is_ok() {}
 }
 
-/// Resolves some time after the channel is closed.
+/// Completes `time` after the channel is closed.
 async fn closed_for(settings: &mut Settings, time: Duration) {
     closed(settings).await;
     tokio::time::sleep(time).await;

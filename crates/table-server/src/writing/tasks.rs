@@ -1,4 +1,4 @@
-//! Starts and ends the task of each table.
+//! Starts and stops the task of each table.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,18 +14,19 @@ use super::memory::FILE_READERS_MAX;
 use super::{Shared, task};
 use crate::topics::TableTopic;
 
-/// The tasks of a node, by the names of their topics.
+/// A node's table tasks, by topic name.
 pub(super) struct Tasks {
     shared: Arc<Shared>,
     /// Started with the first task.
     threads: Option<Runtime>,
     running: BTreeMap<String, Running>,
-    /// Tasks that make their last commit. The next task for the same table starts after that.
+    /// Tasks that are making their final commit. A new task for the same table starts only after
+    /// that.
     ending: BTreeMap<String, JoinHandle<()>>,
 }
 
 struct Running {
-    /// Dropping it makes the task commit and end.
+    /// Dropping this sender makes the task commit and exit.
     settings: watch::Sender<TableTopic>,
     task: JoinHandle<()>,
 }
@@ -35,7 +36,8 @@ impl Tasks {
         Self { shared, threads: None, running: BTreeMap::new(), ending: BTreeMap::new() }
     }
 
-    /// Ends the task of a table that another node writes now. That node reads the pending records again.
+    /// Aborts the task of a table that has moved to another node. That node rereads the pending
+    /// records.
     pub fn hand_over(&mut self, topic: &TableTopic) {
         let is_same_topic =
             |running: &Running| running.settings.borrow().source.topic_id == topic.source.topic_id;
@@ -47,7 +49,7 @@ impl Tasks {
         }
     }
 
-    /// Runs tasks for these topics, and ends all others.
+    /// Runs tasks for these topics, and stops all other tasks.
     pub fn keep(&mut self, topics: Vec<TableTopic>) {
         self.shared.memory.set_table_count(topics.len());
         self.ending.retain(|_, task| !task.is_finished());
@@ -73,12 +75,12 @@ impl Tasks {
         }
     }
 
-    /// Aborts the running tasks, and waits for the ending ones.
+    /// Aborts the running tasks, and waits for the tasks that are making their final commit.
     pub async fn stop(mut self, time_max: Duration) {
         self.running.values().for_each(|running| running.task.abort());
         for (topic, task) in std::mem::take(&mut self.ending) {
             if timeout(time_max, task).await.is_err() {
-                tracing::warn!(topic, "the node stops before the last commit to the Iceberg table");
+                tracing::warn!(topic, "the node is shutting down before the last commit to the Iceberg table");
                 return;
             }
         }
@@ -112,5 +114,5 @@ impl Drop for Tasks {
 }
 
 fn log_end(topic: &str) {
-    tracing::info!(topic, "this node writes the Iceberg table no longer; the table stays");
+    tracing::info!(topic, "this node no longer writes the Iceberg table; the table is kept");
 }

@@ -1,7 +1,7 @@
-//! Avro data as the values of columns.
+//! Decodes Avro data to column values.
 //!
 //! # Layout
-//! - `text`: values that have no column, as JSON
+//! - `text`: JSON encoding of values that have no column type
 
 mod text;
 
@@ -17,12 +17,13 @@ pub use super::plan::Step;
 use super::plan::temporal_value;
 use crate::metadata::Type;
 
-/// Fails if the schema has too many fields.
+/// Returns the column type and the decoding plan for a schema. Fails if the schema has too many
+/// fields.
 pub fn plan(schema: &AvroSchema) -> Result<(Type, Step), String> {
     super::plan::plan(&Model::from_avro(schema), LegacyColumns::default())
 }
 
-/// Reads one value off the beginning of `bytes`, and gives the rest.
+/// Decodes one value from the start of `bytes`, and returns it with the remaining bytes.
 pub fn read<'a>(
     schema: &AvroSchema,
     step: &Step,
@@ -84,7 +85,7 @@ impl Decoder<'_, '_> {
             Step::Array(step) => Value::List(self.items(|decoder| decoder.value(step))?),
             Step::Map(step) => {
                 let entries = self.items(|decoder| Ok((decoder.text()?, decoder.value(step)?)))?;
-                // A key that comes twice would fail every query of the column.
+                // A duplicate key would make every query of the column fail.
                 let unique = BTreeMap::from_iter(entries).into_iter();
                 Value::Map(unique.map(|(key, value)| (Value::String(key), value)).collect())
             }
@@ -128,7 +129,7 @@ impl Decoder<'_, '_> {
         text.map(str::to_owned).or(Err(InvalidData::Part("string")))
     }
 
-    /// The items of an array or a map.
+    /// Reads the items of an array or a map.
     fn items<T>(
         &mut self,
         item: impl Fn(&mut Self) -> Result<T, Invalid>,
@@ -143,7 +144,8 @@ impl Decoder<'_, '_> {
     }
 }
 
-/// The number in big-endian bytes of two's complement, if it has no more than so many digits.
+/// Decodes a big-endian two's complement integer. Returns `None` if it has more than `precision`
+/// digits.
 fn unscaled(bytes: &[u8], precision: u8) -> Option<i128> {
     let sign = -i128::from(bytes.first().is_some_and(|first| *first >= 0x80));
     let add = |sum: i128, byte: &u8| sum.checked_mul(256)?.checked_add((*byte).into());

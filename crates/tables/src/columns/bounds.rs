@@ -1,7 +1,7 @@
-//! Limits on the size of schemas. A few bytes of a schema can stand for very many columns.
+//! Limits on the size of schemas. A small schema can expand to a very large number of columns.
 
-/// Fields of a table, nested ones included.
+/// Maximum number of fields in a table, including nested fields.
 pub const FIELDS_MAX: usize = 4000;
 
-/// Types inside each other that are columns. Deeper ones are JSON texts.
+/// Maximum nesting depth of columns. Deeper values are stored as JSON strings.
 pub const DEPTH_MAX: usize = 16;

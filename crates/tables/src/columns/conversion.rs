@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::metadata::{Field, Primitive};
 
-/// The precision of Iceberg's longest decimal.
+/// Iceberg's maximum decimal precision.
 pub const PRECISION_MAX: u8 = 38;
 
 /// The limit on the digits and on the scale of a decimal. PostgreSQL's `numeric` has up to 147,455 digits.
@@ -26,7 +26,7 @@ const KEY: &str = "ottla.conversion";
 const SECOND_MICROS: i64 = 1_000_000;
 const DAY_MICROS: i64 = DAY_MS * 1000;
 
-/// The way from a decoded value to the value of its logical type.
+/// A conversion from a decoded value to its logical type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Conversion {
     /// A time of day to a `long`, because Spark rejects every query of a table that has a column of type `time`.
@@ -100,7 +100,8 @@ impl Conversion {
         }
     }
 
-    /// Returns the `doc` of the column, if its type alone does not tell it from a column of plain values.
+    /// Returns the `doc` that marks the column, if its type alone does not distinguish it from a
+    /// column of plain values.
     pub fn doc(self) -> Option<&'static str> {
         match self.primitive() {
             Primitive::Long => Some(TIME_DOC),
@@ -228,7 +229,8 @@ fn decimal(value: Value, encoding: Encoding, digits: Digits) -> Result<Decimal, 
 
 /// Returns the digits of a number at the column's scale, unless some would be lost.
 fn unscaled(number: &Decimal, precision: u8, scale: u8) -> Option<i128> {
-    // Rescaling takes time with the distance, and only zero would fit afterwards.
+    // The cost of rescaling grows with the difference in scale, and beyond this limit only zero
+    // would fit.
     let distance = number.scale.abs_diff(scale.into());
     let scaled = (distance <= 1000).then(|| number.with_exact_scale(scale.into()))??;
     let digits = i128::try_from(&scaled.unscaled).ok()?;

@@ -1,4 +1,4 @@
-//! Values of one writer's schema as the fields of a row.
+//! Decodes values of one writer schema to the fields of a row.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -14,7 +14,8 @@ use super::legacy::LegacyColumns;
 use super::{avro, json_schema, protobuf};
 use crate::metadata::{Field, Type};
 
-/// A schema, with a decoder for each of its messages that has come. Other formats than Protobuf have one.
+/// A schema, with a decoder for each Protobuf message seen so far. Other formats have a single
+/// decoder.
 #[derive(Debug)]
 pub struct Decoders {
     schema: ParsedSchema,
@@ -36,7 +37,7 @@ enum Format {
     Protobuf(MessageDescriptor, Type),
 }
 
-/// Places of the fields of Debezium's envelope.
+/// The indexes of the fields of a Debezium envelope.
 #[derive(Clone, Copy, Debug)]
 struct Envelope {
     operation: usize,
@@ -48,7 +49,7 @@ impl Decoders {
         Self { schema, is_envelope, by_message: HashMap::new() }
     }
 
-    /// The values of a row in the order of their layout. `None` for a change that deletes.
+    /// Returns the layout of a row and its values in layout order, or `None` for a delete event.
     pub fn decode(
         &mut self,
         framed: Framed<'_>,
@@ -138,7 +139,7 @@ impl Envelope {
         Ok(Self { operation: place("op")?, after: place("after")? })
     }
 
-    /// The row after the change; `None` if it is deleted.
+    /// Returns the row after the change, or `None` if it was deleted.
     fn open(self, envelope: Value) -> Result<Option<Value>, String> {
         let Value::Struct(mut values) = envelope else {
             return Err("the envelope is null".to_owned());

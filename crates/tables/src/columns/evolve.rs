@@ -1,5 +1,6 @@
-//! Columns for the fields of a writer's schema: found by name, widened, or added. None is ever dropped or renamed, so a field
-//! finds the same column again after any restart, and no schema is refused for its past.
+//! Schema evolution. Each field of a writer schema is matched to a column by name, and columns are
+//! widened or added as needed. Columns are never dropped or renamed, so a field maps to the same
+//! column after a restart, and no schema is rejected because of earlier schemas.
 
 use super::conversion::{Conversion, conversion_doc};
 use super::placement::Placement;
@@ -19,7 +20,7 @@ const RESERVED: [&str; 10] = [
     "_commit_snapshot_id",
 ];
 
-/// Makes the table's `columns` hold `fields`. New ones get the ids after `last_id`.
+/// Extends `columns` so that they can hold `fields`. New columns get IDs after `last_id`.
 pub fn extend(
     columns: &mut Vec<Field>,
     fields: &[Field],
@@ -139,7 +140,8 @@ fn with_innermost(kind: &Type, primitive: Primitive) -> Type {
     }
 }
 
-/// Iceberg joins the names of nested fields by dots, and these paths must differ.
+/// Returns a valid column name. Iceberg joins nested field names with dots, and the resulting paths
+/// must be unique.
 pub fn column_name(field_name: &str) -> String {
     if field_name.is_empty() { "_".to_owned() } else { field_name.replace('.', "_") }
 }
@@ -195,7 +197,8 @@ fn widen(
     }
 }
 
-/// A new column's type with empty structs, whose fields [`widen`] then adds by the same rules as later ones.
+/// Returns the type of a new column with its structs left empty. [`widen`] then adds their fields
+/// by the same rules as for existing columns.
 fn outline(written: &Type, last_id: &mut i32) -> Type {
     match written {
         Type::Struct { .. } => Type::Struct { fields: Vec::new() },

@@ -1,4 +1,4 @@
-//! JSON as the values of columns. Only types are checked, not the other rules of a schema.
+//! Decodes JSON to column values. Only types are checked, not the schema's other constraints.
 
 use indexmap::IndexMap;
 use ottla_data_files::parquet::Value;
@@ -11,7 +11,8 @@ pub use super::plan::Step;
 use super::plan::temporal_value;
 use crate::metadata::Type;
 
-/// Fails if the schema has too many fields.
+/// Returns the column type and the decoding plan for a schema. Fails if the schema has too many
+/// fields.
 pub fn plan(schema: &JsonSchema, legacy: LegacyColumns<'_>) -> Result<(Type, Step), String> {
     super::plan::plan(schema.model().map_err(|error| error.to_string())?, legacy)
 }
@@ -39,7 +40,7 @@ fn value(step: &Step, json: Json, budget: &mut Budget) -> Result<Value, String> 
             let number = digits.parse().ok().filter(|number: &f64| number.is_finite());
             Value::Double(number.ok_or_else(mismatch)?)
         }
-        // Connect's converter writes the doubles that JSON has no number for as strings.
+        // Connect's converter writes non-finite doubles as strings.
         (Step::Double, Json::String(text)) => match text.as_str() {
             "NaN" => Value::Double(f64::NAN),
             "Infinity" => Value::Double(f64::INFINITY),
@@ -133,7 +134,7 @@ fn text(json: &Json, budget: &mut Budget) -> Result<Value, String> {
     Ok(Value::String(text))
 }
 
-/// JSON Schema counts 1.0 as an integer.
+/// Parses an integer. JSON Schema also treats 1.0 as an integer.
 fn integer(digits: &str) -> Option<i64> {
     let is_exact = |float: &f64| float.fract() == 0.0 && float.abs() < (1_u64 << 53) as f64;
     digits.parse().ok().or_else(|| digits.parse().ok().filter(is_exact).map(|float| float as i64))

@@ -1,4 +1,5 @@
-//! The columns of a table while it is written, and rows in their order. Each row begins with the struct `kafka`.
+//! Tracks a table's columns during writing, and builds rows in column order. Every row starts with
+//! the `kafka` struct.
 
 use ottla_data_files::parquet::Value;
 use ottla_registry::decoding::Budget;
@@ -15,14 +16,14 @@ pub const VALUE: &str = "value";
 pub const DEFAULT_PLACEHOLDER: &str = "__debezium_unavailable_value";
 pub const ERROR: &str = "kafka_error";
 
-/// The columns of a table, with those that are not committed yet.
+/// The columns of a table, including uncommitted columns.
 #[derive(Debug)]
 pub struct Columns {
     pub fields: Vec<Field>,
     pub last_id: i32,
     /// The highest ID of the [legacy](super::legacy) columns.
     pub last_legacy_id: i32,
-    /// Counts the changes.
+    /// Incremented whenever the columns change.
     pub version: u64,
     /// The string that change events have in place of an unchanged value.
     pub placeholder: String,
@@ -30,16 +31,16 @@ pub struct Columns {
     pub written: Vec<usize>,
 }
 
-/// The fields of some rows, and their places among the columns of one version.
+/// The fields of one kind of row, and their cached mapping to a version of the columns.
 #[derive(Debug)]
 pub struct Layout {
     fields: Vec<Field>,
-    /// False for our own, which hold any record whatever the bounds say.
+    /// False for built-in layouts, which must accept any record regardless of the limits.
     is_bounded: bool,
     placed: Option<(u64, Result<Placement, String>)>,
 }
 
-/// The schema of a new table, and its highest id.
+/// Returns the schema of a new table and its highest field ID.
 pub fn first_schema(mode: Mode) -> (Schema, i32) {
     let mut fields = vec![kafka_field()];
     if mode == Mode::Raw {
@@ -88,7 +89,7 @@ pub fn value_field() -> Field {
     Field::optional(VALUE, Primitive::Binary)
 }
 
-/// The column of bad records, which a table gets with the first one.
+/// Returns the error column, which is added to a table with its first bad record.
 pub fn error_field() -> Field {
     let fields = vec![Field::optional("reason", Primitive::String), value_field()];
     Field::optional(ERROR, Type::Struct { fields })
@@ -100,9 +101,10 @@ impl Layout {
         Self { fields, is_bounded: false, placed: None }
     }
 
-    /// The fields of a writer's schema.
+    /// Creates the layout for the fields of a writer schema.
     pub fn written(mut fields: Vec<Field>) -> Self {
-        // The name is kept free for the first bad record. `kafka` is taken in every row.
+        // Reserve the name of the error column. `kafka` needs no such handling, because every row
+        // already uses it.
         for field in fields.iter_mut().filter(|field| field.name.eq_ignore_ascii_case(ERROR)) {
             field.name.push_str("__2");
         }
@@ -123,7 +125,8 @@ impl Columns {
         }
     }
 
-    /// The row of a record whose value has these fields. Adds the columns that they need, unless there would be too many.
+    /// Builds a record's row from `values`, which are in layout order. Adds any missing columns,
+    /// and fails if there would be too many.
     pub fn row(
         &mut self,
         layout: &mut Layout,
@@ -147,7 +150,7 @@ impl Columns {
         placement.row_with(values, budget, &self.placeholder)
     }
 
-    /// The same for one of [our own](Layout::own).
+    /// Builds a row for a [built-in](Layout::own) layout, which cannot fail.
     pub fn own_row(
         &mut self,
         layout: &mut Layout,

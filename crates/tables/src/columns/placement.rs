@@ -1,4 +1,5 @@
-//! Values of a writer's schema, or of an old file, in the order and the types of the table's columns.
+//! Maps values from a writer schema or an older data file to the order and types of the table's
+//! columns.
 
 use ottla_data_files::parquet::Value;
 use ottla_registry::decoding::Budget;
@@ -7,13 +8,14 @@ use super::conversion::{Conversion, is_placeholder};
 use super::layout::DEFAULT_PLACEHOLDER;
 use crate::metadata::Primitive;
 
-/// The way from a value of the writer's type to one of the column's. It holds until the columns change.
+/// The mapping from a value of the writer's type to the column's type. It is valid until the
+/// columns change.
 #[derive(Debug)]
 pub enum Placement {
     Same,
-    /// An `int` in a column of `long`, or a `float` in one of `double`.
+    /// An `int` in a `long` column, or a `float` in a `double` column.
     Widened,
-    /// A value that is converted to the type of its column. Errors have the name of the field.
+    /// A value that is converted to the type of its column. Errors include the field name.
     Converted {
         name: String,
         conversion: Conversion,
@@ -23,12 +25,12 @@ pub enum Placement {
         name: String,
         conversion: Conversion,
     },
-    /// The place of each of the writer's fields among `width` of the table, unless it is left out.
+    /// For each writer field, its index among the `width` table fields, or `None` if it is dropped.
     Struct {
         width: usize,
         places: Vec<Option<(usize, Placement)>>,
     },
-    /// Each element costs `leaves` in the file, even if it is null.
+    /// Each element takes `leaves` values in the file, even if it is null.
     List {
         leaves: usize,
         element: Box<Placement>,
@@ -40,12 +42,13 @@ pub enum Placement {
 }
 
 impl Placement {
-    /// The row as its table holds it. Fails if it would be too large.
+    /// Maps a row to the table's columns. Fails if the result would exceed the budget.
     pub fn row(&self, values: Vec<Value>, budget: Budget) -> Result<Vec<Value>, String> {
         self.row_with(values, budget, DEFAULT_PLACEHOLDER)
     }
 
-    /// Places a row in which `placeholder` stands for unchanged values, and must stay recognizable.
+    /// Like `row`, but keeps `placeholder`, which marks unchanged values, recognizable after
+    /// conversion.
     pub fn row_with(
         &self,
         values: Vec<Value>,

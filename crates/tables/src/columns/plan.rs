@@ -1,7 +1,7 @@
-//! The model of a schema as an Iceberg type, and the steps that read its values.
+//! Maps the model of a schema to an Iceberg type, and plans the steps that decode its values.
 //!
-//! The types here are those of the decoded values. A field whose logical type needs a [`Conversion`] is marked with it, and
-//! the column decides whether the conversion is applied.
+//! The types here describe the decoded values. A field whose logical type needs a [`Conversion`] is
+//! marked with it, and the column determines whether the conversion is applied.
 
 mod alternatives;
 
@@ -20,7 +20,7 @@ use crate::metadata::{Field, Primitive, Type};
 /// The field for the members of a JSON object that no other field holds.
 const ADDITIONAL_MEMBERS: &str = "additional_properties";
 
-/// The way to read a value of one type.
+/// How to decode a value of one type.
 #[derive(Debug)]
 pub enum Step {
     Null,
@@ -38,14 +38,14 @@ pub enum Step {
     Date,
     Time(TimeUnit),
     Timestamp(TimeUnit),
-    /// A decimal in bytes of this size, or else of any size.
+    /// A decimal, encoded as `fixed` if `size` is set and as `bytes` otherwise.
     Decimal {
         size: Option<u64>,
         precision: u8,
     },
     Record {
         fields: IndexMap<String, Step>,
-        /// True if a last field holds the members of a JSON object that have no field.
+        /// True if an extra trailing field holds the undeclared members of a JSON object.
         keeps_additional: bool,
     },
     /// A value that is the only field of a struct.
@@ -69,7 +69,7 @@ pub enum Step {
 
 /// Returns the type of a schema's values and the step that reads them. Fails if the schema has too many fields.
 pub fn plan(model: &Model, legacy: LegacyColumns<'_>) -> Result<(Type, Step), String> {
-    // Merging must not make a schema unusable that fits the limit with its unions as JSON text.
+    // If merging objects exceeds the field limit, fall back to storing unions as JSON text.
     let planned = Planner::new(model, legacy, true)
         .plan(model.root())
         .or_else(|_| Planner::new(model, legacy, false).plan(model.root()))?;
@@ -114,7 +114,7 @@ impl Planned {
 
 struct Planner<'a> {
     model: &'a Model,
-    /// The types that the current one is inside of.
+    /// The types that enclose the current type.
     around: Vec<TypeId>,
     /// The number of fields so far.
     fields: usize,

@@ -1,4 +1,4 @@
-//! Protobuf messages as the values of columns.
+//! Decodes Protobuf messages to column values.
 
 use ottla_data_files::parquet::Value;
 use ottla_registry::decoding::decode_message;
@@ -12,7 +12,7 @@ use prost_reflect::{
 use super::legacy::LegacyColumns;
 use crate::metadata::{Primitive, Type};
 
-/// Fails if the message has too many fields.
+/// Returns the column type for a message. Fails if the message has too many fields.
 pub fn plan(schema: &ProtobufSchema, message: &MessageDescriptor) -> Result<Type, String> {
     super::plan::plan(&Model::from_protobuf(message, Some(schema)), LegacyColumns::default())
         .map(|(kind, _)| kind)
@@ -23,7 +23,7 @@ pub fn read(message: &MessageDescriptor, kind: &Type, bytes: &[u8]) -> Result<Va
     read_message(&decode_message(message.clone(), bytes)?, kind)
 }
 
-/// Key and value of a map.
+/// Returns the key and value fields of a map field.
 fn entry(field: &FieldDescriptor) -> Option<(FieldDescriptor, FieldDescriptor)> {
     let kind = field.is_map().then(|| field.kind())?;
     let entry = kind.as_message()?;

@@ -1,13 +1,14 @@
-//! Counts and bounds of a data file, as its manifest has them.
+//! Computes the column counts and bounds for a data file's manifest entry.
 
 use ottla_data_files::parquet::{Primitive, Summary, Value};
 
 use crate::manifest::{DATA, DataFile};
 
-/// Fields that have statistics, from the first. Every query reads those of all files.
+/// Only this many leading fields have statistics, because every query reads the statistics of all
+/// files.
 const FIELDS_MAX: usize = 100;
 
-/// Characters of a text, or bytes, that a bound has.
+/// Maximum length of a bound, in characters for strings and in bytes for binary values.
 const BOUND_LENGTH_MAX: usize = 32;
 
 pub fn describe(location: String, summary: &Summary) -> DataFile {
@@ -19,7 +20,7 @@ pub fn describe(location: String, summary: &Summary) -> DataFile {
         bytes: summary.bytes as i64,
         ..DataFile::default()
     };
-    // No query is answered by the bounds of a list's elements.
+    // Queries cannot use the bounds of list elements.
     for leaf in summary.leaves.iter().filter(|leaf| !leaf.is_repeated).take(FIELDS_MAX) {
         let id = leaf.id.expect("all fields of a table have ids").into();
         file.column_sizes.insert(id, leaf.bytes as i64);
@@ -28,7 +29,7 @@ pub fn describe(location: String, summary: &Summary) -> DataFile {
         if matches!(leaf.primitive, Primitive::Float | Primitive::Double) {
             file.nan_counts.insert(id, leaf.nan_count as i64);
         }
-        // Some readers take one bound without the other for a damaged manifest.
+        // Some readers treat a manifest that has only one of the two bounds as corrupt.
         if let Some((least, greatest)) = &leaf.bounds
             && let (Some(lower), Some(upper)) = (lower_bound(least), upper_bound(greatest))
         {
@@ -39,7 +40,7 @@ pub fn describe(location: String, summary: &Summary) -> DataFile {
     file
 }
 
-/// The value in Iceberg's encoding of single values, cut short if it is long.
+/// Encodes a lower bound in Iceberg's single-value serialization, truncating long values.
 fn lower_bound(value: &Value) -> Option<Vec<u8>> {
     Some(match value {
         Value::Boolean(flag) => vec![u8::from(*flag)],
@@ -68,7 +69,8 @@ fn upper_bound(value: &Value) -> Option<Vec<u8>> {
     }
 }
 
-/// The parts if they are few. Else their beginning, with its last part raised; `None` if none can be.
+/// Returns an upper bound for a sequence. A long sequence is truncated, and its last element that
+/// can be incremented is incremented. Returns `None` if there is no such element.
 fn above<T: Copy>(
     mut parts: impl Iterator<Item = T>,
     next: impl Fn(T) -> Option<T>,

@@ -1,4 +1,5 @@
-//! Manifests and their lists as any writer leaves them, read by the schema in each file.
+//! Reads manifests and manifest lists from any Iceberg writer, using the schema embedded in each
+//! file.
 
 use std::collections::BTreeMap;
 
@@ -13,17 +14,17 @@ use crate::files::Files;
 use crate::metadata::{Snapshot, Type};
 use crate::partitioning::{Partition, PartitionValue};
 
-/// Some writers put a whole manifest into one block.
+/// Maximum Avro block size. Some writers put a whole manifest into one block.
 const BLOCK_BYTES_MAX: usize = 256 << 20;
 
-/// The manifests of a snapshot.
+/// Reads the manifest list of a snapshot.
 pub async fn read_list(files: &dyn Files, snapshot: &Snapshot) -> Result<Vec<Manifest>, Error> {
     let location = &snapshot.manifest_list;
     let bytes = files.read(location).await?;
     records(&bytes, manifest).map_err(|reason| Error::invalid(location, reason))
 }
 
-/// The files that a manifest has added or keeps.
+/// Reads the added and existing entries of a manifest.
 pub async fn read_entries(files: &dyn Files, manifest: &Manifest) -> Result<Vec<Entry>, Error> {
     let bytes = files.read(&manifest.location).await?;
     let entries = records(&bytes, |record| entry(record, manifest));
@@ -50,7 +51,7 @@ fn records<T>(bytes: &[u8], convert: impl Fn(Typed<'_>) -> Option<T>) -> Result<
 }
 
 fn manifest(record: Typed<'_>) -> Option<Manifest> {
-    // Older versions of Iceberg's own library have other names for these.
+    // Older versions of the Iceberg library use different names for these fields.
     let files = |status: &str| {
         let count = |name: &str| record.number(&format!("{status}_{name}_count"));
         count("files").or_else(|| count("data_files"))
@@ -118,7 +119,7 @@ fn partition_value(partition: Typed<'_>) -> Option<PartitionValue> {
     PartitionValue::from_value(values.first()?)
 }
 
-/// A value with its type, which has the names of its fields.
+/// A value paired with its type, so that fields can be looked up by name.
 #[derive(Clone, Copy)]
 struct Typed<'a>(&'a Type, &'a Value);
 
@@ -164,7 +165,7 @@ impl<'a> Typed<'a> {
         items.iter().map(move |item| Typed(kind, item))
     }
 
-    /// A map whose keys are numbers, which is a list of pairs in Avro.
+    /// Reads a map with integer keys, which Avro stores as a list of pairs.
     fn by_id<T>(self, name: &str, value: impl Fn(Self) -> Option<T>) -> BTreeMap<i64, T> {
         self.items(name).filter_map(|pair| Some((pair.number("key")?, value(pair)?))).collect()
     }

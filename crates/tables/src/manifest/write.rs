@@ -1,4 +1,5 @@
-//! Manifests and their lists in format version 2. The ids of their fields are those of Iceberg's specification.
+//! Writes manifests and manifest lists in format version 2, with the field IDs from the Iceberg
+//! specification.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +13,7 @@ use crate::files::digest;
 use crate::metadata::{Primitive, Schema, Snapshot};
 use crate::partitioning::{PartitionField, PartitionValue, Spec};
 
-/// A manifest of files with this partition spec, in a table with this schema.
+/// Encodes a manifest for the given table schema and partition spec.
 pub fn manifest_bytes(
     manifest: &Manifest,
     schema: &Schema,
@@ -205,7 +206,7 @@ fn list(element_id: i32, element: Value) -> Value {
     json!({"type": "array", "items": element, "element-id": element_id})
 }
 
-/// A map by the ids of fields. Its values have the id after that of its keys.
+/// Returns the schema of a map keyed by field ID. The value field has the ID `key_id + 1`.
 fn map(key_id: i32, value: &str) -> Value {
     let value_id = key_id + 1;
     let pair = [required(key_id, "key", "int"), required(value_id, "value", value)];

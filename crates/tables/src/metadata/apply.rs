@@ -1,4 +1,4 @@
-//! The table that a commit makes: the work of a catalog.
+//! Applies a commit to table metadata, as a catalog does.
 
 use super::{
     Commit, DEFAULT_SPEC_ID, LAST_PARTITION_ID, MAIN, METADATA_LOG_MAX, MetadataLogEntry,
@@ -10,14 +10,15 @@ use super::{
 #[derive(Clone, Debug)]
 pub struct Applied {
     pub table: TableMetadata,
-    /// Locations of metadata files that have left its log, to be deleted once this version is the catalog's.
+    /// Metadata files that were dropped from the metadata log. Delete them once this version is
+    /// committed.
     pub unused: Vec<String>,
 }
 
-/// A commit that is not taken.
+/// The reason why a commit was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// It was made for another version of the table: 409, `CommitFailedException`.
+    /// The commit was based on a different version of the table: 409, `CommitFailedException`.
     #[error("Requirement failed: {0}")]
     Conflict(String),
     /// 400, `BadRequestException`.
@@ -29,7 +30,7 @@ impl TableMetadata {
     /// Applies a commit to this version, whose file is at `metadata_location`.
     ///
     /// # Errors
-    /// A requirement is not met, or an update does not fit.
+    /// Fails if a requirement is not met or an update is invalid.
     pub fn apply(
         &self,
         commit: &Commit,
@@ -38,7 +39,8 @@ impl TableMetadata {
     ) -> Result<Applied, Refusal> {
         commit.requirements.iter().try_for_each(|requirement| self.check(requirement))?;
         let mut table = self.clone();
-        // Readers refuse logs that go back in time, as the clocks of two nodes may.
+        // Readers reject logs whose timestamps decrease, which clock skew between nodes could
+        // cause.
         table.last_updated_ms = now_ms.max(self.last_updated_ms);
         let mut added_schema = None;
         for update in &commit.updates {

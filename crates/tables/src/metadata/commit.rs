@@ -1,10 +1,11 @@
-//! A change of a table, as the body of the REST catalog's `POST …/tables/{table}`.
+//! A table commit, in the format of the REST catalog's `POST …/tables/{table}` request body.
 
 use serde::{Deserialize, Serialize};
 
 use super::{PartitionSpec, Properties, Reference, Schema, Snapshot};
 
-/// Updates that a catalog makes all at once, if the table meets the requirements. Read and written with `serde`.
+/// Updates that a catalog applies atomically if the table meets the requirements. Serialized with
+/// `serde`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Commit {
     pub requirements: Vec<Requirement>,
@@ -17,7 +18,7 @@ pub struct Commit {
 pub enum Requirement {
     #[serde(rename = "assert-table-uuid")]
     TableUuid { uuid: String },
-    /// Without an id, the branch or tag must not exist.
+    /// If `snapshot_id` is `None`, the branch or tag must not exist.
     #[serde(rename = "assert-ref-snapshot-id")]
     Reference {
         #[serde(rename = "ref")]
@@ -40,11 +41,11 @@ pub enum Requirement {
 pub enum Update {
     AddSchema {
         schema: Schema,
-        /// Older catalogs need it; newer ones count for themselves.
+        /// Required by older catalogs. Newer catalogs compute it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         last_column_id: Option<i32>,
     },
-    /// -1 is the schema that this commit has added.
+    /// A `schema_id` of -1 selects the schema added by this commit.
     SetCurrentSchema {
         schema_id: i32,
     },

@@ -1,4 +1,5 @@
-//! Columns and their types. A column is known by its id, which stays when its name or type changes.
+//! Columns and their types. A column is identified by its ID, which is stable across renames and
+//! type changes.
 
 use std::fmt;
 
@@ -6,14 +7,14 @@ use serde::{Deserialize, Serialize};
 
 use super::Other;
 
-/// The columns of a table at one time.
+/// One version of a table's columns.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Schema {
     #[serde(default)]
     pub schema_id: i32,
     pub fields: Vec<Field>,
-    /// Has `type`, which is `struct`.
+    /// Includes `"type": "struct"`.
     #[serde(flatten)]
     pub other: Other,
 }
@@ -71,7 +72,7 @@ pub enum Primitive {
     Timestamptz,
     String,
     Binary,
-    /// A type that only other programs give their columns, which are left empty.
+    /// A type that only other programs create. Ottla writes null to such columns.
     Other(String),
 }
 
@@ -89,7 +90,7 @@ fn highest_id(fields: &[Field]) -> i32 {
     fields.iter().map(|field| field.id.max(field.kind.highest_id())).max().unwrap_or_default()
 }
 
-/// Fields and types are made without ids, and get them when they join a table.
+/// Fields and types are created without IDs, which are assigned when they are added to a table.
 impl Field {
     pub(crate) fn optional(name: &str, kind: impl Into<Type>) -> Self {
         let (name, kind) = (name.to_owned(), kind.into());
@@ -107,7 +108,7 @@ impl Type {
         Self::Map { key_id: 0, key, value_id: 0, value, value_required: false }
     }
 
-    /// Number of Parquet's columns that it takes.
+    /// Returns the number of Parquet leaf columns for this type.
     pub(crate) fn leaves(&self) -> usize {
         match self {
             Self::Struct { fields } => fields.iter().map(|field| field.kind.leaves()).sum(),

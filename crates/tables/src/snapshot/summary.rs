@@ -1,4 +1,5 @@
-//! The figures in a snapshot's summary, by which engines plan and people see what has happened.
+//! The statistics in a snapshot summary. Query engines use them for planning, and they show users
+//! what changed.
 
 use crate::manifest::{DATA, DataFile, EQUALITY_DELETES, Manifest, POSITION_DELETES};
 use crate::metadata::Properties;
@@ -61,7 +62,7 @@ impl Totals {
     }
 }
 
-/// The figures that follow from the manifest list of a snapshot.
+/// Returns the statistics that can be derived from a snapshot's manifest list.
 pub fn counts(manifests: &[Manifest], snapshot_id: i64) -> Properties {
     let sum = |content: i64, is_change: bool, count: fn(&Manifest) -> i64| {
         let is_included = |manifest: &&Manifest| {

@@ -1,4 +1,5 @@
-//! A store, a catalog and a registry in memory, and a reader that knows only the table's metadata.
+//! The test fixture: in-memory object storage, catalog and registry, and a reader that uses only
+//! the table metadata.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -36,7 +37,7 @@ pub fn run<T>(work: impl Future<Output = T> + Send) -> T {
 #[derive(Default)]
 pub struct Store {
     pub files: Mutex<BTreeMap<String, Bytes>>,
-    /// Writes that succeed before one fails.
+    /// The number of writes that succeed before a write fails.
     pub writes_left: Mutex<Option<u64>>,
 }
 
@@ -63,11 +64,11 @@ pub struct Bench {
     pub store: Arc<Store>,
     pub table: TableMetadata,
     pub source: Source,
-    /// They apply from the next restart on.
+    /// Changes take effect on the next restart.
     pub options: WriterOptions,
     pub writer: Writer,
     pub now_ms: i64,
-    /// Their ids count from 1.
+    /// The registered schemas. IDs start at 1.
     schemas: Vec<ParsedSchema>,
     version: u64,
     seeds: u128,
@@ -78,7 +79,7 @@ impl Bench {
         let (store, now_ms) = (Arc::<Store>::default(), 1_700_000_000_000);
         let table = TableMetadata::new(LOCATION, mode, 1, now_ms);
         let source = Source { topic_id: "first".to_owned(), mode, write_mode };
-        // The keys of only 40 rows fit, so that files are read again.
+        // Cache the keys of only 40 rows, to force files to be reread.
         let options =
             WriterOptions { key_memory: MemoryPool::new(40 * 16), ..WriterOptions::default() };
         let writer =
@@ -118,7 +119,7 @@ impl Bench {
         .unwrap();
     }
 
-    /// Gives the bytes in front of the schema's values.
+    /// Registers a schema, and returns the wire format prefix for its values.
     pub fn register(&mut self, format: SchemaType, text: &str) -> Vec<u8> {
         self.schemas.push(ParsedSchema::parse(format, text, &[], false).unwrap());
         let mut prefix = Vec::new();
@@ -126,7 +127,7 @@ impl Bench {
         prefix
     }
 
-    /// Registers a record of Avro with these fields.
+    /// Registers an Avro record schema with these fields.
     pub fn avro(&mut self, fields: &[(&str, Json)]) -> Vec<u8> {
         self.register(SchemaType::Avro, &record("Row", fields).to_string())
     }
@@ -160,7 +161,8 @@ impl Bench {
         }
     }
 
-    /// Takes a commit as a catalog does: both it and the table travel as JSON.
+    /// Applies a commit as a catalog would, round-tripping both the commit and the table through
+    /// JSON.
     pub fn apply(&mut self, commit: &Commit) -> Result<(), Refusal> {
         let sent = serde_json::from_value(json!(commit)).unwrap();
         assert_eq!(commit, &sent);
@@ -204,7 +206,7 @@ impl Bench {
         }
     }
 
-    /// The orphans, if all files were written at that time.
+    /// Returns the orphan files, assuming that every file was written at `written_ms`.
     pub fn orphans(&self, written_ms: i64) -> Vec<String> {
         let listing =
             self.store.files.lock().unwrap().keys().map(|key| (key.clone(), written_ms)).collect();
@@ -220,14 +222,14 @@ impl Bench {
         rows(&self.store, &self.table)
     }
 
-    /// The rows without the struct `kafka`.
+    /// Returns the rows without the `kafka` struct.
     pub fn values(&self) -> Json {
         let mut rows = self.rows();
         rows.iter_mut().for_each(|row| drop(row.as_object_mut().unwrap().remove("kafka")));
         rows.into()
     }
 
-    /// Names and types of the columns after `kafka`.
+    /// Returns the names and types of the columns after `kafka`.
     pub fn columns(&self) -> String {
         fields_text(&self.table.current_schema().unwrap().fields[1..])
     }
@@ -238,7 +240,8 @@ fn live(store: &Store, table: &TableMetadata) -> Vec<Live> {
     run(run(Draft::begin(store, table, schema, &mut names)).unwrap().live()).unwrap()
 }
 
-/// The rows of the current snapshot by partition and offset, without their nulls. Bytes are texts.
+/// Returns the rows of the current snapshot, sorted by partition and offset. Nulls are omitted, and
+/// bytes are shown as strings.
 pub fn rows(store: &Store, table: &TableMetadata) -> Vec<Json> {
     let (fields, live) = (&table.current_schema().unwrap().fields, live(store, table));
     let specs = Spec::all_of(table, table.current_schema().unwrap());
@@ -328,7 +331,7 @@ pub fn record(name: &str, fields: &[(&str, Json)]) -> Json {
     json!({"type": "record", "name": name, "fields": fields})
 }
 
-/// Numbers in Avro's encoding.
+/// Encodes numbers as Avro `long` values.
 pub fn longs(numbers: &[i64]) -> Vec<u8> {
     let mut bytes = Vec::new();
     numbers.iter().for_each(|number| write_number(*number, &mut bytes));

@@ -1,4 +1,4 @@
-//! Schemas as columns, and records that fit none.
+//! Tests the mapping of schemas to columns, and records that cannot be decoded.
 
 mod json;
 mod leaves;

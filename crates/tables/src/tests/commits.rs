@@ -1,4 +1,4 @@
-//! Commits as catalogs take them, and offsets that are found again.
+//! Tests how commits are applied and how offsets are recovered.
 
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! The bound on the memory of all writers.
+//! Tests the memory limit that writers share.
 
 use super::bench::Bench;
 use crate::{MemoryPool, Mode, WriteMode};

@@ -1,4 +1,4 @@
-//! Tables in memory, written and read back by their metadata.
+//! Tests that write in-memory tables and read them back through their metadata.
 
 mod bench;
 mod columns;

@@ -1,4 +1,5 @@
-//! Partitioned tables. The reader of the bench checks that each row is in a file of its partition.
+//! Tests partitioned tables. The fixture's reader checks that each row is in a file of its
+//! partition.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +13,7 @@ use crate::{Mode, Record, WriteMode};
 
 const HOUR_MS: i64 = 60 * 60 * 1000;
 
-/// The spec and the partition value of each data file, sorted.
+/// Returns the spec ID and partition value of each data file, sorted.
 fn data_files(bench: &Bench) -> Vec<(i64, PartitionValue)> {
     let files = bench.live().into_iter().map(|live| live.file).filter(|file| file.content == DATA);
     let mut files: Vec<_> =

@@ -1,4 +1,4 @@
-//! The offsets and the history that a table records.
+//! Tests the offsets and the history that a table records.
 
 use super::bench::Bench;
 use crate::{Mode, Progress, Record, WriteMode};

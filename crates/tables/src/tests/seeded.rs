@@ -1,4 +1,5 @@
-//! A topic with changing schemas, changing partition specs and bad records, written through crashes, lost and late commits and upkeep.
+//! A randomized test. It writes a topic with changing schemas, changing partition specs and bad
+//! records, while injecting crashes, lost and delayed commits, and table maintenance.
 
 use ottla_registry::schema::SchemaType;
 use ottla_sim::{Dice, Seed, seeds};
@@ -21,7 +22,7 @@ const LIMITS: Limits = Limits {
 struct Sent {
     key: Option<String>,
     value: Option<Vec<u8>>,
-    /// Its columns beside `kafka`.
+    /// The expected columns other than `kafka`.
     row: Json,
 }
 
@@ -30,7 +31,7 @@ struct Trial {
     bench: Bench,
     prefixes: [Vec<u8>; 4],
     topic: [Vec<Sent>; PARTITIONS],
-    /// Commits that had no answer, and may yet arrive.
+    /// Commits that got no response and may still reach the catalog.
     late: Vec<Commit>,
 }
 
@@ -39,7 +40,7 @@ fn table_equals_its_topic_whatever_happens() {
     for seed in seeds(6) {
         let _seed = Seed(seed);
         let mut trial = Trial::run(seed);
-        // With the orphans gone, only what the last snapshot needs is left, and nothing of that is missing.
+        // After orphan cleanup, exactly the files that the last snapshot needs remain.
         trial.bench.now_ms += 1_000_000;
         trial.bench.expire(&LIMITS);
         trial.bench.delete(&trial.bench.orphans(0));
@@ -84,7 +85,7 @@ impl Trial {
         trial
     }
 
-    /// Later steps have more kinds of records.
+    /// Produces a random record. Later steps use more kinds of records.
     fn produce(&mut self, step: u64) {
         let (number, key) = (self.dice.between(-1000, 1000), self.dice.below(45) as usize);
         let framed = |schema: usize, parts: &[&[u8]]| {
@@ -132,7 +133,7 @@ impl Trial {
     fn write(&mut self) -> Result<(), Error> {
         for (partition, records) in (0..).zip(&self.topic) {
             let next = self.bench.writer.next_offset(partition).unwrap_or_default();
-            // A consumer may give a record twice.
+            // A consumer may deliver a record twice.
             for (offset, sent) in (0..).zip(records).skip((next as usize).saturating_sub(1)) {
                 let (key, value) = (sent.key.as_deref().map(str::as_bytes), sent.value.as_deref());
                 self.bench.append(&Record {
@@ -161,7 +162,7 @@ impl Trial {
     fn interfere(&mut self) {
         if self.dice.one_in(2) && !self.late.is_empty() {
             let commit = self.late.swap_remove(self.dice.below(self.late.len() as u64) as usize);
-            // Most are refused.
+            // Most delayed commits are rejected.
             self.bench.apply(&commit).ok();
         }
         if self.dice.one_in(3) {
@@ -172,7 +173,8 @@ impl Trial {
         }
     }
 
-    /// The current snapshot and the oldest have just the records before their offsets.
+    /// Checks that the current and the oldest snapshot contain exactly the records before their
+    /// stored offsets.
     fn check(&self) {
         let mut table = self.bench.table.clone();
         for snapshot in

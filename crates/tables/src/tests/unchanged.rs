@@ -1,4 +1,4 @@
-//! Values that change events leave out.
+//! Tests unchanged values that change events omit.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Merged files, expired snapshots and orphans.
+//! Tests file compaction, snapshot expiration and orphan file cleanup.
 
 use ottla_java::calendar::DAY_MS;
 use serde_json::json;

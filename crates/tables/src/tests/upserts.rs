@@ -1,4 +1,4 @@
-//! Rows that are replaced and deleted by their keys.
+//! Tests replacing and deleting rows by key.
 
 use serde_json::json;
 

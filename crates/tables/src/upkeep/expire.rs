@@ -1,4 +1,4 @@
-//! Old snapshots, and the files that only they name.
+//! Expires old snapshots, and finds the files that only they reference.
 
 use std::collections::HashSet;
 
@@ -8,22 +8,24 @@ use crate::files::Files;
 use crate::manifest;
 use crate::metadata::{Commit, MAIN, Requirement, Snapshot, TableMetadata, Update};
 
-/// Snapshots that stay for each that goes. Until so many are due none goes, as the files of all are read each time.
+/// Expiration waits until there is at least one expired snapshot for this many retained snapshots,
+/// because each run reads the manifests of all snapshots.
 const KEPT_PER_EXPIRED_MAX: usize = 4;
 
 /// Snapshots to remove.
 #[derive(Clone, Debug)]
 pub struct Expiry {
     pub commit: Commit,
-    /// Locations to delete, only after the catalog has said that it took the commit. Else they are left to
-    /// [`orphans`](super::orphans).
+    /// Files to delete, but only after the catalog has confirmed the commit. Otherwise they are
+    /// left to [`orphans`](super::orphans).
     pub unused: Vec<String>,
 }
 
-/// Removes old snapshots. Tagged ones stay, and all of other branches.
+/// Plans the removal of old snapshots. Tagged snapshots and all snapshots of other branches are
+/// retained.
 ///
 /// # Errors
-/// A manifest cannot be read.
+/// Fails if a manifest cannot be read.
 pub async fn expire(
     files: &dyn Files,
     table: &TableMetadata,
@@ -54,7 +56,7 @@ pub async fn expire(
         snapshot_id: Some(reference.snapshot_id),
     });
     let same_table = Requirement::TableUuid { uuid: table.table_uuid.clone() };
-    // Some catalogs take one snapshot in each update.
+    // Some catalogs accept only one snapshot per update.
     let remove =
         |snapshot: &&Snapshot| Update::RemoveSnapshots { snapshot_ids: vec![snapshot.snapshot_id] };
     let commit = Commit {
@@ -64,7 +66,7 @@ pub async fn expire(
     Ok(Some(Expiry { commit, unused: unused.within(table) }))
 }
 
-/// Ids of the snapshots that stay.
+/// Returns the IDs of the snapshots to retain.
 fn kept(table: &TableMetadata, limits: &Limits, now_ms: i64) -> HashSet<i64> {
     let rule = |of_branch: &str| {
         let own = table.refs.get(MAIN).and_then(|main| main.other.get(of_branch)?.as_i64());
@@ -76,10 +78,12 @@ fn kept(table: &TableMetadata, limits: &Limits, now_ms: i64) -> HashSet<i64> {
     };
     let (since_ms, count_min) = (now_ms.saturating_sub(age_ms), rule("min-snapshots-to-keep"));
 
-    // Snapshots outside the current one's line are staged or rolled back, and have only their age.
+    // Snapshots outside the current lineage are staged or rolled back, so only their own age
+    // matters.
     let young = table.snapshots.iter().filter(|snapshot| snapshot.timestamp_ms >= since_ms);
     let mut kept: HashSet<_> = young.map(|snapshot| snapshot.snapshot_id).collect();
-    // A query may have begun on a snapshot until the next one came, however old it was by then.
+    // Measure age from when a snapshot was superseded, because a query may have started on it until
+    // then.
     let mut replaced_ms = i64::MAX;
     for (newer, snapshot) in (0..).zip(table.ancestors()) {
         let is_needed = newer < count_min.unwrap_or_default().max(1);

@@ -1,7 +1,8 @@
-//! Fewer and larger files, without the rows that are deleted.
+//! Compacts small data files into larger files, and drops deleted rows.
 //!
-//! Files are merged with those of their partition and of about their size, so a row is written a few times in all, not
-//! once for each commit. Files of other programs are left alone: they may have what is not read here.
+//! Files are merged with similarly sized files in the same partition, so a row is rewritten only a
+//! few times rather than on every commit. Files written by other programs are skipped, because they
+//! may use features that Ottla does not read.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,19 +17,21 @@ use crate::partitioning::Partition;
 use crate::progress::Progress;
 use crate::snapshot::{Draft, Live};
 
-/// Files that are merged into one.
+/// Maximum number of input files per merged file.
 const GROUP_FILES_MAX: usize = 256;
 
-/// Number of merged files after which a commit takes no further partition.
+/// Once a commit has this many input files, no further partitions are added to it.
 const COMMIT_FILES_MAX: usize = 2048;
 
-/// Deleted rows of a table, which writers and readers hold in memory. Beyond it, the file with the most is written again.
+/// Limit on a table's deleted rows, which writers and readers hold in memory. Above the limit, the
+/// file with the most deletes is rewritten.
 const DELETES_MAX: usize = 2_000_000;
 
-/// Merges at most one group of small files in each partition, and drops deleted rows. Call again while it gives a commit.
+/// Merges at most one group of small files per partition, and drops deleted rows. Call it
+/// repeatedly until it returns `None`.
 ///
 /// # Errors
-/// A file cannot be read or written.
+/// Fails if a file cannot be read or written.
 pub async fn merge_files(
     files: &dyn Files,
     table: &TableMetadata,
@@ -41,7 +44,8 @@ pub async fn merge_files(
     let live = draft.live().await?;
     let (data, mut delete_files): (Vec<&Live>, Vec<_>) =
         live.iter().partition(|live| live.file.content == DATA);
-    // Rows that another program has deleted in another way would come back.
+    // With any other kind of delete file, merging would resurrect rows that another program has
+    // deleted.
     let is_plain = |live: &&Live| {
         live.file.content == POSITION_DELETES
             && live.file.format.eq_ignore_ascii_case("parquet")
@@ -96,7 +100,7 @@ async fn merge(
             if is_deleted { Ok(()) } else { merged.push(&row) }
         })?;
         if position != file.rows {
-            return Err(Error::invalid(&file.location, "its manifest counts other rows"));
+            return Err(Error::invalid(&file.location, "its row count differs from its manifest entry"));
         }
     }
     merged.write(files).await
@@ -112,7 +116,7 @@ fn by_partition<'a>(files: impl IntoIterator<Item = &'a Live>) -> Groups<'a> {
     groups
 }
 
-/// The groups that one commit merges. Each becomes one file.
+/// Chooses the groups that one commit merges. Each group becomes one file.
 fn choose_groups<'a>(mut data: Vec<&'a Live>, deletes: &Deletes, limits: &Limits) -> Groups<'a> {
     data.retain(|live| live.file.location.ends_with(OWN_SUFFIX) && !live.is_foreign);
     data.sort_by_key(|live| live.sequence_number);
@@ -139,12 +143,12 @@ fn choose_groups<'a>(mut data: Vec<&'a Live>, deletes: &Deletes, limits: &Limits
     groups
 }
 
-/// The files of one partition to write as one, oldest first.
+/// Chooses the files of one partition to merge, oldest first.
 fn choose<'a>(data: &[&'a Live], deletes: &Deletes, limits: &Limits) -> Vec<&'a Live> {
     let deleted = |live: &Live| deletes.of(&live.file.location).len();
     let count_min = limits.files_per_merge.max(2);
 
-    // Tier 0 has the largest files that are not large enough.
+    // Tier 0 holds the largest of the undersized files.
     let mut tiers = BTreeMap::<u32, Vec<&Live>>::new();
     for live in data.iter().copied().filter(|live| bytes(live) <= limits.file_bytes / 2) {
         let tier = (limits.file_bytes / bytes(live)).ilog(count_min as u64);
@@ -161,7 +165,7 @@ fn choose<'a>(data: &[&'a Live], deletes: &Deletes, limits: &Limits) -> Vec<&'a 
     fitting(data.iter().copied().filter(is_hollow).collect(), limits)
 }
 
-/// The first files that make one together, and at least one.
+/// Returns the leading files that fit into one merged file, and always at least one.
 fn fitting<'a>(files: Vec<&'a Live>, limits: &Limits) -> Vec<&'a Live> {
     let mut sum = 0_u64;
     let fits = |live: &&Live| {

@@ -1,4 +1,4 @@
-//! Fewer manifests: each commit adds one, and a query opens them all.
+//! Merges manifests. Each commit adds a manifest, and a query opens all of them.
 
 use super::Limits;
 use crate::error::Error;
@@ -8,7 +8,7 @@ use crate::metadata::{Commit, TableMetadata};
 use crate::progress::Progress;
 use crate::snapshot::Draft;
 
-/// Size from which a manifest is left alone. A merged one has up to twice as much.
+/// Manifests of at least this size are not merged. A merged manifest can be up to twice as large.
 const MANIFEST_BYTES: i64 = 1 << 20;
 
 /// Merges small manifests when there are too many.

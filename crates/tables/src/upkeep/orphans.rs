@@ -1,4 +1,4 @@
-//! Files that a crash or a refused commit has left.
+//! Finds orphan files, which are left by crashes and rejected commits.
 
 use ottla_java::calendar::DAY_MS;
 
@@ -7,17 +7,18 @@ use crate::error::Error;
 use crate::files::Files;
 use crate::metadata::TableMetadata;
 
-/// Time for which a file may wait for the commit that names it.
+/// Minimum age of an orphan. A newer file may still be waiting for its commit.
 const AGE_MIN_MS: i64 = 3 * DAY_MS;
 
 /// The file by which readers without a catalog find the current version.
 const VERSION_HINT: &str = "version-hint.text";
 
-/// Locations to delete: the files in the table's folders `data` and `metadata` that are older than three days, and that the table
-/// does not name. `metadata_location` is its own file; `listing` has locations with the times of their writing.
+/// Returns the files to delete: unreferenced files in the table's `data` and `metadata` directories
+/// that are older than three days. `metadata_location` is the current metadata file, and `listing`
+/// holds file locations with their modification times.
 ///
 /// # Errors
-/// A manifest cannot be read.
+/// Fails if a manifest cannot be read.
 pub async fn orphans(
     files: &dyn Files,
     table: &TableMetadata,

@@ -1,7 +1,8 @@
-//! The rows that newer records of their keys replace or delete.
+//! Finds the rows that are replaced or deleted by newer records with the same key.
 //!
-//! The index has the keys of each data file by position. Files never change, so it is right whatever is merged, rolled back or
-//! committed twice, and a file that it lacks is read.
+//! The index caches the key digests of each data file in row order. Data files are immutable, so
+//! the index stays correct across compaction, rollbacks and retried commits. A file that is not in
+//! the index is read from object storage.
 
 use std::collections::{HashMap, HashSet};
 
@@ -24,18 +25,20 @@ const KEY_BYTES: usize = size_of::<u128>();
 /// Memory for one pending change, with the spare capacity of its containers.
 const CHANGE_BYTES: usize = 128;
 
-/// Stands for a row without a key, which nothing replaces.
+/// The digest for a row without a key. Such a row is never replaced.
 const NO_KEY: u128 = 0;
 
 #[derive(Debug)]
 pub struct Keys {
-    /// Digests of keys, by the location of their data file. Files that do not fit are read again for each commit.
+    /// Key digests by data file location. Files that do not fit in memory are reread for each
+    /// commit.
     index: HashMap<String, Vec<u128>>,
     memory: Reservation,
-    /// Keys of the rows that wait for a commit, for each pending file.
+    /// The key digests of each pending file.
     pending: Vec<Vec<u128>>,
     pending_rows: usize,
-    /// Keys that have changed since the last commit, with the position of their row unless it is deleted.
+    /// Keys that have changed since the last commit, with the position of the latest row, or `None`
+    /// if the key is deleted.
     changed: HashMap<u128, Option<RowPosition>>,
 }
 
@@ -50,7 +53,7 @@ impl Keys {
         }
     }
 
-    /// Notes the next row of a pending file.
+    /// Records the key of the next row in a pending file.
     pub fn put(&mut self, key: Option<u128>, position: RowPosition) {
         self.changed.extend(key.map(|key| (key, Some(position))));
         if self.pending.len() <= position.file {
@@ -64,22 +67,23 @@ impl Keys {
         self.changed.insert(key, None);
     }
 
-    /// The pending change of a key: the position of its row, or `Some(None)` if the key is deleted.
+    /// Returns the pending change of a key: the position of its row, or `Some(None)` if the key is
+    /// deleted.
     pub fn change_of(&self, key: u128) -> Option<Option<RowPosition>> {
         self.changed.get(&key).copied()
     }
 
-    /// Number of the changes that wait.
+    /// Returns the number of pending changes.
     pub fn changes(&self) -> usize {
         self.pending_rows.max(self.changed.len())
     }
 
-    /// Memory for the changes that wait.
+    /// Returns the estimated memory used by the pending changes.
     pub fn pending_bytes(&self) -> usize {
         self.changes() * CHANGE_BYTES
     }
 
-    /// The rows to delete from a table's `live` files, and from the `pending` ones that have the rows noted here.
+    /// Returns the superseded rows in the table's `live` files and in the `pending` files.
     pub async fn replaced(
         &mut self,
         files: &dyn Files,
@@ -144,7 +148,7 @@ impl Keys {
         Ok(found)
     }
 
-    /// Notes that the table has the pending files now.
+    /// Moves the keys of the pending files to the index after a successful commit.
     pub fn committed(&mut self, pending: &[DataFile]) {
         for (file, keys) in pending.iter().zip(std::mem::take(&mut self.pending)) {
             self.remember(file, keys);

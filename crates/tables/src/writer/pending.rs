@@ -1,4 +1,5 @@
-//! The data files of the rows that wait for a commit: one open file for each partition, and those that are written.
+//! The data files of uncommitted rows: one open file per table partition, plus the files that are
+//! already uploaded.
 
 use std::collections::BTreeMap;
 
@@ -11,16 +12,16 @@ use crate::files::{Files, Names};
 use crate::manifest::DataFile;
 use crate::partitioning::{Partition, PartitionBy, PartitionValue, Spec, Specs};
 
-/// Size at which a data file leaves the memory. Upkeep makes larger ones.
+/// The size at which an open file is uploaded. Compaction creates larger files later.
 const FILE_BYTES_MAX: usize = 32 << 20;
 
-/// Memory of an open file for each field of the table, apart from its rows.
+/// Memory overhead of an open file per table field, excluding its rows.
 const FIELD_OVERHEAD_BYTES: usize = 512;
 
-/// Partitions that have an open file. For one more, the file that was used least recently is written.
+/// Maximum number of open files. Opening another uploads the least recently used file.
 const OPEN_FILES_MAX: usize = 256;
 
-/// Number and size of written files that make a commit due.
+/// The number and total size of uploaded files that trigger a commit.
 const WRITTEN_FILES_MAX: usize = 512;
 const WRITTEN_BYTES_MAX: i64 = 1 << 30;
 
@@ -36,13 +37,13 @@ pub struct Pending {
     unpartitioned: Partition,
     partition_by: Option<PartitionBy>,
     specs: Specs,
-    /// The spec for `partition_by`, with the version of the columns that it was found for.
+    /// The cached spec for `partition_by`, with the column version that it was computed for.
     spec: Option<(u64, Result<Spec, String>)>,
     /// The version of the columns in all open files.
     version: u64,
     open: BTreeMap<Partition, Open>,
     open_bytes: usize,
-    /// By the order in which they were opened.
+    /// Uploaded files, keyed by the order in which they were opened.
     written: BTreeMap<usize, DataFile>,
     written_bytes: i64,
     pushed_rows: u64,
@@ -52,7 +53,7 @@ struct Open {
     file: OpenFile,
     next: RowPosition,
     overhead_bytes: usize,
-    /// The value of `pushed_rows` at its last row.
+    /// The value of `pushed_rows` when a row was last added to this file.
     used_at: u64,
 }
 
@@ -109,7 +110,7 @@ impl Pending {
         Ok(position)
     }
 
-    /// The spec that rows with these columns are partitioned by.
+    /// Returns the partition spec for rows with these columns.
     pub fn spec(&mut self, columns: &Columns) -> Option<&Spec> {
         let partition_by = self.partition_by.as_ref()?;
         self.spec.take_if(|(version, _)| *version != columns.version);
@@ -119,18 +120,18 @@ impl Pending {
         spec.as_ref().ok()
     }
 
-    /// The ID of the spec without fields, if partitioning is turned off.
+    /// Returns the ID of the unpartitioned spec, if partitioning is disabled.
     pub fn unpartitioned_spec_id(&self) -> Option<i64> {
         self.partition_by.is_none().then_some(self.unpartitioned.spec_id)
     }
 
-    /// The reason why the last call of [`Pending::spec`] found none, if rows were written.
+    /// Returns the error from the last call to [`Pending::spec`], if any rows have been written.
     pub fn partitioning_error(&self) -> Option<&str> {
         let (_, spec) = self.spec.as_ref().filter(|_| self.pushed_rows > 0)?;
         spec.as_ref().err().map(String::as_str)
     }
 
-    /// Memory of the open files.
+    /// Returns the memory used by the open files.
     pub fn open_bytes(&self) -> usize {
         self.open_bytes
     }
@@ -152,13 +153,13 @@ impl Pending {
         Ok(())
     }
 
-    /// All files, after [`Pending::close_all`].
+    /// Returns all pending files. Call [`Pending::close_all`] first.
     pub fn files(&self) -> Vec<DataFile> {
         assert!(self.open.is_empty(), "the indexes of files would have holes");
         self.written.values().cloned().collect()
     }
 
-    /// Notes that the table has the files, and these specs.
+    /// Clears the pending files after a successful commit, and adopts the table's current `specs`.
     pub fn committed(&mut self, specs: Specs) {
         self.written.clear();
         self.written_bytes = 0;

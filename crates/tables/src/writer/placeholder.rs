@@ -1,23 +1,26 @@
-//! The marks that change events have in place of large values that an update left unchanged.
+//! The placeholders that change events contain instead of large values that an update left
+//! unchanged.
 //!
-//! PostgreSQL does not send such a value unless the table has `REPLICA IDENTITY FULL`. The connector writes a placeholder in a
-//! form that fits the column's type, and this module recognizes each form after its conversion to a column value.
+//! PostgreSQL does not send such a value unless the table has `REPLICA IDENTITY FULL`. The
+//! connector writes a placeholder in a form that fits the column's type, and this module recognizes
+//! each form after its conversion to a column value.
 
 use base64::Engine as _;
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE};
 use ottla_data_files::parquet::Value;
 use serde_json::json;
 
-/// Debezium's mark in an array of UUIDs: the name-based UUID of the default placeholder.
+/// Debezium's placeholder in an array of UUIDs: the name-based UUID of the default placeholder
+/// string.
 const DEFAULT_UUID: &str = "b68a35a7-17ad-35b3-af2a-ae46edb4545a";
 
-/// The microseconds for which one unit of a number may stand: a microsecond, a millisecond or a day.
+/// The possible units of a temporal value, in microseconds: a microsecond, a millisecond or a day.
 const TIME_UNITS: [i64; 3] = [1, 1000, 86_400_000_000];
 
 #[derive(Clone, Debug)]
 pub struct Placeholder {
     bytes: Vec<u8>,
-    /// Its forms in a string column: plain, as encoded bytes, and as JSON.
+    /// The placeholder's forms in a string column: plain, as encoded bytes, and as JSON.
     strings: Vec<String>,
 }
 
@@ -55,7 +58,7 @@ impl Placeholder {
         }
     }
 
-    /// True if there is one number, date or flag for each byte of the placeholder.
+    /// Returns true if the items encode the placeholder with one number, date or boolean per byte.
     fn is_spelled_by<'a>(&self, items: impl ExactSizeIterator<Item = &'a Value>) -> bool {
         items.len() == self.bytes.len()
             && items.zip(&self.bytes).all(|(item, byte)| match item {
@@ -72,7 +75,8 @@ impl Placeholder {
     }
 }
 
-/// A map whose keys are not strings is a list of structs with a key and a value in Avro and JSON.
+/// Returns the value of a map entry. In Avro and JSON, a map with non-string keys is a list of
+/// key-value structs.
 fn entry_value(item: &Value) -> &Value {
     match item {
         Value::Struct(fields) if fields.len() == 2 => &fields[1],
@@ -80,7 +84,8 @@ fn entry_value(item: &Value) -> &Value {
     }
 }
 
-/// True for the values that a struct's mark has in fields whose type has no mark.
+/// Returns true for the zero values that a placeholder struct has in fields that cannot hold a
+/// placeholder.
 fn is_filler(value: &Value) -> bool {
     match value {
         Value::Null | Value::Boolean(false) | Value::Int(0) | Value::Long(0) => true,

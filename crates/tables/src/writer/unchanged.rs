@@ -1,14 +1,16 @@
-//! Values that change events leave out, filled from the previous row of their key.
+//! Fills in values that change events omit, using the previous row with the same key.
 //!
-//! A row with placeholders is first written like any other row, and only its position is kept here. Before the commit, these
-//! rows are read back, each file with previous rows is read once, and a complete row is appended for each key. As the newest row
-//! of its key it replaces the incomplete ones, so no snapshot shows a placeholder.
+//! A row with placeholders is first written like any other row, and only its position is kept here.
+//! Before the commit, these rows are read back, each file that contains previous rows is read once,
+//! and a complete row is appended for each key. As the newest row for its key, it replaces the
+//! incomplete rows, so no snapshot exposes a placeholder.
 //!
-//! After a field is renamed or changes its type, its previous value is in another column, and nothing says in which one. A row
-//! whose placeholder finds no value therefore keeps the previous values of all columns that its schema does not write.
+//! After a field is renamed or changes type, its previous value is in a different column, and there
+//! is no way to tell which. If no value is found for a placeholder, the row therefore keeps the
+//! previous values of all columns that its schema does not write.
 //!
-//! An update of the primary key arrives as a deletion, whose header names the new key, and a creation, whose header names the
-//! old key. The two are paired if they are in the same commit.
+//! A primary key update arrives as a delete event whose header holds the new key, and a create
+//! event whose header holds the old key. The two are paired if they are in the same commit.
 //!
 //! # Layout
 //! - `filling`: reads the previous rows
@@ -44,14 +46,14 @@ const ROW_OVERHEAD_BYTES: usize = 512;
 pub struct Unchanged {
     /// `None` if values are not decoded.
     placeholder: Option<Placeholder>,
-    /// By the digest of each key whose newest row has placeholders.
+    /// The chain of each key whose newest row has placeholders, by key digest.
     chains: HashMap<u128, Chain>,
     /// The rows that were deleted because their primary key changed, by the new key.
     moved: HashMap<String, Chain>,
     bytes: usize,
 }
 
-/// The rows of a key from its last complete row on.
+/// A key's last complete row, and the incomplete rows that follow it.
 #[derive(Debug)]
 struct Chain {
     origin: Origin,
@@ -89,7 +91,7 @@ impl Unchanged {
         Self { placeholder, chains: HashMap::new(), moved: HashMap::new(), bytes: 0 }
     }
 
-    /// Notes a row, before `keys` does.
+    /// Tracks a row. Must be called before the row is added to `keys`.
     pub fn put(
         &mut self,
         key: u128,
@@ -117,7 +119,7 @@ impl Unchanged {
         self.bytes += record.value.map_or(0, <[u8]>::len) + size_of_val(row) + ROW_OVERHEAD_BYTES;
     }
 
-    /// Notes a deletion, before `keys` does.
+    /// Tracks a deletion. Must be called before the deletion is added to `keys`.
     pub fn delete(&mut self, key: u128, record: &Record<'_>, keys: &Keys) {
         let chain = self.take_chain(key, keys);
         // The tombstone after a deletion has the same header.
@@ -133,7 +135,7 @@ impl Unchanged {
         !self.chains.is_empty()
     }
 
-    /// Memory that filling the rows will take.
+    /// Returns the estimated memory needed to fill in the rows.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
@@ -171,7 +173,8 @@ impl Unchanged {
         });
         let committed: HashSet<u128> = committed.collect();
         let mut found = keys.find(files, columns, live, &committed).await?;
-        // A table that was appended to may have several rows of a key. The newest is inserted last.
+        // A table that was previously in append mode may have several rows per key. Insert the
+        // newest row last, so that it wins.
         let sequence_numbers: HashMap<_, _> =
             live.iter().map(|live| (&live.file.location, live.sequence_number)).collect();
         found.sort_by_key(|(file, _)| sequence_numbers[&file.location]);
@@ -217,7 +220,7 @@ impl Chain {
     }
 }
 
-/// The rows of all chains, by the index of their file and their position.
+/// Reads the incomplete rows of all chains, keyed by file index and row position.
 async fn read_incomplete(
     files: &dyn Files,
     columns: &[Field],
@@ -244,7 +247,7 @@ async fn read_incomplete(
     Ok(found)
 }
 
-/// The members of a key that Kafka Connect's header converters have written as a JSON object.
+/// Parses a key that Kafka Connect's header converters have written as a JSON object.
 fn key_in_header(record: &Record<'_>, name: &[u8]) -> Option<serde_json::Map<String, Json>> {
     let (_, value) = record.headers.iter().rfind(|(key, _)| *key == name)?;
     let mut key: Json = serde_json::from_slice((*value)?).ok()?;
@@ -254,7 +257,8 @@ fn key_in_header(record: &Record<'_>, name: &[u8]) -> Option<serde_json::Map<Str
     key.as_object_mut().map(std::mem::take)
 }
 
-/// The primary key of a row that was created by an update of its key. The header with the old key has the column names.
+/// Returns the new primary key of a row that was created by a key update. The column names come
+/// from the old-key header.
 fn new_key_of_creation(record: &Record<'_>, row: &[Value], columns: &[Field]) -> Option<String> {
     let member = |(name, _): (String, Json)| {
         let value = match &row[columns.iter().position(|column| column.name == name)?] {

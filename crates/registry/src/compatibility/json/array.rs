@@ -1,11 +1,11 @@
-//! Arrays: schemas by position, and what applies to the items behind them.
+//! Compares array schemas: the positional items, and the rule for any additional items.
 
 use super::scalar::limit;
 use super::{Comparison, Side, changes};
 use crate::compatibility::change::Differences;
 use crate::schema::json_schema::{ArrayRules, Kind, Rest};
 
-/// The rule of an array for items behind those that it lists.
+/// Returns the rule for the items after the positional items.
 fn cover((side, rules): Array<'_>) -> Rest {
     side.or_unevaluated(rules.rest, rules.unevaluated)
 }

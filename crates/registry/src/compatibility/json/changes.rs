@@ -1,4 +1,4 @@
-//! The differences between two JSON Schemas, by Confluent's names.
+//! The kinds of JSON Schema differences, named as in Confluent Schema Registry.
 
 use crate::compatibility::change::Change;
 
@@ -10,7 +10,7 @@ const fn breaks(name: &'static str, description: &'static str) -> Change {
     Change::incompatible(name, description)
 }
 
-/// Changes of a limit that a keyword sets.
+/// The possible changes to a keyword that sets a limit.
 pub struct Limit {
     pub added: Change,
     pub removed: Change,
@@ -23,7 +23,8 @@ const ADDED: &str =
 const NARROWER: &str = "The value at path '{path}' is more restrictive in the {reader} schema than in the {writer} schema";
 
 impl Limit {
-    /// Names of a limit that was added, removed, increased, decreased. An upper limit may grow.
+    /// Defines an upper limit, which may only increase. `names` are in the order added, removed,
+    /// increased, decreased.
     const fn upper(names: [&'static str; 4]) -> Self {
         let [added, removed, increased, decreased] = names;
         Self {
@@ -34,7 +35,8 @@ impl Limit {
         }
     }
 
-    /// The same names for a lower limit, which may shrink.
+    /// Defines a lower limit, which may only decrease. `names` are in the same order as for
+    /// `upper`.
     const fn lower(names: [&'static str; 4]) -> Self {
         let [added, removed, increased, decreased] = names;
         Self {
@@ -134,7 +136,8 @@ pub const MIN_PROPERTIES: Limit = Limit::lower([
     "MIN_PROPERTIES_DECREASED",
 ]);
 
-/// Changes of the rule for what no other keyword speaks of. In the names, what is removed or added is the room for more.
+/// The possible changes to `unevaluatedProperties` or `unevaluatedItems`. "Added" and "removed"
+/// refer to the permission to have such properties or items, not to the keyword.
 pub struct Unevaluated {
     pub added: Change,
     pub extended: Change,

@@ -1,4 +1,5 @@
-//! Schemas that combine others: `allOf`, `anyOf`, `oneOf`, lists of types, and keywords of several kinds.
+//! Compares combined schemas: `allOf`, `anyOf`, `oneOf`, type lists, and schemas that mix keywords
+//! of several kinds.
 
 use super::{Comparison, Side, changes};
 use crate::compatibility::change::Differences;
@@ -14,7 +15,7 @@ impl<'a> Comparison<'a> {
         found: &mut Differences,
     ) {
         if old_criterion != new_criterion {
-            // With one schema all criteria mean the same.
+            // With a single subschema, all criteria are equivalent.
             let extended = new_criterion == Criterion::Any
                 || old.len() == 1 && (new.len() == 1 || new_criterion == Criterion::One)
                 || old_criterion == Criterion::All && new.len() == 1;
@@ -43,7 +44,7 @@ impl<'a> Comparison<'a> {
                 new.iter().map(|new| self.compare(original.at(*old), update.at(*new))).collect();
             let fitting = (0..new.len()).filter(|index| below[*index].are_compatible(self.policy));
             let mut fitting: Vec<usize> = fitting.collect();
-            // An equal schema is the first choice.
+            // Prefer an identical subschema.
             fitting.sort_by_key(|index| below[*index].iter().next().is_some());
             compatible.push(fitting);
         }
@@ -59,7 +60,7 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// Returns true if the new choices have one that covers the old schema.
+    /// Returns true if one of the new alternatives covers the old schema.
     pub(super) fn single_to_combined(
         &mut self,
         original: Side<'a>,
@@ -79,7 +80,7 @@ impl<'a> Comparison<'a> {
         is_covered
     }
 
-    /// Returns true if the new schema covers one of those that had to match all.
+    /// Returns true if the new schema covers a subschema that every old value had to match.
     pub(super) fn combined_to_single(
         &mut self,
         original: Side<'a>,
@@ -116,8 +117,8 @@ impl<'a> Comparison<'a> {
     }
 }
 
-/// Finds a partner for as many as possible: `choices` has for each the partners that it accepts, in the order
-/// in which they are tried, and each partner is taken once.
+/// Computes a maximum bipartite matching. `choices[i]` lists the partners that element `i` accepts,
+/// in order of preference. Each partner is used at most once.
 fn match_up(choices: &[Vec<usize>], partners: usize) -> Vec<Option<usize>> {
     let mut taken_by = vec![None; partners];
     for chooser in 0..choices.len() {
@@ -132,7 +133,8 @@ fn match_up(choices: &[Vec<usize>], partners: usize) -> Vec<Option<usize>> {
     matched
 }
 
-/// Takes a partner that is free, or one whose owner can move to another.
+/// Searches for an augmenting path: assigns a free partner to `chooser`, or a partner whose current
+/// owner can be reassigned.
 fn take(
     chooser: usize,
     choices: &[Vec<usize>],

@@ -1,7 +1,7 @@
-//! Objects: their properties, what may be beside them, and what they ask of each other.
+//! Compares object schemas: properties, additional properties and dependencies.
 //!
-//! An object is open when it allows any other property, closed when it allows none, and partially open when a
-//! schema or a pattern says which.
+//! A content model is open if it allows any undeclared property, closed if it allows none, and
+//! partially open if a schema or pattern restricts them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -194,7 +194,7 @@ fn keys<'a, V>(old: &'a BTreeMap<String, V>, new: &'a BTreeMap<String, V>) -> BT
     old.keys().chain(new.keys()).collect()
 }
 
-/// Compares whether a property that both schemas have is required.
+/// Reports a change in whether a property of both schemas is required.
 fn required(
     name: &str,
     old: &ObjectRules,
@@ -212,8 +212,8 @@ fn required(
     }
 }
 
-/// The rule of an object for a property that it does not list. Beside patterns, what matches none of them counts as denied
-/// unless a schema allows it.
+/// Returns the rule for an undeclared property. If the object has pattern properties, a name that
+/// matches none of them is treated as denied unless a schema allows it.
 fn cover((side, rules): Object<'_>, name: &str) -> Rest {
     let matching = rules
         .pattern_properties

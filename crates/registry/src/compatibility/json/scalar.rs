@@ -1,4 +1,4 @@
-//! Texts, numbers, enumerations, and the limits that all kinds have.
+//! Compares strings, numbers and enums, and the limits that are common to all kinds of schemas.
 
 use serde_json::Value;
 
@@ -72,7 +72,8 @@ pub(super) fn number(old: &NumberRules, new: &NumberRules, found: &mut Differenc
     }
 }
 
-/// Returns true if `number` is a multiple of `divisor`, as far as fractions such as 0.1 can tell.
+/// Returns true if `number` is a multiple of `divisor`, allowing for floating-point error in
+/// fractions such as 0.1.
 fn divides(divisor: f64, number: f64) -> bool {
     let quotient = number / divisor;
     (quotient - quotient.round()).abs() < 1e-9 * quotient.abs().max(1.0)

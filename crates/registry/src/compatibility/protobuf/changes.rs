@@ -1,4 +1,4 @@
-//! The differences between two files of Protocol Buffers, by Confluent's names.
+//! The kinds of Protobuf differences, named as in Confluent Schema Registry.
 
 use crate::compatibility::change::Change;
 

@@ -1,7 +1,7 @@
-//! The fields of two messages: their types, and how they moved into, out of and between oneofs.
+//! Compares the fields of two messages: their types, and moves into, out of and between oneofs.
 //!
-//! A reader keeps the last field of a oneof that it finds and drops the others, so fields that a writer can
-//! send together must not meet in one.
+//! A reader keeps only the last field that it sees of a oneof. Fields that a writer can set
+//! together must therefore not end up in the same oneof.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -11,10 +11,10 @@ use crate::compatibility::change::{Differences, Policy};
 use crate::schema::protobuf::source::names::{Names, Scope, Target, is_scalar, map_of};
 use crate::schema::protobuf::source::{Field, Label, Message, Type};
 
-/// Imported messages inside of each other that are followed at once.
+/// Maximum recursion depth for imported messages. Deeper pairs are postponed.
 const DEPTH_MAX: usize = 40;
 
-/// The fields of a message by their numbers, each with the oneof that it is in. Groups do not count.
+/// The fields of a message by number, each with its oneof, if any. Groups are ignored.
 struct Members<'s> {
     fields: BTreeMap<i32, (&'s Field, Option<&'s str>)>,
     /// Numbers of the fields of each oneof.
@@ -73,8 +73,8 @@ impl<'s> Comparison<'s> {
                     found.add(if is_required { required } else { other }, of(None));
                 }
                 (Some((_, Some(oneof))), None) => {
-                    // A oneof may go as a whole. If something of it is left, the absence of the others would read as if
-                    // that were unset.
+                    // Removing a whole oneof is compatible. If part of it remains, data that sets a
+                    // removed field would be read as if the oneof were unset.
                     let is_left = |number| new.fields.contains_key(number);
                     if new.oneofs.contains_key(oneof) || old.oneofs[oneof].iter().any(is_left) {
                         found.add(changes::ONEOF_FIELD_REMOVED, of(Some(oneof)));
@@ -151,8 +151,9 @@ impl<'s> Comparison<'s> {
         }
     }
 
-    /// Compares the messages that a field holds. Their names count without the package, so that they can be
-    /// imported from another one; what the schema declares itself is compared where it is declared.
+    /// Compares the message types of a field. Names are compared without the package, so a type may
+    /// be imported from a different package. Types that the schema itself declares are compared at
+    /// their declaration.
     fn named_type(
         &mut self,
         (old_name, old): (String, Target<'s>),
@@ -189,7 +190,7 @@ impl<'s> Comparison<'s> {
         let key = (std::ptr::from_ref(old) as usize, std::ptr::from_ref(new) as usize);
         let known = self.known.get(&key).cloned();
         let below = known.unwrap_or_else(|| {
-            // Until it is known, the pair counts as equal.
+            // Assume that the pair is equal while it is being compared.
             self.known.insert(key, Rc::default());
             let messages: Vec<&str> = pair.name.split('.').collect();
             let scope = |package| Scope { package, messages: messages.clone() };
@@ -210,7 +211,7 @@ impl<'s> Comparison<'s> {
     }
 }
 
-/// Reports a oneof whose fields could be sent together before.
+/// Reports a oneof that contains fields that could previously be set together.
 fn gathered(numbers: &[i32], old: &Members<'_>, path: &str, found: &mut Differences) {
     let (mut origins, mut from_top_level) = (BTreeSet::new(), 0);
     for number in numbers {
@@ -238,21 +239,21 @@ fn gathered(numbers: &[i32], old: &Members<'_>, path: &str, found: &mut Differen
     }
 }
 
-/// A type's name without its package.
+/// Strips the package from a type name.
 fn local<'n>(name: &'n str, package: &str) -> &'n str {
     name.strip_prefix(package).and_then(|rest| rest.strip_prefix('.')).unwrap_or(name)
 }
 
-/// Content of a field, as far as its encoding tells.
+/// A field type, reduced to the distinctions that affect its encoding.
 enum Shape<'s> {
     Scalar(ScalarKind),
     /// Types of keys and values.
     Map(String, String),
-    /// The message, if its name leads to one.
+    /// A message type, or `None` if its name cannot be resolved.
     Message(Option<(String, Target<'s>)>),
 }
 
-/// Scalars of one kind can be read as each other.
+/// Scalars of the same kind are wire-compatible.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ScalarKind {
     Integer,

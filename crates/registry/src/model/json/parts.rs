@@ -122,7 +122,7 @@ impl<'a> Part<'a> {
     }
 }
 
-/// Returns true for a branch that says what a value is, and not only which members it must have.
+/// Returns true if a branch describes a type, rather than only listing required members.
 pub fn describes_type(branch: &Json) -> bool {
     const KEYWORDS: [&str; 9] =
         ["type", "properties", "$ref", "oneOf", "anyOf", "allOf", "enum", "const", "items"];

@@ -1,16 +1,16 @@
-//! The parts of Avro's binary encoding that a schema puts together: numbers, texts, blocks. Data that lies about its size
-//! takes neither the stack nor the memory.
+//! The building blocks of Avro's binary encoding: integers, strings and blocks. The reader enforces
+//! limits, so that data with false sizes cannot exhaust the stack or memory.
 
 use crate::decoding::{Budget, TooLarge};
 use crate::framing::{read_number, write_number};
 
-/// Values inside values that are read.
+/// Maximum nesting depth of values.
 const DEPTH_MAX: usize = 200;
 
 /// The limit on values that take no bytes, such as the items of an array of nulls.
 const EMPTY_VALUES_MAX: usize = 1_000_000;
 
-/// Data that its schema did not write.
+/// Data that is not valid for its schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidData {
     #[error("the Avro data is nested too deeply")]
@@ -21,7 +21,7 @@ pub enum InvalidData {
     TooLarge(#[from] TooLarge),
 }
 
-/// Reads data from its beginning to its end.
+/// A sequential reader of Avro binary data.
 #[derive(Debug)]
 pub struct Reader<'a> {
     rest: &'a [u8],
@@ -37,16 +37,16 @@ impl<'a> Reader<'a> {
         Self { rest: bytes, depth: 0, values_left, budget: Budget::for_input(bytes.len()) }
     }
 
-    /// Bytes that are not read yet.
+    /// Returns the unread bytes.
     #[must_use]
     pub fn rest(&self) -> &'a [u8] {
         self.rest
     }
 
-    /// Begins a value, which may have others in it until [`Reader::leave`].
+    /// Begins a value. Values entered before the matching [`Reader::leave`] are nested in it.
     ///
     /// # Errors
-    /// There are too many of them, or too many inside each other.
+    /// Fails if there are too many values or they are nested too deeply.
     pub fn enter(&mut self) -> Result<(), InvalidData> {
         let left = self.values_left.checked_sub(1);
         self.values_left = left.ok_or(InvalidData::Part("number of values"))?;
@@ -57,7 +57,7 @@ impl<'a> Reader<'a> {
     /// Begins a union, which ends with [`Reader::leave`]. Only its branch counts as a value.
     ///
     /// # Errors
-    /// There are too many values inside each other.
+    /// Fails if values are nested too deeply.
     pub fn enter_union(&mut self) -> Result<(), InvalidData> {
         self.depth += 1;
         if self.depth > DEPTH_MAX { Err(InvalidData::Depth) } else { Ok(()) }
@@ -68,7 +68,8 @@ impl<'a> Reader<'a> {
         self.depth -= 1;
     }
 
-    /// Returns the budget, for what a decoder produces besides the values and the bytes that it reads.
+    /// Returns the budget, so that a decoder can charge output other than the values and bytes that
+    /// it reads.
     pub fn budget(&mut self) -> &mut Budget {
         &mut self.budget
     }
@@ -94,24 +95,24 @@ impl<'a> Reader<'a> {
     /// Reads an `int` or a `long`.
     ///
     /// # Errors
-    /// The data ends in it, or it is too long.
+    /// Fails if the varint is truncated or too long.
     pub fn number(&mut self) -> Result<i64, InvalidData> {
         read_number(&mut self.rest).ok_or(InvalidData::Part("number"))
     }
 
-    /// Reads the index of a symbol or of a union's branch, and takes it from the list.
+    /// Reads an enum or union index, and returns that element of `list`.
     ///
     /// # Errors
-    /// The list has no such index.
+    /// Fails if the index is out of range.
     pub fn one_of<'l, T>(&mut self, list: &'l [T]) -> Result<&'l T, InvalidData> {
         let index = usize::try_from(self.number()?).ok();
         index.and_then(|index| list.get(index)).ok_or(InvalidData::Part("index"))
     }
 
-    /// Reads a `float` or a `double`, or the first bytes of something else.
+    /// Reads exactly `N` bytes, such as a `float` or a `double`.
     ///
     /// # Errors
-    /// The data ends in it.
+    /// Fails if the data is truncated.
     pub fn array<const N: usize>(&mut self) -> Result<[u8; N], InvalidData> {
         let split = self.rest.split_first_chunk();
         let (bytes, rest) = split.ok_or(InvalidData::Part("length"))?;
@@ -122,7 +123,7 @@ impl<'a> Reader<'a> {
     /// Reads a `fixed`.
     ///
     /// # Errors
-    /// The data ends in it.
+    /// Fails if the data is truncated or exceeds the budget.
     pub fn fixed(&mut self, size: u64) -> Result<&'a [u8], InvalidData> {
         let size = usize::try_from(size).ok();
         let split = size.and_then(|size| self.rest.split_at_checked(size));
@@ -135,16 +136,17 @@ impl<'a> Reader<'a> {
     /// Reads `bytes` or a `string`.
     ///
     /// # Errors
-    /// The data ends in it.
+    /// Fails if the data is truncated or exceeds the budget.
     pub fn sized(&mut self) -> Result<&'a [u8], InvalidData> {
         let size = u64::try_from(self.number()?);
         self.fixed(size.map_err(|_| InvalidData::Part("length"))?)
     }
 
-    /// Reads the number of items in the next block of an array or map; `None` at their end.
+    /// Reads the item count of the next block of an array or map. Returns `None` after the last
+    /// block.
     ///
     /// # Errors
-    /// The data ends in it.
+    /// Fails if the data is truncated.
     pub fn block(&mut self) -> Result<Option<u64>, InvalidData> {
         let count = self.number()?;
         if count < 0 {
@@ -163,10 +165,11 @@ pub fn write_sized(bytes: &[u8], out: &mut Vec<u8>) {
 
 /// Appends a length, an index, or the number of items in a block.
 pub fn write_count(count: usize, out: &mut Vec<u8>) {
-    write_number(i64::try_from(count).expect("a count of things in memory is no larger"), out);
+    write_number(i64::try_from(count).expect("an in-memory count fits in an i64"), out);
 }
 
-/// Begins the only block of an array or map. A zero ends it, and stands alone where there are no items.
+/// Begins an array or map that has a single block. The caller appends the terminating zero, which
+/// is the whole encoding if there are no items.
 pub fn begin_block(items: usize, out: &mut Vec<u8>) {
     if items > 0 {
         write_count(items, out);
@@ -198,7 +201,7 @@ mod tests {
             items.iter().for_each(|item| write_number(*item, &mut out));
             out.push(0);
         }
-        // A writer may tell the size of a block by a negative count.
+        // A negative count means that the block's size in bytes follows.
         out.extend([1, 2, 18, 0]);
         let mut reader = Reader::new(&out);
         let mut blocks = Vec::new();

@@ -1,11 +1,11 @@
-//! Checks the default values of fields.
+//! Validates the default values of Avro fields.
 
 use super::{AvroSchema, Kind, Primitive, TypeId, print};
 use crate::json::Json;
 use crate::schema::InvalidSchema;
 
-/// Records inside records that a default value may leave to their own defaults. One that contains itself has no
-/// end.
+/// Maximum nesting depth of a default value. Omitted fields expand to their own defaults, which
+/// would never terminate for a recursive record.
 const DEPTH_MAX: usize = 100;
 
 impl AvroSchema {

@@ -1,4 +1,4 @@
-//! Reads the JSON of Avro schemas.
+//! Parses Avro schemas from JSON.
 
 use std::collections::HashSet;
 
@@ -6,18 +6,18 @@ use super::{AvroType, Field, Kind, Name, Named, Names, Primitive, Record, Symbol
 use crate::json::{Json, Members};
 use crate::schema::InvalidSchema;
 
-/// Attributes of types that have a meaning, and of fields. All others are kept as they are.
+/// The reserved attributes of types and of fields. All other attributes are preserved unchanged.
 const OF_TYPES: [&str; 10] =
     ["doc", "fields", "items", "name", "namespace", "size", "symbols", "values", "type", "aliases"];
 const OF_FIELDS: [&str; 6] = ["default", "doc", "name", "order", "type", "aliases"];
 
-/// Types read so far. A type can be named before it is declared: its place is taken, and filled later.
+/// The types parsed so far. A forward reference reserves a slot, which the declaration fills later.
 #[derive(Default)]
 pub(super) struct Parser {
     types: Vec<Option<AvroType>>,
     names: Names,
     declared: HashSet<TypeId>,
-    /// Names have to be what Avro allows. Older schemas may have others.
+    /// Whether to enforce Avro's naming rules. Existing schemas may violate them.
     checks_names: bool,
 }
 
@@ -26,7 +26,7 @@ fn refuse<T>(reason: impl Into<String>) -> Result<T, InvalidSchema> {
 }
 
 impl Parser {
-    /// Reads a schema, whose names are checked if it is `new`.
+    /// Parses a schema. Names are validated only if `new` is set.
     pub(super) fn document(&mut self, text: &str, new: bool) -> Result<TypeId, InvalidSchema> {
         self.checks_names = new;
         let json = Json::parse(text)
@@ -34,12 +34,12 @@ impl Parser {
         self.schema(&json, None)
     }
 
-    /// Number of types so far.
+    /// Returns the number of types parsed so far.
     pub(super) fn len(&self) -> usize {
         self.types.len()
     }
 
-    /// All types, unless one was named and never declared.
+    /// Returns all types. Fails if a type was referenced but never declared.
     pub(super) fn finish(self) -> Result<Vec<AvroType>, InvalidSchema> {
         let Self { types, names, .. } = self;
         let missing =
@@ -64,7 +64,7 @@ impl Parser {
             return self.add(Kind::Primitive(primitive), Members::new());
         }
         let full = Name::new(name, namespace).full();
-        // A name without a namespace is looked for in the one that applies, then in none.
+        // An unqualified name is looked up in the enclosing namespace, then in the null namespace.
         let known = self.names.get(&full).or_else(|| self.names.get(name)).copied();
         known.unwrap_or_else(|| self.place(&full))
     }
@@ -97,7 +97,8 @@ impl Parser {
         Ok(self.add(Kind::Union(branches), Members::new()))
     }
 
-    /// The word that tells a type from others of a union: its name, or its kind when it has none.
+    /// Returns the string that must be unique within a union: the full name, or the type keyword of
+    /// an unnamed type.
     fn word(&self, id: TypeId) -> String {
         match &self.types[id.0] {
             Some(known) => known
@@ -197,7 +198,8 @@ impl Parser {
         Ok(id)
     }
 
-    /// The place of a type that is being declared. It may have been named before, but declared only once.
+    /// Returns the slot for a type declaration. The type may already have been referenced, but must
+    /// not have been declared.
     fn declare(&mut self, full_name: &str) -> Result<TypeId, InvalidSchema> {
         let id = self.place(full_name);
         if self.declared.insert(id) {

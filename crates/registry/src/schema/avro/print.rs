@@ -1,15 +1,15 @@
-//! Writes schemas as Apache's library does.
+//! Prints Avro schemas as Apache Avro's Java library does.
 
 use std::collections::HashSet;
 
 use super::{AvroSchema, AvroType, Field, Kind, Name, Named, TypeId};
 use crate::json::{Json, Members};
 
-/// Types inside types that a text can have: JSON that is nested more deeply is not read.
+/// Maximum nesting depth of printed types. The JSON parser rejects anything deeper.
 const DEPTH_MAX: usize = 127;
 
-/// Returns true if the text can be read again. A type is written where it is first named, which may be deep
-/// in others.
+/// Returns true if the printed schema can be parsed again. A type is defined at its first use,
+/// which may be deeply nested.
 pub(super) fn is_readable(schema: &AvroSchema) -> bool {
     let mut printer = Printer::new(schema, false);
     let json = printer.schema(schema.root, None);
@@ -24,7 +24,7 @@ pub(super) fn text(schema: &AvroSchema, normalized: bool) -> String {
 struct Printer<'a> {
     schema: &'a AvroSchema,
     normalized: bool,
-    /// Types that were written, of which there is only the name from then on.
+    /// Types that are already defined. Later uses print only the name.
     known: HashSet<TypeId>,
     depth: usize,
     too_deep: bool,
@@ -97,7 +97,7 @@ impl<'a> Printer<'a> {
         if own != namespace {
             put(members, "namespace", own.unwrap_or_default());
         }
-        // A normalized schema has no empty documentation.
+        // Normalization drops an empty `doc`.
         if let Some(text) =
             named.documentation.as_deref().filter(|text| !(self.normalized && text.is_empty()))
         {

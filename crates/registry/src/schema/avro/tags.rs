@@ -1,4 +1,4 @@
-//! Tags of records and fields.
+//! Reads and updates the tags of Avro records and fields.
 
 use std::collections::BTreeSet;
 
@@ -62,7 +62,8 @@ impl AvroSchema {
         Ok(print::text(&schema, false))
     }
 
-    /// The attributes of an entity of this schema itself, not of one that it refers to.
+    /// Returns the attributes of an entity declared in this schema. Referenced schemas are not
+    /// searched.
     fn attributes_of(&mut self, entity: &Entity) -> Option<&mut Members> {
         let mut path = entity.names();
         let field = match entity.entity_type {
@@ -72,7 +73,7 @@ impl AvroSchema {
         let name = path.join(".");
         let mut own = (self.referenced..self.types.len()).map(TypeId);
         let record = own.find(|id| match self.kind(*id) {
-            // A name without a namespace is enough.
+            // An unqualified name also matches.
             Kind::Record(named, _) => named.name.full() == name || named.name.simple == name,
             _ => false,
         })?;

@@ -1,4 +1,4 @@
-//! Targets of references in JSON Schemas: by URI, by anchor, and by place in a document.
+//! Resolves JSON Schema references by URI, anchor or JSON Pointer.
 
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -7,26 +7,26 @@ use iri_string::types::{IriAbsoluteStr, IriReferenceStr};
 use percent_encoding::percent_decode_str;
 use serde_json::{Map, Value};
 
-/// The base of references in schemas that have no URI of their own.
+/// The base URI of a schema that declares none.
 const BASE: &str = "registry:///schema";
 
-/// Stands for the schemas of JSON Schema itself, which are not at hand: everything is valid.
+/// A substitute for the JSON Schema meta-schemas, which are not bundled. It accepts any value.
 static ANYTHING: Value = Value::Bool(true);
 
-/// Members whose values are data, in which an `$id` means nothing.
+/// Keywords whose values are plain data, so an `$id` inside them has no meaning.
 pub(super) const DATA: [&str; 4] = ["enum", "const", "default", "examples"];
 
-/// A schema and those that it can refer to.
+/// A schema and the documents that it can reference.
 pub(super) struct Documents<'r> {
     id_keyword: &'static str,
-    /// Schemas by their absolute URIs, and anchors behind a `#`.
+    /// Schemas by absolute URI, with a `#` fragment for anchors.
     targets: HashMap<String, &'r Value>,
-    /// The URI against which references in an object are resolved, by its address.
+    /// The base URI of each object, keyed by the object's address.
     bases: HashMap<usize, Rc<str>>,
 }
 
 impl<'r> Documents<'r> {
-    /// `id_keyword` is the member by which schemas name themselves in this draft.
+    /// Indexes `root`. `id_keyword` is `id` or `$id`, depending on the draft.
     pub(super) fn new(id_keyword: &'static str, root: &'r Value) -> Self {
         let mut documents = Self { id_keyword, targets: HashMap::new(), bases: HashMap::new() };
         documents.index(root, &Rc::from(BASE));
@@ -37,7 +37,7 @@ impl<'r> Documents<'r> {
     /// Adds a document under the name by which `root` refers to it.
     pub(super) fn add(&mut self, name: &str, root: &Value, document: &'r Value) {
         let base = self.base(root);
-        // A name that is no URI cannot be referred to.
+        // A document whose name is not a valid URI cannot be referenced.
         if let Some(uri) = resolve(&base, name) {
             self.index(document, &Rc::from(&*uri));
             self.targets.entry(uri).or_insert(document);
@@ -59,7 +59,7 @@ impl<'r> Documents<'r> {
         }
     }
 
-    /// Records the names that an object gives itself, and returns the base of what is in it.
+    /// Records an object's ID and anchors, and returns the base URI for its contents.
     fn name(&mut self, value: &'r Value, members: &Map<String, Value>, base: &Rc<str>) -> Rc<str> {
         let text = |name: &str| members.get(name).and_then(Value::as_str);
         let own = text(self.id_keyword).and_then(|id| resolve(base, id));
@@ -82,7 +82,7 @@ impl<'r> Documents<'r> {
         self.bases.get(&address(value)).cloned().unwrap_or_else(|| Rc::from(BASE))
     }
 
-    /// Finds the schema that a reference in `value` leads to.
+    /// Resolves a reference that appears in `value`.
     pub(super) fn lookup(&self, value: &Value, reference: &str) -> Option<&'r Value> {
         let target = resolve(&self.base(value), reference)?;
         let (uri, fragment) = split(&target);
@@ -105,7 +105,7 @@ fn resolve(base: &str, reference: &str) -> Option<String> {
     Some(IriReferenceStr::new(reference).ok()?.resolve_against(base).to_string())
 }
 
-/// A URI and its fragment.
+/// Splits the fragment off a URI.
 fn split(uri: &str) -> (&str, &str) {
     uri.split_once('#').unwrap_or((uri, ""))
 }

@@ -1,4 +1,4 @@
-//! A JSON Schema as a list of schemas without names: references are numbers in that list.
+//! Flattens a JSON Schema into a list of schemas, in which references are indexes into the list.
 
 use std::collections::HashMap;
 
@@ -12,7 +12,7 @@ use crate::schema::{Dependency, InvalidSchema};
 /// Members that refer to another schema.
 const REFERENCES: [&str; 3] = ["$ref", "$dynamicRef", "$recursiveRef"];
 
-/// The schema and, behind it, those that references lead to, each once.
+/// Returns the schema, followed by each distinct reference target.
 pub(super) fn link(schema: &Json, dependencies: &[Dependency]) -> Result<Vec<Json>, InvalidSchema> {
     let root = load::parse(&schema.to_string())?;
     let others: Vec<Value> =
@@ -38,7 +38,7 @@ pub(super) fn link(schema: &Json, dependencies: &[Dependency]) -> Result<Vec<Jso
 }
 
 struct Linker<'r> {
-    /// The same values with their members in order, by address.
+    /// The order-preserving copy of each value, keyed by the value's address.
     ordered: HashMap<usize, &'r Json>,
     targets: Vec<&'r Value>,
 }
@@ -61,7 +61,8 @@ impl<'r> Linker<'r> {
         }
     }
 
-    /// `has_names` is true for an object whose members are named by the schema's author, and are not keywords.
+    /// Copies `value`, replacing references with indexes. `has_names` is true if the object's keys
+    /// are property names rather than keywords.
     fn linked(&mut self, value: &'r Value, has_names: bool, documents: &Documents<'r>) -> Json {
         match (value, self.ordered.get(&address(value))) {
             (Value::Array(values), _) => Json::Array(
@@ -88,7 +89,7 @@ impl<'r> Linker<'r> {
                 Json::Object(members.iter().map(member).collect())
             }
             (_, Some(ordered)) => (*ordered).clone(),
-            // The schemas of JSON Schema itself allow anything.
+            // The JSON Schema meta-schemas are treated as allowing any value.
             (_, None) => Json::Bool(true),
         }
     }

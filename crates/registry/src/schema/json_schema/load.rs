@@ -1,7 +1,8 @@
-//! Loads the rules of a JSON Schema.
+//! Loads a JSON Schema into nodes.
 //!
-//! A schema is cut into parts by the kind of value that its keywords speak of. One part is the schema's kind;
-//! several are combined, so that `{"type": "string", "enum": ["a"]}` is a text and an enumeration at once.
+//! A schema's keywords are grouped into parts by the kind of value that they constrain. A single
+//! part becomes the kind of the node, and several parts are combined. For example,
+//! `{"type": "string", "enum": ["a"]}` is both a string and an enum.
 
 mod rules;
 
@@ -14,10 +15,10 @@ use super::documents::Documents;
 use super::node::{Conditional, Criterion, Kind, Node, NodeId};
 use crate::schema::{Dependency, InvalidSchema};
 
-/// Keywords with the first and the last draft that know them. The others pass over them.
+/// Keywords, each with the first and last draft that defines it. Other drafts ignore the keyword.
 type Keywords = [(&'static str, Draft, Draft)];
 
-/// Keywords that say something about text; `format` alone makes a text, too.
+/// Keywords that constrain strings. Even `format` by itself implies a string.
 const TEXT: &Keywords = &[
     ("minLength", Draft4, Latest),
     ("maxLength", Draft4, Latest),
@@ -83,7 +84,7 @@ pub(super) fn load(
     Ok((loader.nodes, id))
 }
 
-/// The member by which schemas name themselves.
+/// Returns the keyword that declares a schema's URI in the draft of `root`.
 pub(super) fn id_keyword(root: &Value) -> &'static str {
     Draft::of(root).id_keyword()
 }
@@ -92,7 +93,7 @@ pub(super) fn parse(text: &str) -> Result<Value, InvalidSchema> {
     serde_json::from_str(text).map_err(|error| InvalidSchema::new(format!("Invalid JSON: {error}")))
 }
 
-/// Versions of JSON Schema that differ in what is read here.
+/// The JSON Schema drafts that the loader needs to distinguish.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Draft {
     Draft4,
@@ -103,7 +104,7 @@ enum Draft {
 }
 
 impl Draft {
-    /// The draft that a schema names. One that is not known is taken for draft 7.
+    /// Returns the draft declared in `$schema`. An unknown draft is treated as draft 7.
     fn of(schema: &Value) -> Self {
         let name = schema.get("$schema").and_then(Value::as_str).unwrap_or_default();
         match name.split_once("json-schema.org/").map(|(_, draft)| draft.trim_end_matches('#')) {
@@ -123,10 +124,12 @@ struct Loader<'r> {
     draft: Draft,
     documents: Documents<'r>,
     nodes: Vec<Node>,
-    /// Nodes by the address of their value, so that each is loaded once and recursion ends.
+    /// Nodes by the address of their value, so that each value is loaded once and recursion
+    /// terminates.
     known: HashMap<usize, NodeId>,
     path: Vec<String>,
-    /// Targets of references. They are loaded one after another: a chain of them can have any length.
+    /// Reference targets that remain to be loaded. They are loaded iteratively, because a chain of
+    /// references can be arbitrarily long.
     referenced: Vec<(&'r Value, NodeId)>,
 }
 
@@ -139,7 +142,7 @@ impl<'r> Loader<'r> {
         Ok(id)
     }
 
-    /// The node of a value, and whether it was not known.
+    /// Returns the node for `value`, and whether the node was just created.
     fn place(&mut self, value: &Value) -> (NodeId, bool) {
         let address = std::ptr::from_ref(value) as usize;
         if let Some(id) = self.known.get(&address) {
@@ -164,7 +167,7 @@ impl<'r> Loader<'r> {
         let is_constant = parts.len() == 1 && constant == Some(0);
         let is_mixed = parts.len() > 1;
         if is_mixed && !self.latest() {
-            // Draft 7 does not know these. They only count in a schema of arrays alone.
+            // Draft 7 does not define these keywords. They are honored only in a pure array schema.
             for part in &mut parts {
                 if let Kind::Array(rules) = part {
                     (rules.min_contains, rules.max_contains) = (None, None);
@@ -202,12 +205,12 @@ impl<'r> Loader<'r> {
         NodeId(self.nodes.len() - 1)
     }
 
-    /// Drafts in which a reference stands beside other keywords.
+    /// Returns true for drafts 2019-09 and later, in which keywords next to a `$ref` also apply.
     fn latest(&self) -> bool {
         self.draft == Draft::Latest
     }
 
-    /// The kinds of rules in a schema, and which of them is a constant.
+    /// Returns the parts of a schema, and the index of the `const` part, if any.
     fn parts(
         &mut self,
         value: &Value,
@@ -258,7 +261,7 @@ impl<'r> Loader<'r> {
         };
         let target = self.documents.lookup(value, reference).ok_or_else(|| {
             InvalidSchema::new(format!(
-                "{}: the reference '{reference}' leads nowhere",
+                "{}: the reference '{reference}' cannot be resolved",
                 self.path.join("/")
             ))
         })?;
@@ -269,7 +272,7 @@ impl<'r> Loader<'r> {
         Ok(Some(id))
     }
 
-    /// The kinds that `type` names. Their keywords are spoken for.
+    /// Adds the part for `type`. Returns the names of the types whose keywords it has handled.
     fn types(
         &mut self,
         schema: &'r Map<String, Value>,
@@ -315,7 +318,7 @@ impl<'r> Loader<'r> {
         })
     }
 
-    /// Kinds that only their keywords show.
+    /// Adds parts for types that are only implied by their keywords.
     fn untyped(
         &mut self,
         schema: &'r Map<String, Value>,
@@ -362,13 +365,14 @@ impl<'r> Loader<'r> {
             .collect()
     }
 
-    /// The schemas of a combination, of which equal ones count once.
+    /// Loads the subschemas of a combination, without duplicates.
     fn distinct(&mut self, keyword: &str, list: &'r Value) -> Result<Vec<NodeId>, InvalidSchema> {
         let ids = self.list(keyword, list)?;
         let values = list.as_array().map(Vec::as_slice).unwrap_or_default();
         let ids = ids.into_iter().enumerate();
         let distinct = ids.filter(|(index, _)| !values[..*index].contains(&values[*index]));
-        // The newest drafts take the keywords of a schema for items of the list that it is in.
+        // In the latest drafts, the parts of a mixed subschema are flattened into the enclosing
+        // list.
         let flattened = distinct.flat_map(|(_, id)| match &self.nodes[id.0] {
             Node { is_mixed: true, kind: Kind::Combined(_, parts), .. } if self.latest() => {
                 parts.clone()
@@ -386,7 +390,8 @@ impl<'r> Loader<'r> {
     }
 }
 
-/// An object's keywords that hold nothing. Newer drafts take such a schema for an empty one.
+/// Returns true if the object keywords impose no constraints. Newer drafts treat such a schema as
+/// empty.
 fn says_nothing(schema: &Map<String, Value>) -> bool {
     let empty = |value: &Value| value.as_object().is_some_and(Map::is_empty);
     OBJECT.iter().all(|(keyword, _, _)| match (*keyword, schema.get(*keyword)) {

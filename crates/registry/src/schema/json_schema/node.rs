@@ -1,36 +1,37 @@
-//! The rules of a JSON Schema, in one shape for all drafts.
+//! A draft-independent representation of JSON Schema constraints.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use fancy_regex::Regex;
 use serde_json::Value;
 
-/// The place of a node in its schema.
+/// The index of a node within its schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeId(pub(crate) usize);
 
 /// A schema or one of its subschemas.
 #[derive(Clone, Debug, Default)]
 pub struct Node {
-    /// The URI that it gives itself. Drafts from 2019-09 on do not compare it.
+    /// The declared URI. It is not compared in drafts 2019-09 and later.
     pub id: Option<String>,
     pub title: Option<String>,
     pub description: Option<String>,
     pub has_default: bool,
     pub default: Option<Value>,
-    /// The one value of [`Kind::Enum`] comes from `const`.
+    /// True if the single value of [`Kind::Enum`] comes from `const`.
     pub is_constant: bool,
-    /// Kafka Connect's converter has marked it as bytes, whatever form they have.
+    /// True if Kafka Connect's converter marked the value as bytes, regardless of its JSON type.
     pub is_connect_bytes: bool,
-    /// [`Kind::Combined`] holds keywords of several kinds, not a list that was written.
+    /// True if [`Kind::Combined`] results from mixing keywords of several kinds, rather than from
+    /// an explicit list.
     pub is_mixed: bool,
     pub kind: Kind,
 }
 
-/// Rules for a value.
+/// The constraints on a value.
 #[derive(Clone, Debug, Default)]
 pub enum Kind {
-    /// Nothing: every value is valid.
+    /// No constraints: every value is valid.
     #[default]
     Empty,
     /// No value is valid.
@@ -42,15 +43,16 @@ pub enum Kind {
     Number(NumberRules),
     Object(Box<ObjectRules>),
     Array(Box<ArrayRules>),
-    /// One of these values. A constant is the only one of its list.
+    /// One of these values. A `const` is a list with a single value.
     Enum(Vec<Value>),
     Not(NodeId),
-    /// Several schemas at once. Rules of different kinds in one schema are combined by [`Criterion::All`].
+    /// A combination of subschemas. Constraints of different kinds in one schema are combined with
+    /// [`Criterion::All`].
     Combined(Criterion, Vec<NodeId>),
     Conditional(Box<Conditional>),
 }
 
-/// Number of the combined schemas that a value has to match.
+/// How many of the combined subschemas a value must match.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Criterion {
     All,
@@ -86,7 +88,7 @@ pub struct NumberRules {
     pub multiple_of: Option<f64>,
 }
 
-/// Rules for the members or items that have no schema of their own.
+/// The rule for additional properties or items.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Rest {
     #[default]
@@ -100,7 +102,7 @@ pub struct ObjectRules {
     pub properties: BTreeMap<String, NodeId>,
     pub pattern_properties: Vec<(Regex, NodeId)>,
     pub additional: Rest,
-    /// `unevaluatedProperties`, which the drafts from 2019-09 on have.
+    /// `unevaluatedProperties`, in drafts 2019-09 and later.
     pub unevaluated: Option<NodeId>,
     pub required: BTreeSet<String>,
     pub min_properties: Option<f64>,
@@ -109,7 +111,7 @@ pub struct ObjectRules {
     pub dependencies: Dependencies,
 }
 
-/// Rules that apply while the object has a certain member.
+/// Constraints that apply if a given property is present.
 #[derive(Clone, Debug, Default)]
 pub struct Dependencies {
     pub members: BTreeMap<String, BTreeSet<String>>,
@@ -123,7 +125,7 @@ pub struct ArrayRules {
     /// The schema that every item has to match.
     pub all: Option<NodeId>,
     pub rest: Rest,
-    /// `unevaluatedItems`, which the drafts from 2019-09 on have.
+    /// `unevaluatedItems`, in drafts 2019-09 and later.
     pub unevaluated: Option<NodeId>,
     pub min_items: Option<f64>,
     pub max_items: Option<f64>,
@@ -136,7 +138,7 @@ pub struct ArrayRules {
 /// `if`, `then` and `else`.
 #[derive(Clone, Debug)]
 pub struct Conditional {
-    /// The text of the condition: only equal conditions can be compared.
+    /// The raw `if` schema. Only identical conditions can be compared.
     pub condition: Value,
     pub then: Option<NodeId>,
     pub otherwise: Option<NodeId>,

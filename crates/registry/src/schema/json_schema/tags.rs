@@ -1,13 +1,14 @@
-//! Tags of objects and their properties, by paths such as `object.lines.array.object.text`.
+//! Reads and updates the tags of JSON Schema objects and properties, addressed by paths such as
+//! `object.lines.array.object.text`.
 
 use super::JsonSchema;
 use crate::json::{Json, Members};
 use crate::schema::InvalidSchema;
 use crate::schema::tags::{ATTRIBUTE, Entity, EntityKind, EntityTags, TagChanges};
 
-/// Keywords for several schemas, with their words in a path.
+/// Keywords that hold a list of subschemas, and their path segments.
 const COMBINED: [(&str, &str); 3] = [("allOf", "allof"), ("anyOf", "anyof"), ("oneOf", "oneof")];
-/// Keywords for one schema, with their words in a path.
+/// Keywords that hold a single subschema, and their path segments.
 const INNER: [(&str, &str); 5] = [
     ("items", "array"),
     ("not", "not"),
@@ -15,11 +16,11 @@ const INNER: [(&str, &str); 5] = [
     ("then", "conditional.then"),
     ("else", "conditional.else"),
 ];
-/// Keywords for named schemas. Those of properties have no word of their own in a path.
+/// Keywords that hold named subschemas, and their path prefixes. `properties` has no prefix.
 const NAMED: [(&str, &str); 3] =
     [("properties", ""), ("definitions", "definitions."), ("$defs", "$defs.")];
 
-/// Schemas inside schemas that are looked at.
+/// Maximum depth to which subschemas are searched.
 const DEPTH_MAX: usize = 100;
 
 fn tags_of(schema: &Json) -> Vec<String> {
@@ -63,8 +64,8 @@ impl JsonSchema {
     }
 }
 
-/// Adds the objects and properties below `schema`, whose path is `scope`. The tags of a property's object are those of
-/// the property.
+/// Collects the tags of the objects and properties under `schema`, whose path is `scope`. Tags on
+/// the object schema of a property belong to the property.
 fn collect(
     schema: &Json,
     scope: &str,
@@ -118,7 +119,7 @@ fn find<'a>(schema: &'a mut Json, entity: &Entity) -> Option<&'a mut Json> {
             let (keyword, rest) =
                 named.map_or(("properties", rest), |(word, _)| (*word, &rest[1..]));
             let inner = members_of(schema)?.get_mut(keyword).and_then(members_of)?;
-            // Names may have dots.
+            // Property names may contain dots.
             let length =
                 (1..=rest.len()).find(|end| inner.contains_key(&rest[..*end].join(".")))?;
             schema = inner.get_mut(&rest[..length].join("."))?;

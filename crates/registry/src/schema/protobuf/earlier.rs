@@ -1,6 +1,7 @@
-//! Writes a file of Protocol Buffers in the layout that version 0.1.0 stored, which was not yet Confluent's.
+//! Prints a Protobuf file in the format that Ottla 0.1.0 stored, which differs from Confluent's.
 //!
-//! Schemas that it registered are found by this text, and keep it and their ids.
+//! Schemas registered by 0.1.0 are looked up by this text, so that they keep their stored text and
+//! IDs.
 
 mod options;
 
@@ -16,14 +17,14 @@ use protox::prost_reflect::{DynamicMessage, FileDescriptor};
 
 use options::{NamedOption, declarations, in_brackets, quoted, resolved_options, written_option};
 
-/// Numbers of the fields of descriptors that hold messages and enumerations, which make up the paths of places.
+/// Numbers of the descriptor fields that hold messages and enums, as used in source location paths.
 const IN_FILE: (i32, i32) = (4, 5);
 const IN_MESSAGE: (i32, i32) = (3, 4);
 
-/// End of the range of field numbers, itself outside.
+/// Exclusive upper bound of field numbers.
 const FIELD_NUMBER_END: i32 = 536_870_912;
 
-/// The file as it was written: names, options and types in their order.
+/// Prints the file with names, options and the order of types as they were written.
 pub(super) fn written(file: &FileDescriptorProto) -> String {
     let locations = file.source_code_info.iter().flat_map(|info| &info.location);
     let begin = |span: &[i32]| Some((*span.first()?, *span.get(1)?));
@@ -32,7 +33,8 @@ pub(super) fn written(file: &FileDescriptorProto) -> String {
     Printer { file, resolved: None, sorted: false, places }.file()
 }
 
-/// The file with full names of types. `sorted` puts imports and options in the order of their names.
+/// Prints the file with fully qualified type names. If `sorted` is set, imports and options are
+/// sorted by name.
 pub(super) fn resolved(file: &FileDescriptor, sorted: bool) -> String {
     let proto = file.file_descriptor_proto();
     Printer { file: proto, resolved: Some(file), sorted, places: HashMap::new() }.file()
@@ -40,10 +42,10 @@ pub(super) fn resolved(file: &FileDescriptor, sorted: bool) -> String {
 
 struct Printer<'a> {
     file: &'a FileDescriptorProto,
-    /// The file whose options were resolved, unless they are printed as they were written.
+    /// The file with resolved options, or `None` to print options as they were written.
     resolved: Option<&'a FileDescriptor>,
     sorted: bool,
-    /// Lines and columns of types, by their paths.
+    /// The line and column of each type, by source location path.
     places: HashMap<&'a [i32], (i32, i32)>,
 }
 
@@ -93,7 +95,7 @@ impl Printer<'_> {
         }
     }
 
-    /// Messages and enumerations in the order in which they were written; without places, messages first.
+    /// Prints messages and enums in source order. Without source locations, messages come first.
     fn types(
         &self,
         messages: &[DescriptorProto],
@@ -124,7 +126,7 @@ impl Printer<'_> {
         block(&format!("message {}", message.name()), &self.body(message, scope, path))
     }
 
-    /// Groups of lines, between which there is an empty one.
+    /// Returns the body of a message as groups of lines, to be separated by blank lines.
     fn body(&self, message: &DescriptorProto, scope: &str, path: &[i32]) -> Vec<String> {
         let name = join(scope, message.name());
         let written = message.options.as_ref().map(|options| &*options.uninterpreted_option);
@@ -238,7 +240,7 @@ impl Printer<'_> {
         block(&format!("enum {}", enumeration.name()), &[text])
     }
 
-    /// Extensions, together where they stand together and extend the same message.
+    /// Prints extensions, with one block for each run of adjacent extensions of the same message.
     fn extensions(&self, extensions: &[FieldDescriptorProto], scope: &str) -> Vec<String> {
         let same = |a: &FieldDescriptorProto, b: &FieldDescriptorProto| a.extendee == b.extendee;
         let extend = |fields: &[FieldDescriptorProto]| {
@@ -294,7 +296,8 @@ impl Printer<'_> {
         block(&format!("service {}", service.name()), &[declarations(&options), methods])
     }
 
-    /// The options of one element: as they were written, or as `find` has them in the resolved file.
+    /// Returns an element's options, either as written or as `find` returns them from the resolved
+    /// file.
     fn options(
         &self,
         written: Option<&[UninterpretedOption]>,
@@ -328,7 +331,7 @@ fn line(head: &str, field: &FieldDescriptorProto, options: Vec<NamedOption>) -> 
     format!("{head} {} = {}{};\n", field.name(), field.number(), in_brackets(&all))
 }
 
-/// The name that a field has in JSON unless an option says otherwise.
+/// Returns the default JSON name of a field.
 pub(super) fn camel_case(name: &str) -> String {
     let mut upper = false;
     let mut out = String::new();
@@ -380,7 +383,7 @@ fn ranges_of(keyword: &str, ranges: impl Iterator<Item = (i32, i32)>, max: i32) 
     if ranges.is_empty() { String::new() } else { format!("{keyword} {};\n", ranges.join(", ")) }
 }
 
-/// A header and its groups of lines in braces, with an empty line between groups.
+/// Prints a header followed by groups of lines in braces, with a blank line between groups.
 fn block(header: &str, groups: &[String]) -> String {
     let groups: Vec<String> =
         groups.iter().filter(|group| !group.is_empty()).map(|group| indented(group)).collect();

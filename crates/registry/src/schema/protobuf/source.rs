@@ -1,12 +1,14 @@
-//! A `.proto` file as it was written, whose names may lead nowhere.
+//! The syntax tree of a `.proto` file, with names unresolved.
 //!
-//! Confluent's registry stores, compares and checks this form, so it accepts files that a compiler would refuse: with
-//! options that nobody defined, and with imports that are not there.
+//! Confluent Schema Registry stores, compares and validates this form. It therefore accepts files
+//! that a compiler would reject, such as files with undefined options or missing imports.
 //!
 //! # Layout
-//! - [`read`]: from a text; [`describe`]: from a file descriptor
-//! - [`write`]: the text that the registry stores
-//! - [`names`]: what a name leads to; [`normal`]: the form that files of the same meaning share
+//! - [`read`]: parses `.proto` text
+//! - [`describe`]: converts a file descriptor
+//! - [`write`]: prints the text that the registry stores
+//! - [`names`]: name resolution
+//! - [`normal`]: normalization
 
 pub(super) mod describe;
 pub(crate) mod names;
@@ -16,13 +18,13 @@ pub(super) mod write;
 
 use std::collections::HashMap;
 
-/// End of the range of field numbers, itself inside.
+/// The highest valid field number.
 pub(super) const NUMBER_MAX: i32 = 536_870_911;
 
-/// One file.
+/// A `.proto` file.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Source {
-    /// `proto2`, `proto3`, or none.
+    /// `proto2` or `proto3`, if declared.
     pub syntax: Option<String>,
     pub package: Option<String>,
     pub imports: Vec<String>,
@@ -33,7 +35,8 @@ pub struct Source {
     pub services: Vec<Service>,
 }
 
-/// A message or an enumeration. Their order counts: records name a message by its place.
+/// A message or an enum. Declaration order matters, because records identify a message by its
+/// index.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Type {
     Message(Message),
@@ -58,11 +61,11 @@ pub struct Message {
 pub enum Reserved {
     Name(String),
     Number(i32),
-    /// Both ends are inside.
+    /// An inclusive range.
     Range(i32, i32),
 }
 
-/// Numbers for the extensions of others.
+/// Field numbers that are set aside for extensions.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Extensions {
     pub ranges: Vec<Reserved>,
@@ -86,7 +89,7 @@ pub struct Field {
     pub default: Option<String>,
     pub json_name: Option<String>,
     pub options: Vec<Setting>,
-    /// Offset of the field in its text, if it has one.
+    /// Byte offset of the field in the source text, if it was parsed from text.
     pub place: Option<usize>,
 }
 
@@ -98,7 +101,7 @@ pub struct Oneof {
     pub groups: Vec<Group>,
 }
 
-/// A field and its message in one, which proto2 had.
+/// A proto2 group, which declares a field and its message type together.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Group {
     pub label: Option<Label>,
@@ -107,7 +110,7 @@ pub struct Group {
     pub fields: Vec<Field>,
 }
 
-/// Fields that are added to a message of another place.
+/// Fields that extend a message declared elsewhere.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Extend {
     pub name: String,
@@ -149,7 +152,7 @@ pub struct Method {
 /// An option and its value.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Setting {
-    /// Without the parentheses of a name that is not Protobuf's own.
+    /// The option name, without the parentheses of a custom option.
     pub name: String,
     pub is_custom: bool,
     pub value: Value,
@@ -159,13 +162,13 @@ pub struct Setting {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
     Text(String),
-    /// `true`, `false`, or a constant of an enumeration.
+    /// `true`, `false` or an enum constant.
     Word(String),
     Number(String),
-    /// Members in their order, each once.
+    /// Uniquely named members, in source order.
     Map(Vec<(String, Value)>),
     List(Vec<Value>),
-    /// `(a).b = c`: the setting of a part.
+    /// An assignment to a subfield, as in `(a).b = c`.
     Part(Box<Setting>),
 }
 
@@ -214,7 +217,7 @@ impl Type {
 const NEEDED: [&str; 5] = ["allow_alias", "default", "deprecated", "json_name", "packed"];
 
 impl Source {
-    /// The file with no options but those that every compiler knows.
+    /// Returns a copy of the file with only the options that every compiler recognizes.
     pub(super) fn plain(&self) -> Self {
         let mut types = self.types.clone();
         types.iter_mut().for_each(Type::strip);
@@ -231,14 +234,14 @@ impl Source {
         find_mut(&mut self.types, name)
     }
 
-    /// The messages of the file, in the order by which records name them.
+    /// Returns the top-level messages in message index order.
     pub fn messages(&self) -> impl Iterator<Item = &Message> {
         self.types.iter().filter_map(Type::message)
     }
 }
 
 impl Message {
-    /// The messages inside this one. The entries of `map<…>` are none.
+    /// Returns the nested messages, excluding the implicit entries of `map<…>` fields.
     pub fn messages(&self) -> impl Iterator<Item = &Message> {
         self.types.iter().filter_map(Type::message)
     }
@@ -247,7 +250,8 @@ impl Message {
         find_mut(&mut self.types, name)
     }
 
-    /// Key and value, if the message is the entry of a map. Files that were made from a descriptor have such messages.
+    /// Returns the key and value fields if this message is a map entry. Such messages occur in
+    /// files converted from a descriptor.
     pub fn map_entry(&self) -> Option<(&Field, &Field)> {
         let is_entry = |setting: &Setting| {
             setting.name == "map_entry" && setting.value == Value::Word("true".to_owned())
@@ -257,7 +261,7 @@ impl Message {
     }
 }
 
-/// Extensions of one message together, in the order in which the messages come.
+/// Merges the `extend` blocks of each message, in order of first appearance.
 fn together(extends: impl Iterator<Item = Extend>) -> Vec<Extend> {
     let (mut found, mut places) = (Vec::<Extend>::new(), HashMap::<String, usize>::new());
     for extend in extends {

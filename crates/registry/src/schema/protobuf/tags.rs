@@ -1,4 +1,5 @@
-//! Tags of messages and fields, which are in the options of `confluent/meta.proto`.
+//! Reads and updates the tags of Protobuf messages and fields, which are stored in the options
+//! defined by `confluent/meta.proto`.
 
 use super::ProtobufSchema;
 use super::source::{Message, Setting, Source, Value, normal, write};
@@ -11,7 +12,7 @@ const OF_FIELDS: &str = "confluent.field_meta";
 const TAGS: &str = "tags";
 const PARAMS: &str = "params";
 
-/// Members of such an option, from all the places where some of them are set.
+/// Collects the members of the option `name` from all of its assignments.
 fn meta(options: &[Setting], name: &str) -> Vec<(String, Value)> {
     let own = options.iter().filter(|option| is_meta(option, name));
     let members = own.filter_map(|option| match normal::whole(&option.value) {
@@ -39,8 +40,9 @@ fn tags_of(meta: &[(String, Value)]) -> Vec<String> {
 }
 
 impl ProtobufSchema {
-    /// Parameters that `confluent.field_meta` has for a field, whether its file is imported or not. `message` is the whole
-    /// name of the message, which is one of this schema and not of those that it refers to.
+    /// Returns the `confluent.field_meta` parameters of a field, whether or not the schema imports
+    /// `confluent/meta.proto`. `message` is the full name of a message in this schema. Referenced
+    /// schemas are not searched.
     #[must_use]
     pub fn field_params(&self, message: &str, field: &str) -> Vec<(String, String)> {
         let source = self.source();
@@ -129,7 +131,7 @@ impl ProtobufSchema {
     }
 }
 
-/// The options of an entity, and the name of the one with its tags.
+/// Returns the options of an entity, and the name of the option that holds its tags.
 fn options_of<'s>(
     source: &'s mut Source,
     entity: &Entity,

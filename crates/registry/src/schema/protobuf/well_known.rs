@@ -1,7 +1,7 @@
-//! Files that a schema can import without bringing them along, as serializers leave them out.
+//! Files that a schema can import without a reference, because serializers do not register them.
 //!
-//! Google's basic types (`google/protobuf`) come with the compiler. These are Google's common types and
-//! Confluent's own: the names, numbers and types of their fields, which are what other schemas need of them.
+//! The compiler bundles `google/protobuf`. This module adds Google's common types and Confluent's
+//! types, reduced to what other schemas need: field names, numbers and types.
 
 use std::sync::OnceLock;
 
@@ -10,7 +10,7 @@ use protox::prost_reflect::prost::Message as _;
 
 use super::source::{Source, describe, read};
 
-/// Google's basic types, which the compiler has itself.
+/// The files that are bundled with the compiler.
 const OF_COMPILER: [&str; 11] = [
     "google/protobuf/any.proto",
     "google/protobuf/api.proto",
@@ -25,7 +25,7 @@ const OF_COMPILER: [&str; 11] = [
     "google/protobuf/wrappers.proto",
 ];
 
-/// All files by their names.
+/// Returns all well-known files with their names.
 pub(super) fn sources() -> &'static [(&'static str, Source)] {
     static SOURCES: OnceLock<Vec<(&str, Source)>> = OnceLock::new();
     SOURCES.get_or_init(|| {
@@ -41,7 +41,7 @@ pub(super) fn sources() -> &'static [(&'static str, Source)] {
     })
 }
 
-/// The file of that name, or none when it is not well known.
+/// Returns the text of a well-known file defined in this module.
 pub(super) fn text(name: &str) -> Option<&'static str> {
     FILES.iter().find(|(file, _)| *file == name).map(|(_, text)| *text)
 }

@@ -1,7 +1,8 @@
-//! Associations begin, change and end.
+//! Creates, updates and deletes associations.
 //!
-//! One request can register several schemas and end several subjects. Each step is decided on a copy of the registry
-//! that has the records of the steps before.
+//! A single request can register several schemas and delete several subjects. Each step is
+//! therefore decided on a copy of the registry to which the records of the previous steps have been
+//! applied.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +38,7 @@ pub struct Associated {
     pub registered: Option<(Subject, i32)>,
 }
 
-/// A registry that is some steps ahead of the records that were written.
+/// A working copy of the registry, with entries applied that have not been written yet.
 struct Ahead {
     registry: Registry,
     entries: Vec<Entry>,
@@ -53,7 +54,7 @@ impl Ahead {
         self.entries.extend(entries);
     }
 
-    /// Carries out a request that associations do not stand in the way of.
+    /// Decides and applies a request, skipping the association checks.
     fn carry_out(&mut self, request: Request) -> Result<Response, RequestError> {
         let (response, records) = self.registry.decide_request(request)?;
         let entries = self.registry.with_contexts(records);
@@ -62,22 +63,22 @@ impl Ahead {
     }
 }
 
-/// One association of a request beside the one that is there.
+/// A requested association, paired with the existing association, if any.
 struct Change<'a> {
     wanted: AssociationRequest,
     subject: Subject,
     lifecycle: Lifecycle,
     old: Option<&'a Association>,
-    /// Nothing is to be changed.
+    /// True if the existing association already matches the request.
     is_same: bool,
 }
 
 impl Registry {
-    /// Begins associations of a resource (`is_create`), or begins and changes them. Names of subjects without a context
-    /// are in `context`.
+    /// Creates a resource's associations if `is_create` is set, and upserts them otherwise.
+    /// Unqualified subject names are resolved in `context`.
     ///
     /// # Errors
-    /// When the request contradicts itself, or what is there.
+    /// Fails if the request is inconsistent or conflicts with the current state.
     pub fn associate(
         &self,
         context: &str,
@@ -94,7 +95,7 @@ impl Registry {
         Ok((response, entries))
     }
 
-    /// The same; a trial differs only in what the request may leave open.
+    /// Implements `associate`. Here `dry_run` only affects which fields the request may omit.
     fn decide_associations(
         &self,
         context: &str,
@@ -137,10 +138,11 @@ impl Registry {
         Ok((response, ahead.entries))
     }
 
-    /// Ends the associations of a resource. With `cascade`, the subjects of strong ones go as well.
+    /// Deletes a resource's associations. With `cascade`, also deletes the subjects of strong
+    /// associations.
     ///
     /// # Errors
-    /// When there is none, or one of them cannot end.
+    /// Fails if no association matches, or if any of them cannot be deleted.
     pub fn dissociate(
         &self,
         filter: &AssociationFilter,
@@ -173,10 +175,10 @@ impl Registry {
         Ok(if dry_run { Vec::new() } else { ahead.entries })
     }
 
-    /// Carries out several changes of one resource, or none of them.
+    /// Decides a batch of operations on one resource. Either all of them are accepted or none is.
     ///
     /// # Errors
-    /// When one of them is refused.
+    /// Fails if any operation is rejected.
     pub fn change_associations(
         &self,
         context: &str,
@@ -210,7 +212,8 @@ impl Registry {
                     continue;
                 }
             };
-            // Neighbours of one kind are one request, so that a topic's key and value can change their kind together.
+            // Merge adjacent operations of the same kind into one request, so that a topic's key
+            // and value can change lifecycle together.
             let mut associations = vec![first];
             while let Some(Operation::Create(next) | Operation::Upsert(next)) =
                 operations.next_if(|next| match next {
@@ -246,7 +249,8 @@ impl Registry {
         Ok((response, if dry_run { Vec::new() } else { ahead.entries }))
     }
 
-    /// One wanted association beside the one of the same type that the resource has.
+    /// Validates a requested association against the resource's existing association of the same
+    /// type.
     fn change<'a>(
         &'a self,
         context: &str,
@@ -315,8 +319,8 @@ impl Registry {
         self.associations(&request.existing(Some(kind))).first().copied()
     }
 
-    /// A strong association begins with its topic and its first schema. Where schemas are imported both come from
-    /// elsewhere.
+    /// Checks that a strong association is created together with its topic and first schema. Import
+    /// mode is exempt, because both then come from elsewhere.
     fn check_new(&self, change: &Change<'_>, is_create: bool) -> Result<(), RequestError> {
         let imports = self.mode_in_scope(Some(&change.subject)) == Mode::Import;
         if change.lifecycle == Lifecycle::Weak || imports {
@@ -343,7 +347,7 @@ impl Registry {
         Ok(())
     }
 
-    /// Refuses a mixture of strong and weak associations of one resource.
+    /// Rejects a mix of strong and weak associations on one resource.
     fn check_same_lifecycle(
         &self,
         request: &AssociationsRequest,
@@ -406,7 +410,7 @@ impl Registry {
     }
 }
 
-/// Checks a change of an association that is there.
+/// Validates an update of an existing association.
 fn check_changed(
     change: &Change<'_>,
     old: &Association,
@@ -435,7 +439,7 @@ fn check_changed(
 }
 
 impl Change<'_> {
-    /// The association after the change.
+    /// Returns the association with the change applied.
     fn outcome(&self, request: &AssociationsRequest) -> Association {
         if let Some(old) = self.old {
             return Association {
@@ -460,7 +464,7 @@ impl Change<'_> {
     }
 }
 
-/// The GUID of an association, which a resource has once of each type.
+/// Derives the GUID of an association. A resource has at most one association of each type.
 fn guid(resource_id: &str, association_type: &str) -> String {
     let mut digest = Md5::new();
     digest.update(resource_id);
@@ -469,7 +473,7 @@ fn guid(resource_id: &str, association_type: &str) -> String {
     super::super::content::Guid::from(<[u8; 16]>::from(digest.finalize())).to_string()
 }
 
-/// Registers a schema, and returns its place.
+/// Registers a schema, and returns its subject and version.
 fn register(
     ahead: &mut Ahead,
     subject: &Subject,

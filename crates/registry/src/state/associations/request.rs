@@ -1,46 +1,46 @@
-//! Requests about associations, and what is wrong with them whatever the state is.
+//! Association requests and their stateless validation.
 
 use super::super::error::RequestError;
 use super::super::request::SchemaRequest;
 use super::refusals::invalid;
 use super::{AssociationFilter, Lifecycle};
 
-/// The only type of resource.
+/// The only supported resource type.
 pub const TOPIC: &str = "topic";
 
-/// Longest name of a resource.
+/// Maximum length of a resource name.
 const NAME_CHARACTERS_MAX: usize = 256;
 
-/// A resource, and the associations that it shall have.
+/// A resource and its requested associations.
 #[derive(Clone, Debug, Default)]
 pub struct AssociationsRequest {
     pub resource_name: String,
     pub resource_namespace: String,
-    /// May be missing where nothing is changed.
+    /// May be omitted in a dry run.
     pub resource_id: Option<String>,
     pub resource_type: Option<String>,
     pub associations: Vec<AssociationRequest>,
 }
 
-/// One association that a resource shall have.
+/// A single requested association.
 #[derive(Clone, Debug, Default)]
 pub struct AssociationRequest {
     pub subject: Option<String>,
-    /// `key` or `value`, which it is unless it says otherwise.
+    /// `key` or `value`. Defaults to `value`.
     pub association_type: Option<String>,
     pub lifecycle: Option<Lifecycle>,
     pub frozen: Option<bool>,
-    /// Registered with the association, which makes it a strong one.
+    /// A schema to register with the association. Providing a schema makes the association strong.
     pub schema: Option<SchemaRequest>,
 }
 
-/// A change of one association.
+/// An operation on a single association.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum Operation {
-    /// Begins an association, which may be there in the same form.
+    /// Creates an association. Also succeeds if an identical association exists.
     Create(AssociationRequest),
-    /// Begins or changes an association.
+    /// Creates or updates an association.
     Upsert(AssociationRequest),
     Delete {
         association_type: Option<String>,
@@ -49,7 +49,7 @@ pub enum Operation {
     },
 }
 
-/// Changes of one resource, carried out together.
+/// A batch of operations on one resource.
 #[derive(Clone, Debug, Default)]
 pub struct OperationsRequest {
     pub resource_name: String,
@@ -60,12 +60,13 @@ pub struct OperationsRequest {
 }
 
 impl AssociationsRequest {
-    /// The subject of a strong association.
+    /// Returns the subject name that a strong association must use.
     pub(super) fn own_subject(&self, association_type: &str) -> String {
         format!(":.{}:{}-{association_type}", self.resource_namespace, self.resource_name)
     }
 
-    /// The associations that the resource has, of one type or of both. A trial may come before the resource has an id.
+    /// Returns a filter for the resource's associations, optionally of a single type. In a dry run,
+    /// the resource may not have an ID yet.
     pub(super) fn existing(&self, association_type: Option<&str>) -> AssociationFilter {
         let association_types = association_type.into_iter().map(str::to_owned).collect();
         match &self.resource_id {
@@ -83,7 +84,7 @@ impl AssociationsRequest {
         }
     }
 
-    /// Checks which resource is meant.
+    /// Validates the fields that identify the resource.
     pub(super) fn check_resource(&self, dry_run: bool) -> Result<(), RequestError> {
         check_name(&self.resource_name, "resourceName")?;
         check_name(&self.resource_namespace, "resourceNamespace")?;
@@ -97,7 +98,7 @@ impl AssociationsRequest {
         Ok(())
     }
 
-    /// Checks the request, and fills in what it leaves open.
+    /// Validates the request and fills in defaults.
     pub(super) fn completed(
         mut self,
         is_create: bool,
@@ -129,7 +130,7 @@ impl AssociationsRequest {
 }
 
 impl AssociationRequest {
-    /// `key` or `value`.
+    /// Returns `key` or `value`.
     pub(super) fn kind(&self) -> &str {
         self.association_type.as_deref().unwrap_or_default()
     }
@@ -153,7 +154,8 @@ impl AssociationRequest {
         Ok(self)
     }
 
-    /// Fills in the kind of a new association: with a schema it is strong, without one weak.
+    /// Fills in the lifecycle of a new association: strong if it has a schema, and otherwise weak
+    /// by default.
     pub(super) fn decide_lifecycle(&mut self) -> Result<(), RequestError> {
         if self.schema.is_some() {
             if self.lifecycle == Some(Lifecycle::Weak) {
@@ -170,7 +172,8 @@ impl AssociationRequest {
         Ok(())
     }
 
-    /// Gives a strong association the subject `own`, which no weak one may have.
+    /// Checks that a strong association uses the subject `own`, which is its default, and that a
+    /// weak association does not.
     fn check_subject(&mut self, own: &str) -> Result<(), RequestError> {
         let is_strong = self.lifecycle == Some(Lifecycle::Strong);
         if self.subject.is_none() && !is_strong {
@@ -189,7 +192,7 @@ impl AssociationRequest {
     }
 }
 
-/// Strong associations are frozen, and weak ones are not.
+/// Checks that an association is frozen if and only if it is strong.
 pub(super) fn check_frozen(lifecycle: Lifecycle, frozen: Option<bool>) -> Result<(), RequestError> {
     let (name, expected) = match lifecycle {
         Lifecycle::Strong => ("STRONG", true),

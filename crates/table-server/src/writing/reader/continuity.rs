@@ -1,4 +1,4 @@
-//! Requests that tell whether a partition's log still continues where its table ends.
+//! Requests that check whether a partition's log still continues from the end of its table.
 
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::wire::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -10,14 +10,15 @@ use ottla_client::wire::records::BatchViews;
 use ottla_client::{Admin, Cluster, Error, ErrorCode, Target, TopicPartition};
 use ottla_tables::LastRecord;
 
-/// Bytes of one fetch that looks for removed records.
+/// Fetch size of a scan for removed records.
 const SCAN_BYTES: i32 = 1 << 20;
 
-/// Finds the offset from which a log may have other records than its table, by the leader epoch of the table's last record
-/// (KIP-320). Returns `None` if the log was not truncated before that record.
+/// Finds the offset at which a log may diverge from its table, using the leader epoch of the
+/// table's last record (KIP-320). Returns `None` if that record was not truncated.
 ///
-/// `is_lost` says that the log is known not to have the record. A node that starts from a copy of its directory uses leader
-/// epochs a second time, so they may not show it. The first record that is newer than the lost one is taken then.
+/// `is_lost` is true if the log is already known to lack the record. Leader epochs may not reveal
+/// this, because a node restored from a copy of its data directory reuses them. In that case, the
+/// first record with a later timestamp than the lost record is used.
 pub(super) async fn find_truncation(
     cluster: &Cluster,
     partition: &TopicPartition,
@@ -25,7 +26,7 @@ pub(super) async fn find_truncation(
     is_lost: bool,
 ) -> Result<Option<i64>, Error> {
     let is_lost = match epoch_end(cluster, partition, last.leader_epoch).await? {
-        // The log has nothing of that epoch.
+        // The log has no records from that epoch.
         Some((epoch, end)) if epoch < last.leader_epoch => {
             return Ok(Some(end.min(last.epoch_start)));
         }
@@ -45,7 +46,8 @@ pub(super) async fn find_truncation(
     Ok(Some(offset.unwrap_or(last.offset).max(last.epoch_start).min(last.offset)))
 }
 
-/// The newest epoch up to `leader_epoch` that the log has, and its end offset. `None` if the log has no such or later epoch.
+/// Returns the log's latest epoch up to `leader_epoch`, and its end offset. Returns `None` if the
+/// log has neither that epoch nor a later epoch.
 async fn epoch_end(
     cluster: &Cluster,
     partition: &TopicPartition,
@@ -86,8 +88,9 @@ pub(super) struct Scanned {
     pub ends_at_removal: bool,
 }
 
-/// Reads the batch headers from `offset` on. A consumer cannot tell removed records from transaction markers and aborted
-/// records, but these still have their batches.
+/// Scans the batch headers starting at `offset`. A consumer cannot distinguish compacted records
+/// from transaction markers and aborted records, but markers and aborted records still have their
+/// batches in the log.
 pub(super) async fn scan(
     cluster: &Cluster,
     partition: &TopicPartition,

@@ -1,4 +1,5 @@
-//! Avro's values that have no column, such as a record inside itself, as JSON. Bytes are a text with a character for each.
+//! Converts Avro values that have no column type, such as recursive records, to JSON. Bytes become
+//! a string with one character per byte.
 
 use ottla_data_files::parquet::Value;
 use ottla_registry::json::Json;

@@ -1,4 +1,4 @@
-//! One column for the alternatives of a JSON Schema, if they are all strings or all objects.
+//! Plans a single typed column for JSON Schema alternatives that are all strings or all objects.
 
 use std::collections::HashSet;
 use std::mem::discriminant;
@@ -24,7 +24,8 @@ impl Planner<'_> {
             && !self.has_legacy_string()
     }
 
-    /// The members of merged objects never had columns of their own, so legacy columns of the same name do not count.
+    /// Returns true if the current path has a legacy string column. Members of merged objects never
+    /// had their own columns, so they never match.
     fn has_legacy_string(&self) -> bool {
         !self.is_merged && self.legacy.has_string(&self.path)
     }

@@ -1,4 +1,4 @@
-//! JSON Schemas whose members have several possible types or forms.
+//! Tests JSON Schemas whose members have several possible types or forms.
 
 use ottla_registry::schema::SchemaType;
 use serde_json::{Value as Json, json};

@@ -21,7 +21,7 @@ pub struct Filling {
     reading: Option<Reading>,
 }
 
-/// The rows with placeholders of one key, and the position of the newest record.
+/// One key's rows with placeholders, and the partition and offset of its newest record.
 pub(super) struct Unfilled {
     pub key: u128,
     pub partition: i32,
@@ -58,7 +58,7 @@ impl Filling {
         }
     }
 
-    /// The next complete row.
+    /// Returns the next completed row.
     pub async fn next(
         &mut self,
         files: &dyn Files,

@@ -1,4 +1,4 @@
-//! The keywords of each kind of value, and what they may hold.
+//! Loads and validates the keywords for each kind of value.
 
 use fancy_regex::Regex;
 use serde_json::{Map, Value};
@@ -33,7 +33,7 @@ impl<'r> Loader<'r> {
             multiple_of: self.limit(schema, "multipleOf")?,
             ..NumberRules::default()
         };
-        // In draft 4 the exclusive limits are flags of the others.
+        // In draft 4, the exclusive keywords are boolean flags on `minimum` and `maximum`.
         if self.draft == Draft::Draft4 {
             if schema.get("exclusiveMinimum") == Some(&Value::Bool(true)) {
                 rules.exclusive_minimum = rules.minimum.take();
@@ -97,7 +97,8 @@ impl<'r> Loader<'r> {
         let (mut min_contains, mut max_contains) =
             (self.count(schema, "minContains")?, self.count(schema, "maxContains")?);
         if self.latest() {
-            // The numbers belong to the keyword, of which one item is enough.
+            // These limits apply only together with `contains`, which requires one match by
+            // default.
             min_contains = contains.map(|_| min_contains.unwrap_or(1.0));
             max_contains = max_contains.filter(|_| contains.is_some());
         }
@@ -118,12 +119,12 @@ impl<'r> Loader<'r> {
             return Ok(rules);
         }
         if !self.latest() {
-            // One schema for all items, also if it allows everything or nothing.
+            // A single schema for all items, even if it is `true` or `false`.
             if let Some(all) = items {
                 rules.all = Some(self.within(&["items"], all)?);
             }
             rules.rest = match self.rest(schema, "additionalItems")? {
-                // There are no items beside those that the one schema is for.
+                // If one schema covers all items, there are no additional items.
                 Rest::Denied if rules.all.is_some() => Rest::Allowed,
                 rest => rest,
             };
@@ -139,7 +140,7 @@ impl<'r> Loader<'r> {
         Ok(rules)
     }
 
-    /// The rule of a keyword for what has no schema of its own.
+    /// Loads a keyword that governs additional properties or items.
     fn rest(
         &mut self,
         schema: &'r Map<String, Value>,
@@ -197,7 +198,7 @@ impl<'r> Loader<'r> {
         let count = self.limit(schema, keyword)?;
         match count {
             Some(count) if count < 0.0 || count.fract() != 0.0 => Err(InvalidSchema::new(format!(
-                "{}/{keyword}: {count} is no count",
+                "{}/{keyword}: {count} is not a non-negative integer",
                 self.path.join("/")
             ))),
             count => Ok(count),
@@ -219,7 +220,7 @@ impl<'r> Loader<'r> {
     fn pattern(&self, pattern: &str) -> Result<Regex, InvalidSchema> {
         Regex::new(pattern).map_err(|error| {
             InvalidSchema::new(format!(
-                "{}: {pattern} is no regular expression: {error}",
+                "{}: {pattern} is not a valid regular expression: {error}",
                 self.path.join("/")
             ))
         })

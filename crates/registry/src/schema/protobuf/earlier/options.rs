@@ -1,4 +1,4 @@
-//! Options: as they were written, and as a resolved file has them.
+//! Prints options in the 0.1.0 format, either as written or from a resolved file.
 
 use std::fmt::Write as _;
 
@@ -7,7 +7,7 @@ use protox::prost_reflect::{DynamicMessage, Kind, Value};
 
 use super::indented;
 
-/// An option's name and value, as they stand in a file.
+/// An option's name and value, as they appear in a file.
 pub(super) type NamedOption = (String, String);
 
 pub(super) fn written_option(option: &UninterpretedOption) -> NamedOption {
@@ -33,7 +33,7 @@ pub(super) fn written_option(option: &UninterpretedOption) -> NamedOption {
 pub(super) fn resolved_options(options: &DynamicMessage) -> Vec<NamedOption> {
     let mut found = Vec::new();
     for (field, value) in options.fields() {
-        // Whether a message is the entry of a map shows in the field, not in an option.
+        // A map entry is expressed by the field's `map` type, not by an option.
         if field.name() != "map_entry" {
             values(field.name(), &field.kind(), value, &mut found);
         }
@@ -81,7 +81,8 @@ pub(super) fn declarations(options: &[NamedOption]) -> String {
     options.iter().map(|(name, value)| format!("option {name} = {value};\n")).collect()
 }
 
-/// Options behind a field or a value: one on the same line, more on lines of their own.
+/// Prints the options after a field or enum value. A single option stays inline, and several
+/// options get one line each.
 pub(super) fn in_brackets(options: &[NamedOption]) -> String {
     let lines: Vec<String> =
         options.iter().map(|(name, value)| format!("{name} = {value}")).collect();

@@ -1,4 +1,4 @@
-//! Makes a file out of its descriptor, which some clients send instead of the text.
+//! Builds a syntax tree from a file descriptor, which some clients send instead of `.proto` text.
 
 use std::sync::OnceLock;
 
@@ -12,7 +12,7 @@ use super::{
 };
 use crate::schema::protobuf::compile;
 
-/// Options of each kind of element, in the order in which they are written. Others are not kept.
+/// The options kept for each kind of element, in print order. Other options are dropped.
 const OF_FILES: [&str; 20] = [
     "java_package",
     "java_outer_classname",
@@ -55,14 +55,14 @@ const OF_RANGES: [&str; 3] = ["declaration", "features", "verification"];
 const OF_METHODS: [&str; 3] = ["deprecated", "idempotency_level", "features"];
 const OF_SERVICES: [&str; 2] = ["deprecated", "features"];
 
-/// Descriptors of descriptors, and of Confluent's options.
+/// Returns a pool with the descriptor types themselves and Confluent's options.
 fn pool() -> Option<&'static DescriptorPool> {
     static POOL: OnceLock<Option<DescriptorPool>> = OnceLock::new();
     let compiled = || compile("import \"confluent/meta.proto\";", &[]).ok();
     POOL.get_or_init(|| compiled().map(|file| file.parent_pool().clone())).as_ref()
 }
 
-/// The file that encoded bytes describe; `None` if they are no descriptor.
+/// Converts an encoded file descriptor. Returns `None` if the bytes are not a descriptor.
 pub(in crate::schema::protobuf) fn source(bytes: &[u8]) -> Option<Source> {
     let descriptor = pool()?.get_message_by_name("google.protobuf.FileDescriptorProto")?;
     let file = Part(DynamicMessage::decode(descriptor, bytes).ok()?);
@@ -89,7 +89,7 @@ pub(in crate::schema::protobuf) fn source(bytes: &[u8]) -> Option<Source> {
     })
 }
 
-/// A message of a descriptor, by the names of its fields.
+/// A message within a descriptor, accessed by field name.
 struct Part(DynamicMessage);
 
 impl Part {
@@ -137,7 +137,7 @@ impl Part {
             .collect()
     }
 
-    /// The options of these names, and behind them Confluent's own.
+    /// Returns the options listed in `names`, followed by Confluent's options.
     fn options(&self, names: &[&str]) -> Vec<Setting> {
         let Some(Data::Message(options)) = self.value("options") else { return Vec::new() };
         let mut found = Vec::new();
@@ -172,7 +172,7 @@ impl Part {
         messages.chain(enumerations).collect()
     }
 
-    /// Extensions, together for each message that they extend.
+    /// Returns the extensions, grouped by the message that they extend.
     fn extends(&self, is_proto3: bool) -> Vec<Extend> {
         let extend = |part: Part| Extend {
             name: part.text("extendee"),
@@ -181,7 +181,7 @@ impl Part {
         together(self.parts("extension").into_iter().map(extend))
     }
 
-    /// The numbers from `start` on. `end` is outside, but for enumerations.
+    /// Converts a range from `start` to `end`. `end` is exclusive, except in enums.
     fn range(&self, is_end_inside: bool) -> Reserved {
         let (first, end) = (self.number("start"), self.number("end"));
         let last = if is_end_inside { end } else { end.saturating_sub(1) };
@@ -252,7 +252,7 @@ fn field(part: &Part, is_proto3: bool, is_in_oneof: bool) -> Field {
     }
 }
 
-/// The name of a scalar type by its number in descriptors.
+/// Returns the name of a scalar type, given its number in a descriptor.
 fn scalar(number: i32) -> &'static str {
     const NAMES: [&str; 19] = [
         "", "double", "float", "int64", "uint64", "int32", "fixed64", "fixed32", "bool", "string",
@@ -312,7 +312,7 @@ fn value(kind: &Kind, data: &Data) -> Value {
     }
 }
 
-/// Confluent's options: a text, parameters, tags and rules.
+/// Converts Confluent's meta option, which holds documentation, parameters, tags and rules.
 fn meta_value(meta: &Part) -> Value {
     let text = |text: &str| Value::Text(text.to_owned());
     let mut members = Vec::new();
@@ -331,7 +331,7 @@ fn meta_value(meta: &Part) -> Value {
         parameters.sort();
         let items = parameters.iter().map(|(name, value)| {
             let mut pair = vec![("key".to_owned(), text(name)), ("value".to_owned(), text(value))];
-            // These have stood the other way round since they exist.
+            // These parameters have always been printed with the value before the key.
             if ["precision", "scale"].contains(&name.as_str()) {
                 pair.reverse();
             }

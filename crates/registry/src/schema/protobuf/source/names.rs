@@ -1,7 +1,7 @@
-//! Types that the names of a file lead to: its own types, those of its references, and the well-known ones.
+//! Resolves type names against the file itself, its references and the well-known types.
 //!
-//! Imports are not looked at: Confluent's registry takes every file that comes with a schema for imported, whatever name the
-//! reference has.
+//! Import statements are ignored. Confluent Schema Registry treats every referenced file as
+//! imported, regardless of the reference name.
 
 use std::collections::HashMap;
 use std::sync::OnceLock;
@@ -14,12 +14,12 @@ const SCALARS: [&str; 15] = [
     "sfixed64", "sint32", "sint64", "string", "uint32", "uint64",
 ];
 
-/// Returns true for a type that is built in.
+/// Returns true for a built-in scalar type.
 pub(crate) fn is_scalar(kind: &str) -> bool {
     SCALARS.contains(&kind)
 }
 
-/// Key and value of `map<…>`.
+/// Returns the key and value types of `map<…>`.
 pub(crate) fn map_of(kind: &str) -> Option<(&str, &str)> {
     let (key, value) = kind.strip_prefix("map<")?.strip_suffix('>')?.split_once(',')?;
     Some((key.trim(), value.trim()))
@@ -47,11 +47,11 @@ pub(crate) struct Names<'s> {
     extensions: HashMap<String, &'s Field>,
 }
 
-/// The place where a name stands.
+/// The scope in which a name appears.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Scope<'s> {
     pub package: &'s str,
-    /// Messages from the outside to the inside.
+    /// The enclosing messages, outermost first.
     pub messages: Vec<&'s str>,
 }
 
@@ -62,7 +62,7 @@ impl<'s> Scope<'s> {
     }
 }
 
-/// The names of the well-known files.
+/// Returns the names declared in the well-known files.
 fn known() -> &'static Names<'static> {
     static NAMES: OnceLock<Names<'static>> = OnceLock::new();
     NAMES.get_or_init(|| {
@@ -73,7 +73,7 @@ fn known() -> &'static Names<'static> {
 }
 
 impl<'s> Names<'s> {
-    /// The names that a schema can use.
+    /// Collects the names that are visible to a schema.
     pub fn of(source: &'s Source, references: impl Iterator<Item = &'s Source>) -> Self {
         let mut names = Self::default();
         references.for_each(|reference| names.add(reference, false));
@@ -108,12 +108,12 @@ impl<'s> Names<'s> {
         self.types.get(name).or_else(|| known().types.get(name)).copied()
     }
 
-    /// The full name of a type, and the type.
+    /// Resolves a type name, and returns the full name and the type.
     pub fn resolve(&self, scope: &Scope<'_>, name: &str) -> Option<(String, Target<'s>)> {
         search(scope, name, |full| self.kind(full))
     }
 
-    /// The full name of an extension, and its field.
+    /// Resolves an extension name, and returns the full name and the field.
     pub fn extension(&self, scope: &Scope<'_>, name: &str) -> Option<(String, &'s Field)> {
         search(scope, name, |full| {
             self.extensions.get(full).or_else(|| known().extensions.get(full)).copied()
@@ -121,7 +121,7 @@ impl<'s> Names<'s> {
     }
 }
 
-/// Looks for a name in the innermost place first.
+/// Searches for a name from the innermost scope outward.
 fn search<T>(
     scope: &Scope<'_>,
     name: &str,

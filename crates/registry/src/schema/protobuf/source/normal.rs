@@ -1,6 +1,7 @@
-//! The form that files of the same meaning share: names in full, and what has no order in one order.
+//! Normalizes a Protobuf file: fully qualifies names, and sorts elements whose order is
+//! insignificant.
 //!
-//! To bring a file into this form is also how the registry checks it: each type has to lead somewhere.
+//! Normalization also serves as the registry's validation, because every type must resolve.
 
 use std::collections::HashMap;
 
@@ -14,10 +15,10 @@ use crate::schema::InvalidSchema;
 
 type Outcome<T> = Result<T, InvalidSchema>;
 
-/// The file in its normal form. Messages about it name places in its `text`.
+/// Returns the normalized file. Error messages refer to positions in `text`.
 ///
 /// # Errors
-/// When a type is not known.
+/// Fails if a type cannot be resolved.
 pub(in crate::schema::protobuf) fn source(
     source: &Source,
     text: &str,
@@ -46,7 +47,7 @@ fn distinct(files: &[String]) -> Vec<String> {
     files
 }
 
-/// A file, or a message in it.
+/// Normalizes the declarations in one scope, which is a file or a message.
 struct Place<'n> {
     names: &'n Names<'n>,
     text: &'n str,
@@ -54,14 +55,14 @@ struct Place<'n> {
 }
 
 impl Place<'_> {
-    /// Refuses the schema for a `problem` at an offset in its text, if that is known.
+    /// Rejects the schema with `problem`, prefixed with the line and column if the offset is known.
     fn refuse<T>(&self, place: Option<usize>, problem: &str) -> Outcome<T> {
         let place = place.map(|place| position(self.text, place));
         let place = place.map(|(line, column)| format!("{line}:{column}: ")).unwrap_or_default();
         Err(InvalidSchema::new(format!("{place}{problem}")))
     }
 
-    /// The full name of a type, behind a dot.
+    /// Returns the fully qualified name of a type, with a leading dot.
     fn full(&self, name: &str, place: Option<usize>) -> Outcome<String> {
         if let Some((full, _)) = self.names.resolve(&self.scope, name) {
             return Ok(format!(".{full}"));
@@ -148,10 +149,10 @@ impl Place<'_> {
         }
         if let Some((key, value)) = map_of(&kind) {
             if !is_scalar(key) || ["bytes", "double", "float"].contains(&key) {
-                let problem = format!("keys of maps are whole numbers or texts, not {key}");
+                let problem = format!("map keys must be integers, booleans or strings, not {key}");
                 return self.refuse(field.place, &problem);
             }
-            // A value that leads nowhere stays as it is written.
+            // An unresolved value type is left as written.
             let value = match self.names.resolve(&self.scope, value) {
                 Some((full, _)) => format!(".{full}"),
                 None => value.to_owned(),
@@ -172,7 +173,7 @@ impl Place<'_> {
         })
     }
 
-    /// Extensions of one message together.
+    /// Merges the `extend` blocks of each message.
     fn extends(&self, extends: &[Extend]) -> Outcome<Vec<Extend>> {
         let extends = extends.iter().filter(|extend| !extend.fields.is_empty());
         let named = extends.map(|extend| {
@@ -215,7 +216,7 @@ impl Place<'_> {
         })
     }
 
-    /// Options by their names. Parts of one that were set one by one are put together.
+    /// Sorts options by name, and merges separate assignments to the subfields of an option.
     fn options(&self, options: &[Setting]) -> Vec<Setting> {
         let full = |option: &Setting| {
             let extension = option.is_custom.then(|| self.extension(&option.name)).flatten();
@@ -240,7 +241,8 @@ impl Place<'_> {
         merged
     }
 
-    /// Settings of the same option as one: later members join those before, and other values replace them.
+    /// Merges assignments to the same option. Maps are merged, and any other value replaces the
+    /// previous value.
     fn one_of(&self, field: &Field, same: &[Setting]) -> Setting {
         let (first, others) = same.split_first().expect("options of the same name");
         let (mut value, mut members) = (first.value.clone(), Vec::new());
@@ -256,7 +258,7 @@ impl Place<'_> {
         Setting { value, ..first.clone() }
     }
 
-    /// An option that is known by this very name.
+    /// Resolves the extension that defines the option `name`.
     fn extension(&self, name: &str) -> Option<(String, &Field)> {
         self.names.extension(&self.scope, name)
     }
@@ -305,7 +307,7 @@ impl Place<'_> {
         before
     }
 
-    /// A field of the message that a field holds.
+    /// Returns the field `name` of the message type of `container`.
     fn member(&self, container: &Field, name: &str) -> Option<&Field> {
         let (_, target) = self.names.resolve(&self.scope, &container.kind)?;
         let message = target.kind.message()?;
@@ -313,7 +315,8 @@ impl Place<'_> {
         message.fields.iter().chain(inside).find(|field| field.name == name)
     }
 
-    /// A value with its members in order, and numbers in one form. A list with one item inside a map is that item.
+    /// Sorts the members of a value and normalizes its numbers. A nested single-item list is
+    /// replaced by its item.
     fn value(&self, value: &Value, is_inside: bool) -> Value {
         match value {
             Value::Number(text) => Value::Number(number(text)),
@@ -345,7 +348,7 @@ impl Place<'_> {
     }
 }
 
-/// The value of an option as a map, where a part of it was set alone.
+/// Converts a subfield assignment to the equivalent map value.
 pub(in crate::schema::protobuf) fn whole(value: &Value) -> Value {
     match value {
         Value::Part(part) => Value::Map(vec![(part.name.clone(), whole(&part.value))]),
@@ -353,7 +356,7 @@ pub(in crate::schema::protobuf) fn whole(value: &Value) -> Value {
     }
 }
 
-/// Each number and name by itself, in order.
+/// Splits `reserved` statements into one per number, range or name, and sorts them.
 fn reserved(found: &[Vec<Reserved>]) -> Vec<Vec<Reserved>> {
     let mut found: Vec<Reserved> = found.iter().flatten().cloned().collect();
     let text = |reserved: &Reserved| match reserved {
@@ -379,7 +382,7 @@ fn shortest(reserved: &Reserved) -> Reserved {
     }
 }
 
-/// A number without an exponent, and with three decimals at most.
+/// Formats a number without an exponent and with at most three decimal places.
 fn number(text: &str) -> String {
     let (sign, digits) = text.strip_prefix('-').map_or(("", text), |digits| ("-", digits));
     let hexadecimal = digits.strip_prefix("0x").or_else(|| digits.strip_prefix("0X"));

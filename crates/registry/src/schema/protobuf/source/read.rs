@@ -1,4 +1,4 @@
-//! Reads the text of a file.
+//! Parses `.proto` text.
 
 use std::collections::{HashMap, HashSet};
 
@@ -10,15 +10,16 @@ use crate::schema::InvalidSchema;
 
 type Outcome<T> = Result<T, InvalidSchema>;
 
-/// Messages inside messages, values inside values and types inside types, as Google's compiler allows messages.
+/// Maximum nesting depth of messages, values and types. This is the limit that `protoc` applies to
+/// messages.
 const DEPTH_MAX: usize = 32;
 
-/// Reads a file.
+/// Parses a file.
 pub(in crate::schema::protobuf) fn source(text: &str) -> Outcome<Source> {
     Reader { text, place: 0, is_proto3: false, depth: 0 }.source()
 }
 
-/// Line and column of an offset in a text, from 1 on.
+/// Returns the 1-based line and column of a byte offset.
 pub(super) fn position(text: &str, offset: usize) -> (usize, usize) {
     let before = &text[..offset];
     let line = before.matches('\n').count() + 1;
@@ -33,14 +34,14 @@ struct Reader<'t> {
     depth: usize,
 }
 
-/// Characters and words.
+/// Tokens.
 impl<'t> Reader<'t> {
     fn refuse<T>(&self, problem: impl std::fmt::Display) -> Outcome<T> {
         let (line, column) = position(self.text, self.place);
         Err(InvalidSchema::new(format!("{line}:{column}: {problem}")))
     }
 
-    /// Reads what is inside something else, by so many `levels`.
+    /// Runs `read` with the nesting depth increased by `levels`.
     fn inside<T>(
         &mut self,
         levels: usize,
@@ -70,7 +71,7 @@ impl<'t> Reader<'t> {
                 self.place += rest.find('\n').unwrap_or(rest.len());
             } else if let Some(comment) = rest.strip_prefix("/*") {
                 let Some(end) = comment.find("*/") else {
-                    return self.refuse("a comment has no end");
+                    return self.refuse("unterminated comment");
                 };
                 self.place += end + 4;
             } else {
@@ -88,7 +89,7 @@ impl<'t> Reader<'t> {
         self.skip()?;
         match self.rest().chars().next() {
             Some(next) => Ok(next),
-            None => self.refuse("the file ends too early"),
+            None => self.refuse("unexpected end of file"),
         }
     }
 
@@ -98,7 +99,7 @@ impl<'t> Reader<'t> {
         Ok(next)
     }
 
-    /// Takes a character if it is the next one.
+    /// Consumes the next character if it matches, and returns whether it did.
     fn takes(&mut self, wanted: char) -> Outcome<bool> {
         let is_next = self.peek()? == wanted;
         if is_next {
@@ -130,7 +131,7 @@ impl<'t> Reader<'t> {
         Ok(word)
     }
 
-    /// The name of a field or a constant, which cannot begin with a digit.
+    /// Reads the name of a field or enum constant, which cannot start with a digit.
     fn own_name(&mut self) -> Outcome<&'t str> {
         if self.peek()?.is_ascii_digit() {
             return self.refuse("names of fields and constants cannot begin with a digit");
@@ -148,17 +149,17 @@ impl<'t> Reader<'t> {
         }
     }
 
-    /// A text in quotes. Several in a row are one.
+    /// Reads a string literal. Adjacent literals are concatenated.
     fn quoted(&mut self) -> Outcome<String> {
         let mut text = String::new();
         loop {
             let quote = self.next()?;
             if !matches!(quote, '"' | '\'') {
-                return self.refuse("expected a text in quotes");
+                return self.refuse("expected a quoted string");
             }
             loop {
                 let Some(next) = self.rest().chars().next() else {
-                    return self.refuse("a text has no end");
+                    return self.refuse("unterminated string");
                 };
                 self.place += next.len_utf8();
                 match next {
@@ -175,7 +176,7 @@ impl<'t> Reader<'t> {
 
     fn escaped(&mut self) -> Outcome<char> {
         let Some(next) = self.rest().chars().next() else {
-            return self.refuse("a text has no end");
+            return self.refuse("unterminated string");
         };
         let (radix, digits_max) = match next {
             'x' | 'X' => (16, 2),
@@ -201,17 +202,17 @@ impl<'t> Reader<'t> {
         self.place += count;
         match u32::from_str_radix(&rest[..count], radix).ok().and_then(char::from_u32) {
             Some(character) => Ok(character),
-            None => self.refuse("expected a digit behind \\x"),
+            None => self.refuse("expected a digit after \\x"),
         }
     }
 
-    /// A type, such as `a.B` or `map<string, a.B>`.
+    /// Reads a type, such as `a.B` or `map<string, a.B>`.
     fn kind(&mut self) -> Outcome<String> {
         let first = self.word()?;
         self.kind_from(first)
     }
 
-    /// A type whose first word is read already.
+    /// Reads the rest of a type whose first word has been consumed.
     fn kind_from(&mut self, first: &str) -> Outcome<String> {
         if first == "map" {
             self.require('<')?;
@@ -231,7 +232,7 @@ impl<'t> Reader<'t> {
         Ok(kind)
     }
 
-    /// Reads what stands between braces, one declaration after another.
+    /// Reads a block in braces, calling `one` for each declaration.
     fn block(&mut self, mut one: impl FnMut(&mut Self) -> Outcome<()>) -> Outcome<()> {
         self.require('{')?;
         self.inside(1, |reader| {
@@ -297,7 +298,7 @@ impl Reader<'_> {
         match word {
             "" => source.imports.push(file),
             "public" => source.public_imports.push(file),
-            // A file that may be missing is not kept.
+            // Weak imports, which may be missing, are dropped.
             "weak" => {}
             _ => return self.refuse("expected the name of a file in quotes"),
         }
@@ -327,7 +328,7 @@ impl Reader<'_> {
         Ok(message)
     }
 
-    /// A field or a group behind its first word.
+    /// Reads a field or group whose first word has been consumed.
     fn member(&mut self, word: &str, place: usize) -> Outcome<Member> {
         let label = match word {
             "required" if self.is_proto3 => {
@@ -339,7 +340,7 @@ impl Reader<'_> {
             _ => None,
         };
         if label.is_none() && !self.is_proto3 && !(word == "map" && self.peek()? == '<') {
-            return self.refuse(format_args!("expected a label of a field, not {word}"));
+            return self.refuse(format_args!("expected a field label, not {word}"));
         }
         let kind = if label.is_some() { self.kind()? } else { self.kind_from(word)? };
         if label.is_some() && kind.starts_with("map<") {
@@ -522,7 +523,7 @@ impl Reader<'_> {
     }
 }
 
-/// The path of a file without steps that lead nowhere.
+/// Removes empty and `.` segments from an import path, and converts backslashes to slashes.
 fn tidied(path: &str) -> String {
     let path = path.replace('\\', "/");
     let steps: Vec<&str> =
@@ -538,14 +539,14 @@ enum Member {
 
 /// Options.
 impl Reader<'_> {
-    /// The rest of `option … = …;`.
+    /// Reads the rest of `option … = …;`.
     fn declared_setting(&mut self) -> Outcome<Setting> {
         let setting = self.setting('=')?;
         self.require(';')?;
         Ok(setting)
     }
 
-    /// The options in brackets, if there are any.
+    /// Reads a bracketed list of options, if present.
     fn settings(&mut self) -> Outcome<Vec<Setting>> {
         let mut found = Vec::new();
         if !self.takes('[')? {
@@ -560,7 +561,8 @@ impl Reader<'_> {
         }
     }
 
-    /// A name, perhaps in parentheses or brackets, and the character that opened those.
+    /// Reads a name that may be in parentheses or brackets. Returns the name and the opening
+    /// character, if any.
     fn wrapped_name(&mut self, has_dots: bool) -> Outcome<(String, Option<char>)> {
         let opening = self.peek()?;
         let closing = match opening {
@@ -588,7 +590,7 @@ impl Reader<'_> {
         while self.takes('.')? {
             parts.push(self.wrapped_name(false)?);
         }
-        // In a value, what is in braces needs no separator.
+        // Inside a value, the separator is optional before a brace.
         if !(separator == ':' && self.peek()? == '{') {
             self.require(separator)?;
         }
@@ -627,7 +629,7 @@ impl Reader<'_> {
                     }
                 }
                 (None, value) => members.push((name, value)),
-                // A member that is there again makes a list.
+                // A repeated member becomes a list.
                 (Some((_, known)), value) => {
                     let more = match value {
                         Value::List(items) => items,
@@ -665,7 +667,8 @@ impl Reader<'_> {
     }
 }
 
-/// The setting of a part inside a map, which is a map of its own. Its words and numbers count as texts there.
+/// Converts a subfield assignment inside a map to a nested map. Identifiers and numbers become
+/// strings.
 fn part_of_map(part: Setting) -> Value {
     let value = match part.value {
         Value::Word(text) | Value::Number(text) => Value::Text(text),
@@ -675,7 +678,7 @@ fn part_of_map(part: Setting) -> Value {
 }
 
 impl Value {
-    /// The text of a value that is a word, a number or a text.
+    /// Returns the text of an identifier, number or string value.
     pub(super) fn written(&self) -> String {
         match self {
             Self::Text(text) | Self::Word(text) | Self::Number(text) => text.clone(),

@@ -1,4 +1,5 @@
-//! Writes a file in the layout that Confluent's registry stores. Each space counts: schemas are found by their text.
+//! Prints a Protobuf file in the format that Confluent Schema Registry stores. Whitespace must
+//! match exactly, because schemas are looked up by their text.
 
 use std::fmt::Write as _;
 
@@ -7,7 +8,7 @@ use super::{
     Oneof, Reserved, Service, Setting, Source, Type, Value,
 };
 
-/// The text of a file.
+/// Prints a file.
 pub(in crate::schema::protobuf) fn text(source: &Source) -> String {
     let mut out = String::new();
     if let Some(syntax) = &source.syntax {
@@ -33,7 +34,7 @@ pub(in crate::schema::protobuf) fn text(source: &Source) -> String {
     out
 }
 
-/// Messages before enumerations.
+/// Prints the messages, then the enums.
 fn types(types: &[Type]) -> Vec<String> {
     let messages = types.iter().filter_map(Type::message).map(message);
     let enumerations = types.iter().filter_map(|kind| match kind {
@@ -43,7 +44,7 @@ fn types(types: &[Type]) -> Vec<String> {
     messages.chain(enumerations).collect()
 }
 
-/// A header and groups of declarations, each behind an empty line.
+/// Prints a header and groups of declarations, with a blank line between groups.
 fn block(header: &str, groups: &[Vec<String>]) -> String {
     let mut out = format!("{header} {{");
     for group in groups.iter().filter(|group| !group.is_empty()) {
@@ -53,7 +54,7 @@ fn block(header: &str, groups: &[Vec<String>]) -> String {
     out + "}\n"
 }
 
-/// Appends lines with two more spaces, empty ones too.
+/// Appends `text` with every line indented by two spaces, including blank lines.
 fn indent(text: &str, out: &mut String) {
     let text = text.trim_end_matches('\n');
     for line in text.split('\n') {
@@ -142,7 +143,7 @@ fn field(field: &Field) -> String {
 }
 
 impl Field {
-    /// The default value and the name in JSON as the options that they are written as, for a field of this type.
+    /// Returns the field's default value and JSON name as options. `kind` is the field's type.
     pub(super) fn special_options(&self, kind: &str) -> Vec<Setting> {
         let setting =
             |name: &str, value| Setting { name: name.to_owned(), is_custom: false, value };
@@ -217,7 +218,7 @@ fn value(of: &Value) -> String {
     }
 }
 
-/// Items on lines of their own; a single one on the same line where `is_short`.
+/// Prints a list with one item per line. If `is_short` is set, a single item stays inline.
 fn list(items: &[Value], is_short: bool) -> String {
     if let ([item], true) = (items, is_short) {
         return format!("[{}]", value(item));
@@ -230,7 +231,7 @@ fn list(items: &[Value], is_short: bool) -> String {
     out + "]"
 }
 
-/// Options behind a field, a constant or a range.
+/// Prints the options that follow a field, enum constant or range.
 fn in_brackets(options: &[Setting]) -> String {
     let options: Vec<Value> =
         options.iter().map(|option| Value::Part(Box::new(option.clone()))).collect();
