@@ -80,7 +80,7 @@ impl<'a> Outage<'a> {
         if self.warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
             self.warned_at = Some(Instant::now());
             let (topic, step) = (self.topic, self.step);
-            tracing::warn!(topic, %error, "the Iceberg table is stalled: cannot {step}, will retry");
+            tracing::warn!(topic, %error, "the Iceberg table is held up: cannot {step}, will retry");
         }
         sleep(Backoff::new(PAUSE_FIRST, PAUSE_MAX).after(self.failures, OsRandom.next_u64()))
     }
