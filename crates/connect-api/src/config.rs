@@ -1,7 +1,7 @@
-//! Definitions of configuration keys, and the answers that Kafka gives about values.
+//! Definitions of settings, and validation with Kafka's error messages.
 //!
-//! Connectors, transforms, predicates and converters define their keys in the same way. [`ConfigDef::validate`] lists
-//! all mistakes for a person, [`ConfigDef::parse`] stops at the first one.
+//! Connectors, transforms, predicates and converters all define their settings this way.
+//! [`ConfigDef::validate`] collects every error, while [`ConfigDef::parse`] stops at the first.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ use crate::error::ConnectError;
 /// Configuration as a user wrote it.
 pub type Properties = BTreeMap<String, String>;
 
-/// Text in place of a secret.
+/// The placeholder that is shown instead of a secret.
 pub const HIDDEN: &str = "[hidden]";
 
 /// Type of a value.
@@ -50,18 +50,18 @@ impl From<ConfigType> for Kind {
     }
 }
 
-/// How much a key matters to most users.
+/// How important a setting is to most users.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Importance {
-    /// Most users need to set or review the key.
+    /// Most users need to set or review the setting.
     High,
-    /// Some users need to set the key.
+    /// Some users need to change the setting.
     Medium,
-    /// The key rarely needs to be set.
+    /// The setting rarely needs to be changed.
     Low,
 }
 
-/// Width of the key's field in a form.
+/// The width of a setting's input field in a form.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Width {
     /// No width is specified.
@@ -74,55 +74,55 @@ pub enum Width {
     Long,
 }
 
-/// Value of a key that is not given.
+/// The value of a setting that a configuration omits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DefaultValue {
-    /// There is none: the key has to be given.
+    /// The setting is required and has no default.
     Required,
-    /// The key is optional and defaults to null.
+    /// The setting is optional and defaults to null.
     Null,
     /// The default, written as it would be in a properties file.
     Text(Cow<'static, str>),
 }
 
-/// A value by its type.
+/// The parsed value of a setting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConfigValue {
     /// No value.
     Null,
-    /// The value of a [`ConfigType::Boolean`] key.
+    /// The value of a [`ConfigType::Boolean`] setting.
     Boolean(bool),
-    /// The value of a [`ConfigType::Short`], [`ConfigType::Int`] or [`ConfigType::Long`] key.
+    /// The value of a [`ConfigType::Short`], [`ConfigType::Int`] or [`ConfigType::Long`] setting.
     Number(i64),
-    /// The value of a [`ConfigType::String`] or [`ConfigType::Class`] key.
+    /// The value of a [`ConfigType::String`] or [`ConfigType::Class`] setting.
     Text(String),
-    /// The items of a [`ConfigType::List`] key.
+    /// The items of a [`ConfigType::List`] setting.
     List(Vec<String>),
 }
 
-/// Rule for the value of a key: `Err` is Kafka's sentence about it.
+/// A validator, called with a setting's name and value. `Err` holds Kafka's error message.
 pub type Check = fn(&str, &ConfigValue) -> Result<(), String>;
 
-/// Definition of a key.
+/// The definition of a setting.
 #[derive(Clone, Debug)]
 pub struct ConfigKey {
-    /// The name of the key in a configuration.
+    /// The name of the setting.
     pub name: Cow<'static, str>,
     /// The type that the value is parsed as.
     pub kind: ConfigType,
-    /// The value to use when a configuration omits the key.
+    /// The value to use when a configuration omits the setting.
     pub default: DefaultValue,
-    /// How important the key is to most users.
+    /// How important the setting is to most users.
     pub importance: Importance,
     /// The description that is shown to users.
     pub documentation: Cow<'static, str>,
-    /// The group under which a form shows the key, if any.
+    /// The group under which a form shows the setting, if any.
     pub group: Option<Cow<'static, str>>,
-    /// The position of the key within its group; -1 if unspecified.
+    /// The position of the setting within its group; -1 if unspecified.
     pub order: i32,
-    /// The width of the key's input field in a form.
+    /// The width of the setting's input field in a form.
     pub width: Width,
-    /// The label of the key in a form.
+    /// The label of the setting in a form.
     pub display_name: Cow<'static, str>,
     /// The validators that the parsed value must pass.
     pub checks: Vec<Check>,
@@ -131,7 +131,7 @@ pub struct ConfigKey {
 }
 
 impl ConfigKey {
-    /// A required key without a group, as most plugins define theirs.
+    /// Defines a required setting that belongs to no group.
     pub fn new(name: &'static str, kind: ConfigType, documentation: &'static str) -> ConfigKey {
         ConfigKey {
             name: name.into(),
@@ -148,28 +148,28 @@ impl ConfigKey {
         }
     }
 
-    /// The key with a default.
+    /// Sets the default value.
     pub fn or(self, default: &'static str) -> ConfigKey {
         ConfigKey { default: DefaultValue::Text(default.into()), ..self }
     }
 
-    /// The key with null as its default.
+    /// Makes the setting optional, with null as its default.
     pub fn or_null(self) -> ConfigKey {
         ConfigKey { default: DefaultValue::Null, ..self }
     }
 
-    /// The key with this importance.
+    /// Sets the importance.
     pub fn importance(self, importance: Importance) -> ConfigKey {
         ConfigKey { importance, ..self }
     }
 
-    /// The key with one more rule.
+    /// Adds a validator.
     pub fn check(mut self, check: Check) -> ConfigKey {
         self.checks.push(check);
         self
     }
 
-    /// The key in a form: group, position, width and label.
+    /// Sets how a form shows the setting: its group, position, width and label.
     pub fn shown(
         self,
         group: &'static str,
@@ -186,16 +186,17 @@ impl ConfigKey {
         }
     }
 
-    /// True for a secret, which answers and messages do not show. Kafka has a type for them; here the name decides, and
-    /// [`Settings::secret`] reads them.
+    /// Returns whether the value is a secret, which responses and messages hide. Kafka has a
+    /// password type for secrets; Ottla recognizes them by name. Read them with
+    /// [`Settings::secret`].
     pub fn is_secret(&self) -> bool {
         self.kind == ConfigType::String && is_secret(&self.name)
     }
 
-    /// Reads a value.
+    /// Parses a value.
     ///
     /// # Errors
-    /// Kafka's sentence about a value of another type.
+    /// Returns Kafka's error message if the value has the wrong type.
     pub fn read(&self, text: &str) -> Result<ConfigValue, String> {
         let text = text.trim();
         match Kind::from(self.kind).read(text) {
@@ -204,7 +205,7 @@ impl ConfigKey {
         }
     }
 
-    /// The value that `properties` give, with all mistakes.
+    /// Returns the setting's value in `properties`, along with all validation errors.
     pub fn value_in(&self, properties: &Properties) -> (ConfigValue, Vec<String>) {
         let mut errors = Vec::new();
         let value = match (properties.get(self.name.as_ref()), &self.default) {
@@ -219,7 +220,7 @@ impl ConfigKey {
             (None, DefaultValue::Null) => ConfigValue::Null,
             (None, DefaultValue::Text(text)) => self.read(text).unwrap_or(ConfigValue::Null),
         };
-        // Rules of a plugin's keys name them as the plugin knows them.
+        // Validators of a transform or predicate report the setting's name without its prefix.
         let short_name = match &self.group {
             Some(group) => match group.split_once(": ") {
                 Some(("Transforms" | "Predicates", alias)) => {
@@ -242,17 +243,17 @@ impl ConfigKey {
     }
 }
 
-/// A password, key or token. No message, log line or answer shows it.
+/// A password, key or token. It never appears in a message, log line or response.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Secret(String);
 
 impl Secret {
-    /// A secret as it was given.
+    /// Wraps a plaintext secret.
     pub fn new(text: impl Into<String>) -> Secret {
         Secret(text.into())
     }
 
-    /// The text, for the login alone.
+    /// Returns the plaintext. Use it only to authenticate.
     pub fn reveal(&self) -> &str {
         &self.0
     }
@@ -264,7 +265,7 @@ impl std::fmt::Debug for Secret {
     }
 }
 
-/// Kafka's sentence about an invalid value.
+/// Formats Kafka's error message for an invalid value.
 pub fn invalid(name: &str, value: &str, reason: &str) -> String {
     let (key, value, reason) = (name.to_owned(), Some(value.to_owned()), reason.to_owned());
     Invalid { key, value, reason }.to_string()
@@ -278,13 +279,13 @@ impl From<Value> for ConfigValue {
             Value::Number(number) => ConfigValue::Number(number),
             Value::Text(text) => ConfigValue::Text(text),
             Value::List(items) => ConfigValue::List(items),
-            // Plugins have no keys of this type.
+            // Plugins have no settings of this type.
             Value::Double(_) => ConfigValue::Text(value.to_string()),
         }
     }
 }
 
-/// The value as messages show it.
+/// Formats the value for use in messages.
 impl std::fmt::Display for ConfigValue {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
@@ -298,7 +299,7 @@ impl std::fmt::Display for ConfigValue {
 }
 
 impl ConfigValue {
-    /// The value as a properties file has it; `None` for null.
+    /// Formats the value for a properties file. Returns `None` for null.
     pub fn to_property(&self) -> Option<String> {
         match self {
             ConfigValue::Null => None,
@@ -308,17 +309,17 @@ impl ConfigValue {
     }
 }
 
-/// All keys of a plugin.
+/// All settings of a plugin.
 #[derive(Clone, Debug, Default)]
 pub struct ConfigDef {
-    /// The definitions of the keys.
+    /// The definitions of the settings.
     pub keys: Vec<ConfigKey>,
 }
 
-/// Mistakes in the value of one key.
+/// The result of validating one setting.
 #[derive(Clone, Debug)]
 pub struct Validated {
-    /// The definition of the key.
+    /// The definition of the setting.
     pub key: ConfigKey,
     /// The parsed value; null if it is missing or cannot be parsed.
     pub value: ConfigValue,
@@ -327,12 +328,12 @@ pub struct Validated {
 }
 
 impl ConfigDef {
-    /// A definition of these keys.
+    /// Creates a definition with the given settings.
     pub fn new(keys: impl IntoIterator<Item = ConfigKey>) -> ConfigDef {
         ConfigDef { keys: keys.into_iter().collect() }
     }
 
-    /// The value of each key, with its mistakes.
+    /// Returns the value and validation errors of every setting.
     pub fn validate(&self, properties: &Properties) -> Vec<Validated> {
         let validated = self.keys.iter().map(|key| {
             let (value, errors) = key.value_in(properties);
@@ -341,10 +342,10 @@ impl ConfigDef {
         validated.collect()
     }
 
-    /// All values.
+    /// Parses and validates every setting.
     ///
     /// # Errors
-    /// The first mistake.
+    /// Returns the first validation error.
     pub fn parse(&self, properties: &Properties) -> Result<Settings, ConnectError> {
         let mut values = BTreeMap::new();
         for validated in self.validate(properties) {
@@ -357,7 +358,7 @@ impl ConfigDef {
     }
 }
 
-/// Valid values by key. A key that was not defined has no value.
+/// Validated values by setting name. A setting that was not defined has no value.
 #[derive(Clone, Default)]
 pub struct Settings {
     values: BTreeMap<Cow<'static, str>, ConfigValue>,
@@ -374,7 +375,7 @@ impl std::fmt::Debug for Settings {
 }
 
 impl Settings {
-    /// Text of a key, `None` for null.
+    /// Returns a string setting, or `None` if it is null.
     pub fn text(&self, name: &str) -> Option<&str> {
         match self.values.get(name) {
             Some(ConfigValue::Text(text)) => Some(text),
@@ -382,26 +383,27 @@ impl Settings {
         }
     }
 
-    /// Text of a key that is never null.
+    /// Returns a string setting, or an empty string if it is null.
     pub fn string(&self, name: &str) -> String {
         self.text(name).unwrap_or_default().to_owned()
     }
 
-    /// A secret; empty for null.
+    /// Returns a secret setting, which is empty if the setting is null.
     ///
     /// # Panics
-    /// In debug builds, if answers would show the value: [`ConfigKey::is_secret`] does not know the name.
+    /// Panics in debug builds if [`ConfigKey::is_secret`] does not recognize the name, because
+    /// responses would then expose the value.
     pub fn secret(&self, name: &str) -> Secret {
-        debug_assert!(is_secret(name), "{name} is not hidden in answers");
+        debug_assert!(is_secret(name), "{name} is not hidden in responses");
         Secret::new(self.string(name))
     }
 
-    /// A flag; false if it is null.
+    /// Returns a boolean setting, or `false` if it is null.
     pub fn flag(&self, name: &str) -> bool {
         matches!(self.values.get(name), Some(ConfigValue::Boolean(true)))
     }
 
-    /// A number, `None` for null.
+    /// Returns a numeric setting, or `None` if it is null.
     pub fn number(&self, name: &str) -> Option<i64> {
         match self.values.get(name) {
             Some(ConfigValue::Number(number)) => Some(*number),
@@ -409,7 +411,7 @@ impl Settings {
         }
     }
 
-    /// A list; empty for null.
+    /// Returns a list setting, or an empty list if it is null.
     pub fn list(&self, name: &str) -> &[String] {
         match self.values.get(name) {
             Some(ConfigValue::List(items)) => items,
@@ -418,7 +420,7 @@ impl Settings {
     }
 }
 
-/// Rules that many keys have.
+/// Common validators.
 pub mod checks {
     use super::{ConfigValue, Regex, invalid};
 
@@ -428,7 +430,7 @@ pub mod checks {
         Err(invalid(name, &value.to_string(), reason))
     }
 
-    /// A text with at least one character, or null.
+    /// Accepts a non-empty string or null.
     pub fn non_empty(name: &str, value: &ConfigValue) -> Checked {
         match value {
             ConfigValue::Text(text) if text.is_empty() => {
@@ -438,7 +440,7 @@ pub mod checks {
         }
     }
 
-    /// Anything but null.
+    /// Rejects null.
     pub fn non_null(name: &str, value: &ConfigValue) -> Checked {
         match value {
             ConfigValue::Null => refuse(name, value, "entry must be non null"),
@@ -446,7 +448,7 @@ pub mod checks {
         }
     }
 
-    /// A list with at least one element, none of them empty and none twice.
+    /// Accepts a non-empty list with no empty or duplicate elements.
     pub fn non_empty_list(name: &str, value: &ConfigValue) -> Checked {
         match value {
             ConfigValue::Null => Err(format!("Configuration '{name}' values must not be null.")),
@@ -457,7 +459,7 @@ pub mod checks {
         }
     }
 
-    /// A list with at least one element, whatever it is.
+    /// Accepts any non-empty list.
     pub fn filled_list(name: &str, value: &ConfigValue) -> Checked {
         match value {
             ConfigValue::List(items) if !items.is_empty() => Ok(()),
@@ -465,7 +467,7 @@ pub mod checks {
         }
     }
 
-    /// A list without empty and repeated elements, which may be empty itself.
+    /// Rejects a list with empty or duplicate elements. The list itself may be empty.
     pub fn distinct(name: &str, value: &ConfigValue) -> Checked {
         let ConfigValue::List(items) = value else { return Ok(()) };
         let is_repeated = |(index, item): (usize, &String)| items[..index].contains(item);
@@ -478,12 +480,12 @@ pub mod checks {
         }
     }
 
-    /// A number from 1 on.
+    /// Accepts a number that is at least 1.
     pub fn at_least_one(name: &str, value: &ConfigValue) -> Checked {
         at_least(name, value, 1)
     }
 
-    /// A number from 0 on.
+    /// Accepts a number that is at least 0.
     pub fn at_least_zero(name: &str, value: &ConfigValue) -> Checked {
         at_least(name, value, 0)
     }
@@ -496,7 +498,7 @@ pub mod checks {
         }
     }
 
-    /// One of these texts.
+    /// Accepts one of `choices`.
     pub fn one_of(name: &str, value: &ConfigValue, choices: &[&str]) -> Checked {
         match value {
             ConfigValue::Text(text) if choices.contains(&text.as_str()) => Ok(()),
@@ -504,7 +506,7 @@ pub mod checks {
         }
     }
 
-    /// One of these texts, in capitals or not.
+    /// Accepts one of `choices`, ignoring case.
     pub fn one_of_any_case(name: &str, value: &ConfigValue, choices: &[&str]) -> Checked {
         let is = |text: &str| choices.iter().any(|choice| choice.eq_ignore_ascii_case(text));
         match value {
@@ -516,7 +518,7 @@ pub mod checks {
         }
     }
 
-    /// A regular expression.
+    /// Accepts a valid regular expression.
     pub fn regex(name: &str, value: &ConfigValue) -> Checked {
         match value {
             ConfigValue::Text(text) => match Regex::new(text) {

@@ -1,7 +1,8 @@
-//! Traits of connectors: a source brings records in, a sink takes records out.
+//! The connector traits. A source imports records into Kafka, and a sink exports them.
 //!
-//! A connector describes itself and divides its work into tasks; the worker runs the tasks, keeps their offsets,
-//! converts and transforms their records, and writes them to topics or reads them from there.
+//! A connector describes itself and divides its work into tasks. The worker runs the tasks, stores
+//! their offsets, converts and transforms their records, and produces to or consumes from the
+//! topics.
 
 use std::collections::BTreeMap;
 use std::future::{Future, ready};
@@ -13,60 +14,65 @@ use crate::error::ConnectError;
 use crate::json::Json;
 use crate::record::ConnectRecord;
 
-/// A boxed future, as async methods of these traits return it.
+/// The boxed future that the async methods of these traits return.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// Description of a connector, whatever its kind.
+/// The methods common to source and sink connectors.
 pub trait Connector: Send + Sync {
-    /// Class by which configurations name the connector.
+    /// Returns the class name by which configurations select the connector.
     fn class(&self) -> &'static str;
 
-    /// Class of its tasks, which `task.class` shows.
+    /// Returns the class name of the connector's tasks, as shown in `task.class`.
     fn task_class(&self) -> &'static str;
 
-    /// Version of the connector.
+    /// Returns the version of the connector.
     fn version(&self) -> &'static str;
 
-    /// The connector's own keys.
+    /// Returns the definitions of the connector-specific settings.
     fn config(&self) -> ConfigDef;
 
-    /// True for a key that [`config`](Self::config) does not list, as a part of its name is the user's:
-    /// `column.mask.with.5.chars`.
+    /// Returns whether `name` is a supported setting that [`config`](Self::config) cannot list
+    /// because the user chooses part of the name, as in `column.mask.with.5.chars`.
     fn has_key(&self, name: &str) -> bool {
         let _ = name;
         false
     }
 
-    /// True if [`config`](Self::config) and [`has_key`](Self::has_key) know all keys that the connector reads; `None`: it does
-    /// not say. Of a connector in another process that is taken as no, else as yes. Where the answer is yes, other keys that
-    /// would keep data from being copied are refused.
+    /// Returns whether [`config`](Self::config) and [`has_key`](Self::has_key) cover every setting
+    /// that the connector reads. If they do, the worker rejects unknown settings that are meant to
+    /// exclude data from being copied.
+    ///
+    /// `None` is treated as `false` for a connector in another process and as `true` otherwise.
     fn lists_all_keys(&self) -> Option<bool> {
         None
     }
 
-    /// True if the connector makes clients of Kafka itself, from keys that end as those of clients do:
-    /// `source.admin.sasl.mechanism`. The worker then checks what their logins read.
+    /// Returns whether the connector creates its own Kafka clients from prefixed client settings
+    /// such as `source.admin.sasl.mechanism`. If so, the worker checks which resources their
+    /// authentication settings access.
     fn makes_clients(&self) -> bool {
         false
     }
 
-    /// Key with the file or folder of the worker that the connector reads or writes. A worker that other machines reach
-    /// gives away only those that its own configuration names.
+    /// Returns the setting, if any, that names a file or directory that the connector accesses on
+    /// the worker. A worker that is reachable from other machines permits only the paths listed in
+    /// its own configuration.
     fn file_key(&self) -> Option<&'static str> {
         None
     }
 
-    /// Errors that validation reports in addition to those of single settings, each with the name of a setting of
-    /// [`config`](Self::config). It is called only if every setting is valid by itself, and must not block.
+    /// Validates the configuration as a whole. Returns pairs of a setting name from
+    /// [`config`](Self::config) and an error message. It is called only if every setting is valid
+    /// by itself, and must not block.
     fn validate(&self, config: &Properties) -> Vec<(String, String)> {
         let _ = config;
         Vec::new()
     }
 
-    /// Configurations of its tasks, at most `tasks_max`.
+    /// Returns up to `tasks_max` task configurations.
     ///
     /// # Errors
-    /// The connector can't work with this configuration.
+    /// Fails if the connector cannot work with this configuration.
     fn task_configs(
         &self,
         config: &Properties,
@@ -74,67 +80,70 @@ pub trait Connector: Send + Sync {
     ) -> Result<Vec<Properties>, ConnectError>;
 }
 
-/// A connector that brings records in.
+/// A connector that imports records into Kafka.
 pub trait SourceConnector: Connector {
-    /// Starts a task. `offsets` finds what the task has committed.
+    /// Starts a task. `offsets` provides the committed source offsets.
     ///
     /// # Errors
-    /// The task can't start.
+    /// Fails if the task cannot start.
     fn start<'a>(
         &'a self,
         config: &'a Properties,
         offsets: &'a dyn SourceOffsets,
     ) -> BoxFuture<'a, Result<Box<dyn SourceTask>, ConnectError>>;
 
-    /// True if records and offsets that are committed together give each record once, with this configuration. `None`:
-    /// the connector does not say.
+    /// Returns whether, with this configuration, committing records and offsets atomically delivers
+    /// each record exactly once. `None` means unknown.
     fn exactly_once(&self, config: &Properties) -> Option<bool> {
         let _ = config;
         None
     }
 
-    /// True if its tasks choose the ends of transactions, for `transaction.boundary=connector`.
+    /// Returns whether the tasks can define transaction boundaries, as
+    /// `transaction.boundary=connector` requires.
     fn chooses_transactions(&self, config: &Properties) -> bool {
         let _ = config;
         false
     }
 
-    /// True if its tasks want to know the place of each record: see [`SourceTask::acknowledged`].
+    /// Returns whether the tasks need the Kafka position of each written record. See
+    /// [`SourceTask::acknowledged`].
     fn wants_places(&self) -> bool {
         false
     }
 
-    /// Checks an offset that a user sets; null removes it.
+    /// Validates an offset that a user sets. A null `offset` removes the stored offset.
     ///
     /// # Errors
-    /// The connector could not begin there.
+    /// Fails if the connector could not resume from this offset.
     fn check_offset(&self, partition: &Json, offset: &Json) -> Result<(), ConnectError> {
         let _ = (partition, offset);
         Ok(())
     }
 }
 
-/// Committed offsets of a source, by partition. Both are objects of the connector's own making.
+/// The committed offsets of a source, by source partition. Partitions and offsets are JSON objects
+/// that the connector defines.
 pub trait SourceOffsets: Send + Sync {
-    /// Offset of a partition.
+    /// Returns the committed offset of a partition, or `None` if it has none.
     fn offset(&self, partition: &Json) -> Option<Json>;
 
-    /// All partitions of the connector.
+    /// Returns all of the connector's partitions with their offsets.
     fn all(&self) -> Vec<(Json, Json)>;
 }
 
-/// A record with the place that it came from.
+/// A record and its position in the source system.
 #[derive(Clone, Debug)]
 pub struct SourceRecord {
     /// The record to write to Kafka.
     pub record: ConnectRecord,
-    /// Such as `{"filename": "/var/log/messages"}`.
+    /// The source partition, such as `{"filename": "/var/log/messages"}`.
     pub partition: Json,
-    /// The place behind this record: a task that starts there goes on with the next one.
+    /// The position after this record. A task that starts there resumes with the next record.
     pub offset: Json,
 }
 
-/// Place that a record has in its topic.
+/// The position of a record in Kafka.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordPlace {
     /// The name of the topic.
@@ -145,63 +154,69 @@ pub struct RecordPlace {
     pub offset: i64,
 }
 
-/// A task that brings records in. It is dropped when it ends.
+/// A task that imports records into Kafka. The worker drops the task to stop it.
 pub trait SourceTask: Send {
-    /// Waits for records. May be dropped while it waits, and may return none.
+    /// Waits for records. The future may be dropped while it is pending, and the result may be
+    /// empty.
     ///
     /// # Errors
-    /// The task fails; after [`ConnectError::retriable`] it is polled again.
+    /// An error fails the task, except that the task is polled again after a
+    /// [`ConnectError::retriable`] error.
     fn poll(&mut self) -> BoxFuture<'_, Result<Vec<SourceRecord>, ConnectError>>;
 
-    /// Partitions that hold nothing more, such as deleted files: their offsets are removed behind the records that
-    /// [`poll`](Self::poll) has just returned.
+    /// Returns the source partitions that have ended, such as deleted files. Their offsets are
+    /// removed after the records of the last [`poll`](Self::poll) have been written.
     fn ended_partitions(&mut self) -> Vec<Json> {
         Vec::new()
     }
 
-    /// Partitions with offsets that no record has, such as the place in a log that has held nothing for this connector. They
-    /// are committed behind the records that [`poll`](Self::poll) has just returned.
+    /// Returns partitions and offsets that no record carries, such as a log position reached by
+    /// skipping irrelevant entries. They are committed after the records of the last
+    /// [`poll`](Self::poll).
     fn passed_offsets(&mut self) -> Vec<(Json, Json)> {
         Vec::new()
     }
 
-    /// Ends of transactions among the records that [`poll`](Self::poll) has just returned, in order. Asked with
-    /// `transaction.boundary=connector` alone.
+    /// Returns the transaction boundaries within the records of the last [`poll`](Self::poll), in
+    /// order. Called only with `transaction.boundary=connector`.
     fn transaction_ends(&mut self) -> Vec<TransactionEnd> {
         Vec::new()
     }
 
-    /// Partition and offset as they are committed. A source with very many records may give each a short form of them, and
-    /// write out here the few that are committed or shown.
+    /// Expands a partition and offset into the form that is committed. A high-volume source can
+    /// attach a compact form to each record and expand only the few that are committed or
+    /// displayed.
     fn written_out(&self, partition: Json, offset: Json) -> (Json, Json) {
         (partition, offset)
     }
 
-    /// Called for each record, in the order of `poll`, once the brokers have it. `place` is `None` for one that was
-    /// dropped or skipped on its way.
+    /// Called for each record, in `poll` order, once the brokers have acknowledged it. `place` is
+    /// `None` if the record was filtered out or skipped.
     ///
-    /// The tasks of a program are told before the next `poll`, and only with [`SourceConnector::wants_places`].
+    /// Tasks in an external program are notified before the next `poll`, and only if
+    /// [`SourceConnector::wants_places`] returns `true`.
     fn acknowledged(&mut self, partition: &Json, offset: &Json, place: Option<&RecordPlace>) {
         let _ = (partition, offset, place);
     }
 
-    /// Called after offsets were committed, at the end of the task too: records up to them are never asked for again.
+    /// Called after each offset commit, including the final commit when the task stops. Records up
+    /// to these offsets are never requested again.
     fn committed<'a>(&'a mut self, offsets: &'a [(Json, Json)]) -> BoxFuture<'a, ()> {
         let _ = offsets;
         Box::pin(ready(()))
     }
 }
 
-/// End of a transaction that a source has chosen.
+/// A transaction boundary defined by a source task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TransactionEnd {
-    /// Records of the batch before the end.
+    /// The number of records in the batch that precede the boundary.
     pub records: usize,
-    /// False drops the transaction's records; their offsets count all the same.
+    /// Whether to commit. An abort discards the records but still advances the source offsets.
     pub is_commit: bool,
 }
 
-/// A connector that takes records out.
+/// A connector that exports records from Kafka.
 pub trait SinkConnector: Connector {
     /// Starts a task.
     ///
@@ -213,7 +228,7 @@ pub trait SinkConnector: Connector {
     ) -> BoxFuture<'a, Result<Box<dyn SinkTask>, ConnectError>>;
 }
 
-/// Partition of a topic that a sink's task reads.
+/// A topic partition that a sink task consumes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SinkPartition {
     /// The name of the topic.
@@ -222,27 +237,29 @@ pub struct SinkPartition {
     pub partition: i32,
 }
 
-/// Offsets behind records, by their partitions.
+/// The offset after the last record, for each partition.
 pub type SinkOffsets = BTreeMap<SinkPartition, i64>;
 
-/// A task that takes records out. It is dropped when it ends.
+/// A task that exports records from Kafka. The worker drops the task to stop it.
 pub trait SinkTask: Send {
-    /// Takes records, in the order of their partitions. Their offsets may be committed from then on, unless
-    /// [`committable`](Self::committable) says otherwise.
+    /// Processes records, which are in offset order within each partition. Once this returns, their
+    /// offsets may be committed unless [`committable`](Self::committable) holds them back.
     ///
     /// # Errors
-    /// The task fails; after [`ConnectError::retriable`] it gets the same records again.
+    /// An error fails the task, except that the same records are redelivered after a
+    /// [`ConnectError::retriable`] error.
     fn put<'a>(
         &'a mut self,
         records: &'a [ConnectRecord],
     ) -> BoxFuture<'a, Result<(), ConnectError>>;
 
-    /// [`put`](Self::put), with the place that each record was read from. A transform may have changed the topic of a record,
-    /// while [`assigned`](Self::assigned) and [`committable`](Self::committable) know the one that it was read from. The
-    /// worker calls this; without an implementation it is `put`.
+    /// Like [`put`](Self::put), but also receives each record's original position. A transform may
+    /// have changed a record's topic, whereas [`assigned`](Self::assigned) and
+    /// [`committable`](Self::committable) refer to the original topic. The worker calls this
+    /// method, which delegates to `put` by default.
     ///
     /// # Errors
-    /// As `put`.
+    /// The same as for `put`.
     fn put_from<'a>(
         &'a mut self,
         records: &'a [ConnectRecord],
@@ -252,17 +269,19 @@ pub trait SinkTask: Send {
         self.put(records)
     }
 
-    /// Records of the last [`put`](Self::put) that could not be taken for a mistake of their own, by their index. Each
-    /// becomes a dead letter where errors are tolerated, and fails the task elsewhere.
+    /// Returns the index and error of each record in the last [`put`](Self::put) that was rejected
+    /// as invalid. If errors are tolerated, these records go to the dead-letter queue; otherwise
+    /// the task fails.
     fn refused_records(&mut self) -> Vec<(usize, ConnectError)> {
         Vec::new()
     }
 
-    /// Called when the task has got partitions, before their first records, and when it has lost some. Records of those that
-    /// were taken come to their new task from the committed offset on, so what is gathered of them is to be dropped.
+    /// Called when partitions are assigned (`given`), before their first records arrive, and when
+    /// partitions are revoked (`taken`). The task must discard records buffered for revoked
+    /// partitions, because their new owner resumes from the committed offset.
     ///
     /// # Errors
-    /// The task fails.
+    /// An error fails the task.
     fn assigned<'a>(
         &'a mut self,
         given: &'a [SinkPartition],
@@ -272,19 +291,22 @@ pub trait SinkTask: Send {
         Box::pin(ready(Ok(())))
     }
 
-    /// Called about once a second while the task runs, with or without records: for work that is due by time.
+    /// Performs time-based work. Called about once per second, whether or not records arrive.
     ///
     /// # Errors
-    /// The task fails; after [`ConnectError::retriable`] it is called again.
+    /// An error fails the task, except that the call is repeated after a
+    /// [`ConnectError::retriable`] error.
     fn tick(&mut self) -> BoxFuture<'_, Result<(), ConnectError>> {
         Box::pin(ready(Ok(())))
     }
 
-    /// Offsets that may be committed. Called after [`put`](Self::put) and [`tick`](Self::tick), with those behind all records
-    /// that the task has taken. One that gathers records returns the offsets behind those that are where they belong.
+    /// Returns the offsets that are safe to commit. Called after [`put`](Self::put) and
+    /// [`tick`](Self::tick). `reached` holds the offsets after all records that the task has
+    /// received. A task that buffers records returns the offsets after the records that it has
+    /// delivered.
     ///
     /// # Errors
-    /// The task fails.
+    /// An error fails the task.
     fn committable<'a>(
         &'a mut self,
         reached: &'a SinkOffsets,

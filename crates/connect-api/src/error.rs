@@ -7,7 +7,8 @@ use ottla_settings::Invalid;
 
 use crate::config::invalid;
 
-/// A failure, with the class that Kafka's own would have: users search for these names.
+/// An error, tagged with the exception class that Kafka would throw, because users search for those
+/// names.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ConnectError {
     /// The fully qualified name of the Java exception that Kafka Connect would throw.
@@ -24,52 +25,52 @@ const RETRIABLE: &str = "org.apache.kafka.connect.errors.RetriableException";
 const CONFIG: &str = "org.apache.kafka.common.config.ConfigException";
 
 impl ConnectError {
-    /// A failure that has this class in Kafka.
+    /// Creates an error with the given Java exception class.
     pub fn of_class(class: &'static str, message: impl Into<String>) -> Self {
         Self { class: Cow::Borrowed(class), message: message.into(), cause: None }
     }
 
-    /// A failure of a connector or of what it is connected to.
+    /// Creates a `ConnectException`, for a failure in a connector or its external system.
     pub fn connect(message: impl Into<String>) -> Self {
         Self::of_class(CONNECT, message)
     }
 
-    /// Data that do not fit.
+    /// Creates a `DataException`, for invalid data.
     pub fn data(message: impl Into<String>) -> Self {
         Self::of_class(DATA, message)
     }
 
-    /// An invalid setting.
+    /// Creates a `ConfigException`, for an invalid setting.
     pub fn config(message: impl Into<String>) -> Self {
         Self::of_class(CONFIG, message)
     }
 
-    /// A configuration without a key that it must have.
+    /// Creates the error for a missing required setting.
     pub fn missing(key: &str) -> Self {
         Self::config(Invalid::missing(key).to_string())
     }
 
-    /// A setting with the name of a class that is not there.
+    /// Creates the error for a setting that names an unknown class.
     pub fn unknown_class(key: &str, class: &str) -> Self {
         Self::config(invalid(key, class, &format!("Class {class} could not be found.")))
     }
 
-    /// A failure that may be over when the same call is repeated.
+    /// Creates a `RetriableException`, for a call that may succeed if it is retried.
     pub fn retriable(message: impl Into<String>) -> Self {
         Self::of_class(RETRIABLE, message)
     }
 
-    /// The same failure, caused by another one.
+    /// Sets the cause of the error.
     pub fn caused_by(self, cause: ConnectError) -> Self {
         Self { cause: Some(Box::new(cause)), ..self }
     }
 
-    /// True if the same call may succeed later.
+    /// Returns whether the call may succeed if it is retried.
     pub fn is_retriable(&self) -> bool {
         self.class == RETRIABLE
     }
 
-    /// Class, message and causes, one a line, as a stack trace begins in Java.
+    /// Formats the error and its causes, one per line, like a Java stack trace without the frames.
     pub fn trace(&self) -> String {
         let mut text = format!("{}: {}\n", self.class, self.message);
         let mut cause = self.cause.as_deref();

@@ -1,19 +1,20 @@
-//! Pure. Data, converters, transforms and configuration of Kafka Connect, and the traits of connectors.
+//! Pure. Kafka Connect's data model, converters, transforms, configuration and connector traits.
 //!
-//! To write a connector, implement [`SourceConnector`] or [`SinkConnector`] and hand it to a worker of `ottla-connect`.
+//! To write a connector, implement [`SourceConnector`] or [`SinkConnector`] and register it with an
+//! `ottla-connect` worker.
 //!
 //! # Layout
 //! - [`data`]: schemas and values
-//! - [`record`]: records with key, value and headers
-//! - [`convert`]: bytes of a topic to values and back
-//! - [`transform`]: changes of single records, and their predicates
-//! - [`config`]: definitions of keys, and the answers about invalid values
-//! - [`json`]: JSON that keeps the order of members
-//! - [`error`]: failures, with the names that they have in Kafka
-//! - `connector`: the traits of sources and sinks
-//! - [`names`]: short forms of class names
-//! - [`unread`]: settings that a connector does not serve
-//! - [`process`]: messages to and from a connector in a process of its own
+//! - [`record`]: records with a key, a value and headers
+//! - [`convert`]: serialization and deserialization
+//! - [`transform`]: single message transforms and their predicates
+//! - [`config`]: setting definitions and validation
+//! - [`json`]: JSON that preserves member order
+//! - [`error`]: errors with Kafka's exception names
+//! - `connector`: the source and sink traits
+//! - [`names`]: aliases for class names
+//! - [`unread`]: settings that a connector does not support
+//! - [`process`]: the protocol for connectors that run in a separate process
 
 #![warn(missing_docs)]
 

@@ -1,9 +1,10 @@
-//! Names of plugins: Java's classes and their short forms.
+//! Plugin names: Java class names and their aliases.
 
-/// Endings that a short name may leave out.
+/// Suffixes that an alias may omit.
 const KINDS: [&str; 4] = ["Connector", "Converter", "Transformation", "Predicate"];
 
-/// True if `name` is the class, its name without the package, or that without its kind.
+/// Returns whether `name` is the fully qualified class name, the simple name, or the simple name
+/// without a suffix such as `Connector`.
 pub fn matches(class: &str, name: &str) -> bool {
     let simple = class.rsplit('.').next().unwrap_or(class);
     let is_short = |kind: &str| {

@@ -1,34 +1,36 @@
-//! Messages between a worker and a connector that runs as a program of its own.
+//! The protocol between a worker and a connector that runs as an external program.
 //!
-//! Each message is one line of JSON. The program is asked for its description with the argument `describe`, and runs a
-//! task with `run`: then it reads requests from its standard input, and writes one answer to each to its standard output.
-//! The end of the input is the end of the task.
+//! Each message is one line of JSON. With the argument `describe`, the program prints its
+//! description. With `run`, it runs a task: it reads requests from standard input and writes one
+//! response per request to standard output. The task stops at the end of the input.
 //!
-//! | request | answer |
+//! | request | response |
 //! |---|---|
 //! | `{"start":{"config":{…},"offsets":[[PARTITION,OFFSET],…]}}` | `{"started":true}` |
-//! | `{"poll":true}`, to a source | `{"records":[…],"ended":[PARTITION,…]}`, once there are any. It may begin with `"passed":[[PARTITION,OFFSET],…],"ends":[[RECORDS,IS_COMMIT],…]` |
-//! | `{"put":[…]}`, to a sink | `{"done":true,"refused":[[INDEX,MESSAGE],…]}`; `refused` may be missing |
-//! | `{"committed":[[PARTITION,OFFSET],…]}`, to a source | `{"done":true}`; an error says that it does not want to know |
+//! | `{"poll":true}`, to a source | `{"records":[…],"ended":[PARTITION,…]}`, once records are available. It may begin with `"passed":[[PARTITION,OFFSET],…],"ends":[[RECORDS,IS_COMMIT],…]` |
+//! | `{"put":[…]}`, to a sink | `{"done":true,"refused":[[INDEX,MESSAGE],…]}`; `refused` is optional |
+//! | `{"committed":[[PARTITION,OFFSET],…]}`, to a source | `{"done":true}`, or an error to opt out of these notifications |
 //!
-//! A description may name more requests in `calls`, which the program then gets:
+//! A program opts in to further requests by listing them under `calls` in its description:
 //!
-//! | `calls` | request | answer |
+//! | `calls` | request | response |
 //! |---|---|---|
-//! | `assigned`, of a sink | `{"assigned":{"given":[[TOPIC,PARTITION],…],"taken":[…]}}` | `{"done":true}` |
-//! | `tick`, of a sink | `{"tick":true}` | `{"done":true}` |
-//! | `committable`, of a sink | `{"committable":[[TOPIC,PARTITION,OFFSET],…]}` | `{"done":true,"committable":[…]}` |
-//! | `places`, of a sink | `{"places":[[TOPIC,PARTITION,OFFSET],…],"put":[…]}`, where a transform has changed the topic of a record | that of `put` |
-//! | `acknowledged`, of a source | `{"acknowledged":[[PARTITION,OFFSET,[TOPIC,PARTITION,OFFSET]],…]}` | `{"done":true}` |
-//! | `transactions`, of a source | none: its tasks choose the ends of transactions | |
-//! | `offset`, of a source | the argument `offset`, with the line `[PARTITION,OFFSET]` | `{"done":true}` or `{"refused":MESSAGE}` |
+//! | `assigned` (sink) | `{"assigned":{"given":[[TOPIC,PARTITION],…],"taken":[…]}}` | `{"done":true}` |
+//! | `tick` (sink) | `{"tick":true}` | `{"done":true}` |
+//! | `committable` (sink) | `{"committable":[[TOPIC,PARTITION,OFFSET],…]}` | `{"done":true,"committable":[…]}` |
+//! | `places` (sink) | `{"places":[[TOPIC,PARTITION,OFFSET],…],"put":[…]}`, if a transform changed a record's topic | the same as for `put` |
+//! | `acknowledged` (source) | `{"acknowledged":[[PARTITION,OFFSET,[TOPIC,PARTITION,OFFSET]],…]}` | `{"done":true}` |
+//! | `transactions` (source) | none; declares that the tasks define transaction boundaries | |
+//! | `offset` (source) | the argument `offset`, with the line `[PARTITION,OFFSET]` | `{"done":true}` or `{"refused":MESSAGE}` |
 //!
-//! With the argument `tasks` a program reads one line, `{"config":{…},"tasks_max":N}`, and divides its work: it answers
-//! `{"tasks":[{…},…]}`, a configuration for each task. One that does not know this argument gets the same for all.
+//! With the argument `tasks`, the program reads one line, `{"config":{…},"tasks_max":N}`, and
+//! responds with one configuration per task: `{"tasks":[{…},…]}`. If the program does not support
+//! this argument, all tasks get the same configuration.
 //!
-//! Any answer can be `{"error":{"message":…,"retriable":false}}`. A record has `topic`, `key`, `value`, and where known
-//! `partition`, `offset`, `timestamp` and `headers`; a source's has `source` as well: `[PARTITION,OFFSET]`. Keys and values
-//! are as Kafka's `JsonConverter` writes them, with their schemas.
+//! Any response can be `{"error":{"message":…,"retriable":false}}`. A record has `topic`, `key` and
+//! `value`, plus `partition`, `offset`, `timestamp` and `headers` if they are known. A source
+//! record also has `source`, which is `[PARTITION,OFFSET]`. Keys and values use the format of
+//! Kafka's `JsonConverter` with schemas enabled.
 
 mod calls;
 
@@ -45,16 +47,16 @@ pub use calls::{
     parse_places, source_calls, with_calls, with_places,
 };
 
-/// Argument with which a program describes its connector.
+/// The argument that asks a program to describe its connector.
 pub const DESCRIBE: &str = "describe";
-/// Argument with which a program divides its work among tasks.
+/// The argument that asks a program for its task configurations.
 pub const TASKS: &str = "tasks";
-/// Argument with which a program checks an offset that a user sets.
+/// The argument that asks a program to validate a user-supplied offset.
 pub const OFFSET: &str = "offset";
-/// Argument with which a program runs a task.
+/// The argument that asks a program to run a task.
 pub const RUN: &str = "run";
 
-/// Member of a description whose `config` has all keys that the connector reads.
+/// The description field that declares that `config` lists every setting the connector reads.
 const LISTS_ALL_KEYS: &str = "lists_all_keys";
 
 /// Description of a connector.
@@ -66,7 +68,8 @@ pub struct Description {
     pub version: String,
     /// True for a source connector, false for a sink connector.
     pub is_source: bool,
-    /// True if its work can be shared: `task.id` tells each of `tasks.max` tasks which one it is.
+    /// Whether the connector supports multiple tasks. Each of the `tasks.max` tasks gets its index
+    /// in `task.id`.
     pub has_many_tasks: bool,
     /// Whether a source connector supports exactly-once delivery; `None` if it does not say.
     pub exactly_once: Option<bool>,
@@ -90,10 +93,10 @@ pub enum Request {
     Put(Vec<ConnectRecord>),
 }
 
-/// Answer to a request.
+/// A task's response to a request.
 #[derive(Clone, Debug)]
 pub enum Answer {
-    /// The task has started, or has taken the records.
+    /// The task has started, or has accepted the records.
     Done,
     /// The response of a source task to [`Request::Poll`].
     Records {
@@ -119,7 +122,7 @@ const IMPORTANCES: [(Importance, &str); 3] =
     [(Importance::High, "HIGH"), (Importance::Medium, "MEDIUM"), (Importance::Low, "LOW")];
 
 fn invalid(what: &str) -> ConnectError {
-    ConnectError::data(format!("invalid message of a connector's program: {what}"))
+    ConnectError::data(format!("invalid message in the connector program protocol: {what}"))
 }
 
 fn text(json: &Json, name: &str) -> Result<String, ConnectError> {
@@ -143,20 +146,20 @@ fn items<'a>(json: &'a Json, name: &str) -> &'a [Json] {
 fn pair(json: &Json) -> Result<(Json, Json), ConnectError> {
     match json {
         Json::Array(pair) if pair.len() == 2 => Ok((pair[0].clone(), pair[1].clone())),
-        _ => Err(invalid("a partition with its offset is a list of two")),
+        _ => Err(invalid("expected a two-element array of partition and offset")),
     }
 }
 
 impl Description {
-    /// Reads the line that a program has written.
+    /// Parses the line that a program printed.
     ///
     /// # Errors
-    /// It is no description.
+    /// Fails if the line is not a valid description.
     pub fn parse(line: &str) -> Result<Description, ConnectError> {
         let json = Json::parse(line.as_bytes()).map_err(|error| invalid(&error))?;
         let kind = text(&json, "type")?;
         if !matches!(kind.as_str(), "source" | "sink") {
-            return Err(invalid("type is source or sink"));
+            return Err(invalid("type must be source or sink"));
         }
         let keys = items(&json, "config").iter().map(key).collect::<Result<Vec<_>, _>>()?;
         Ok(Description {
@@ -169,18 +172,19 @@ impl Description {
         })
     }
 
-    /// True if the line that a program has written says that `config` has all keys which the connector reads.
+    /// Returns whether a description line declares that `config` lists every setting the connector
+    /// reads.
     pub fn lists_all_keys(line: &str) -> bool {
         Json::parse(line.as_bytes()).is_ok_and(|json| flag(&json, LISTS_ALL_KEYS) == Some(true))
     }
 
-    /// The line for a worker.
+    /// Encodes the description as a line for the worker.
     pub fn line(&self) -> String {
         Json::object(self.members()).to_string()
     }
 
-    /// The line of a connector whose `config` has all keys that it reads: the worker then refuses others that would keep data
-    /// from being copied.
+    /// Encodes the description and declares that `config` lists every setting the connector reads.
+    /// The worker then rejects unknown settings that are meant to exclude data from being copied.
     pub fn line_with_all_keys(&self) -> String {
         let all = (LISTS_ALL_KEYS, Json::Boolean(true));
         Json::object(self.members().into_iter().chain([all])).to_string()
@@ -220,7 +224,7 @@ impl Description {
 fn key(json: &Json) -> Result<ConfigKey, ConnectError> {
     let kind = text(json, "type")?;
     let kind =
-        TYPES.iter().find(|(_, name)| *name == kind).ok_or_else(|| invalid("type of a key"))?;
+        TYPES.iter().find(|(_, name)| *name == kind).ok_or_else(|| invalid("unknown setting type"))?;
     let importance = json.get("importance").and_then(Json::as_str);
     let importance = IMPORTANCES.iter().find(|(_, name)| Some(*name) == importance);
     let name = text(json, "name")?;
@@ -250,7 +254,7 @@ fn parse_settings(json: Option<&Json>) -> Result<Properties, ConnectError> {
     Ok(config.iter().filter_map(setting).collect())
 }
 
-/// Work that a program divides among its tasks.
+/// A request for a program's task configurations.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Division {
     /// The configuration of the connector.
@@ -260,7 +264,7 @@ pub struct Division {
 }
 
 impl Division {
-    /// The line for a program.
+    /// Encodes the request as a line for the program.
     pub fn line(&self) -> String {
         let members = [
             ("config", settings(&self.config)),
@@ -269,10 +273,10 @@ impl Division {
         Json::object(members).to_string()
     }
 
-    /// Reads the line of a worker.
+    /// Parses the line that the worker sent.
     ///
     /// # Errors
-    /// It is none.
+    /// Fails if the line is not a valid request.
     pub fn parse(line: &str) -> Result<Division, ConnectError> {
         let json = Json::parse(line.as_bytes()).map_err(|error| invalid(&error))?;
         let tasks_max = json.get("tasks_max").and_then(Json::as_i64);
@@ -283,7 +287,7 @@ impl Division {
         })
     }
 
-    /// The line of a program's answer.
+    /// Encodes the program's response.
     pub fn answer(tasks: &Result<Vec<Properties>, ConnectError>) -> String {
         match tasks {
             Ok(tasks) => {
@@ -294,10 +298,11 @@ impl Division {
         .to_string()
     }
 
-    /// Reads a program's answer; `None` is that of a program which does not divide its work.
+    /// Parses the program's response. Returns `None` if the program does not generate task
+    /// configurations.
     ///
     /// # Errors
-    /// The program refuses the configuration.
+    /// Fails if the program rejected the configuration.
     pub fn parse_answer(line: &str) -> Option<Result<Vec<Properties>, ConnectError>> {
         let json = Json::parse(line.as_bytes()).ok()?;
         if let Some(message) = json.get("refused").and_then(Json::as_str) {
@@ -312,7 +317,7 @@ impl Division {
     }
 }
 
-/// The line that tells a source's program which offsets are committed.
+/// Encodes the request that notifies a source program of committed offsets.
 pub fn committed_line(offsets: &[(Json, Json)]) -> String {
     let pairs = offsets
         .iter()
@@ -320,14 +325,14 @@ pub fn committed_line(offsets: &[(Json, Json)]) -> String {
     Json::object([("committed", Json::Array(pairs.collect()))]).to_string()
 }
 
-/// Offsets in such a line; `None` for other requests.
+/// Parses a `committed` request. Returns `None` for any other request.
 pub fn parse_committed(line: &str) -> Option<Vec<(Json, Json)>> {
     let json = Json::parse(line.as_bytes()).ok()?;
     json.get("committed")?;
     items(&json, "committed").iter().map(|item| pair(item).ok()).collect()
 }
 
-/// The line with which a sink's program has taken records, but for those that it refuses.
+/// Encodes a sink program's response to `put`, listing the rejected records.
 pub fn taken_line(refused: &[(usize, ConnectError)]) -> String {
     let refusal = |(index, error): &(usize, ConnectError)| {
         Json::Array(vec![Json::Integer(*index as i64), error.message.as_str().into()])
@@ -339,7 +344,7 @@ pub fn taken_line(refused: &[(usize, ConnectError)]) -> String {
     Json::object(members).to_string()
 }
 
-/// Records that such a line refuses, by their index.
+/// Returns the index and error of each record that a `put` response rejects.
 pub fn parse_refused(line: &str) -> Vec<(usize, ConnectError)> {
     let Ok(json) = Json::parse(line.as_bytes()) else { return Vec::new() };
     let refusal = |item: &Json| match item {
@@ -354,7 +359,7 @@ pub fn parse_refused(line: &str) -> Vec<(usize, ConnectError)> {
     items(&json, "refused").iter().filter_map(refusal).collect()
 }
 
-/// Writes and reads messages.
+/// Encodes and decodes messages.
 pub struct Codec(JsonConverter);
 
 impl Default for Codec {
@@ -364,15 +369,15 @@ impl Default for Codec {
 }
 
 impl Codec {
-    /// A codec; it remembers the last schema.
+    /// Creates a codec, which caches the most recent schema.
     pub fn new() -> Codec {
         Codec(JsonConverter::with_schemas().keeping_nulls(true))
     }
 
-    /// The line of a request.
+    /// Encodes a request as one line.
     ///
     /// # Errors
-    /// A record has no form in JSON.
+    /// Fails if a record cannot be represented in JSON.
     pub fn request(&self, request: &Request) -> Result<String, ConnectError> {
         Ok(match request {
             Request::Poll => r#"{"poll":true}"#.to_owned(),
@@ -391,10 +396,10 @@ impl Codec {
         })
     }
 
-    /// Reads a request.
+    /// Parses a request.
     ///
     /// # Errors
-    /// The line is none.
+    /// Fails if the line is not a valid request.
     pub fn parse_request(&self, line: &str) -> Result<Request, ConnectError> {
         let json = Json::parse(line.as_bytes()).map_err(|error| invalid(&error))?;
         if json.get("poll").is_some() {
@@ -411,10 +416,10 @@ impl Codec {
         })
     }
 
-    /// The line of an answer.
+    /// Encodes a response as one line.
     ///
     /// # Errors
-    /// A record has no form in JSON.
+    /// Fails if a record cannot be represented in JSON.
     pub fn answer(&self, answer: &Answer) -> Result<String, ConnectError> {
         Ok(match answer {
             Answer::Done => r#"{"done":true}"#.to_owned(),
@@ -435,10 +440,10 @@ impl Codec {
         })
     }
 
-    /// Reads an answer.
+    /// Parses a response.
     ///
     /// # Errors
-    /// The line is none.
+    /// Fails if the line is not a valid response.
     pub fn parse_answer(&self, line: &str) -> Result<Answer, ConnectError> {
         let json = Json::parse(line.as_bytes()).map_err(|error| invalid(&error))?;
         if let Some(error) = json.get("error") {
@@ -450,10 +455,10 @@ impl Codec {
         }
         if json.get("records").is_none() {
             let is_done = flag(&json, "done").or_else(|| flag(&json, "started")) == Some(true);
-            return if is_done { Ok(Answer::Done) } else { Err(invalid("unknown answer")) };
+            return if is_done { Ok(Answer::Done) } else { Err(invalid("unknown response")) };
         }
         let record = |json: &Json| {
-            let source = json.get("source").ok_or_else(|| invalid("a record without source"))?;
+            let source = json.get("source").ok_or_else(|| invalid("a record has no source field"))?;
             let (partition, offset) = pair(source)?;
             Ok(SourceRecord { record: self.parse_record(json)?, partition, offset })
         };
@@ -506,7 +511,7 @@ impl Codec {
     fn parse_value(&self, json: Option<&Json>) -> Result<SchemaAndValue, ConnectError> {
         match json {
             None | Some(Json::Null) => Ok(SchemaAndValue::NULL),
-            // Programs without schemas may write texts as they are.
+            // Programs that do not use schemas may write plain strings.
             Some(Json::String(text)) => Ok(SchemaAndValue::string(text.clone())),
             Some(json) => self.0.read(json),
         }
@@ -516,7 +521,7 @@ impl Codec {
         let number = |name: &str| json.get(name).and_then(Json::as_i64);
         let header = |json: &Json| {
             let (key, value) = pair(json)?;
-            let key = key.as_str().ok_or_else(|| invalid("name of a header"))?.to_owned();
+            let key = key.as_str().ok_or_else(|| invalid("a header name must be a string"))?.to_owned();
             Ok(Header { key, value: self.parse_value(Some(&value))? })
         };
         Ok(ConnectRecord {

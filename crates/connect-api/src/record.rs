@@ -1,4 +1,4 @@
-//! Records on their way through a worker.
+//! The records that flow through a worker.
 
 use crate::data::SchemaAndValue;
 
@@ -9,9 +9,9 @@ pub struct ConnectRecord {
     pub topic: String,
     /// The partition index; `None` in a source record leaves the choice to the producer.
     pub partition: Option<i32>,
-    /// Offset in the topic; a source's records have none yet.
+    /// The offset in the partition; `None` for a source record.
     pub offset: Option<i64>,
-    /// Milliseconds since 1970.
+    /// Milliseconds since the Unix epoch; `None` if the record has no timestamp.
     pub timestamp: Option<i64>,
     /// The key and its schema.
     pub key: SchemaAndValue,
@@ -31,7 +31,7 @@ pub struct Header {
 }
 
 impl ConnectRecord {
-    /// A record with this value and no key.
+    /// Creates a record with the given value and a null key.
     pub fn new(topic: impl Into<String>, value: SchemaAndValue) -> Self {
         Self {
             topic: topic.into(),

@@ -1,13 +1,14 @@
-//! Settings of a connector that nobody reads.
+//! Detects settings that neither the connector nor the worker reads.
 //!
-//! Connectors have many more settings elsewhere. Most of them cost a line in the log. Those that narrow, mask or protect what
-//! is copied are refused: nobody would notice before the data are where they must not be.
+//! The Java connectors have many more settings than Ottla supports. Most unsupported settings are
+//! only logged. Settings that filter, mask or encrypt data are rejected, because ignoring them
+//! could leak data before anyone noticed.
 
 use crate::config::Properties;
 use crate::connector::Connector;
 use crate::error::ConnectError;
 
-/// Keys that the worker reads, by their beginnings.
+/// Prefixes of the settings that the worker reads.
 const OF_WORKER: [&str; 16] = [
     "name",
     "connector.class",
@@ -27,7 +28,7 @@ const OF_WORKER: [&str; 16] = [
     "admin.override.",
 ];
 
-/// More of them, each as a whole.
+/// Exact names of further settings that the worker reads.
 const WHOLE: [&str; 5] = [
     "exactly.once.support",
     "transaction.boundary",
@@ -36,7 +37,8 @@ const WHOLE: [&str; 5] = [
     "connector.plugin.version",
 ];
 
-/// Words in keys that keep data from being copied, or from being copied in clear text.
+/// Substrings that identify settings that exclude data or prevent it from being copied in clear
+/// text.
 const PROTECTING: [&str; 15] = [
     ".mask.",
     ".truncate.",
@@ -55,7 +57,7 @@ const PROTECTING: [&str; 15] = [
     "key.columns",
 ];
 
-/// Keys of a configuration that neither the connector nor the worker reads.
+/// Returns the settings in `config` that neither the connector nor the worker reads.
 pub fn unread<'a>(connector: &dyn Connector, config: &'a Properties) -> Vec<&'a str> {
     let definition = connector.config();
     let is_known = |key: &str| {
@@ -67,8 +69,9 @@ pub fn unread<'a>(connector: &dyn Connector, config: &'a Properties) -> Vec<&'a 
     config.keys().map(String::as_str).filter(|key| !is_known(key)).collect()
 }
 
-/// Keys of a configuration that must be refused, each with a sentence about it: nobody reads them, and without them more
-/// data would be copied. There are none for a connector that may read more keys than it lists.
+/// Returns the unsupported settings that must be rejected because ignoring them would expose more
+/// data, each with an error message. The result is empty if the connector may read settings that it
+/// does not list.
 pub fn refused<'a>(connector: &dyn Connector, config: &'a Properties) -> Vec<(&'a str, String)> {
     if connector.lists_all_keys() == Some(false) {
         return Vec::new();
@@ -77,21 +80,22 @@ pub fn refused<'a>(connector: &dyn Connector, config: &'a Properties) -> Vec<(&'
     unread.filter_map(|key| Some((key, refusal(key)?))).collect()
 }
 
-/// Sentence that refuses a key which nobody reads; `None` for one without which the same data are copied.
+/// Returns the error message for an unsupported setting, or `None` if ignoring it exposes no data.
 fn refusal(key: &str) -> Option<String> {
     let is_protecting = key == "query" || PROTECTING.iter().any(|word| key.contains(word));
     is_protecting.then(|| {
         format!(
-            "Invalid configuration {key}: the connector does not serve it, and without it more would be copied, or in \
-             clear text"
+            "Invalid configuration {key}: the connector does not support it, and ignoring it \
+             would copy more data than intended or copy data in clear text"
         )
     })
 }
 
-/// Settings that neither the worker nor, as far as it says, the connector reads, for the log.
+/// Returns the settings that the worker does not read and the connector does not declare, for
+/// logging.
 ///
 /// # Errors
-/// One of them would protect what is copied.
+/// Fails if one of these settings is meant to protect the copied data.
 pub fn check(connector: &dyn Connector, config: &Properties) -> Result<Vec<String>, ConnectError> {
     match refused(connector, config).into_iter().next() {
         Some((_, sentence)) => Err(ConnectError::config(sentence)),

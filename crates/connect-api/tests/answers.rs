@@ -1,4 +1,5 @@
-//! Transforms, converters and literals, compared with the answers of Apache Kafka 4.4.0 (`data/Answers.java` writes them).
+//! Compares transforms, converters and literals with results recorded from Apache Kafka 4.4.0 by
+//! `data/Answers.java`.
 
 use bytes::Bytes;
 use ottla_connect_api::ConnectError;
@@ -9,7 +10,7 @@ use ottla_connect_api::json::Json;
 use ottla_connect_api::record::{ConnectRecord, Header};
 use ottla_connect_api::transform::{self, Found};
 
-/// Questions whose answer differs on purpose, by a part of the question, with the reason.
+/// Deliberate differences from Kafka: a substring of the test case, and the reason.
 const DIFFERENT: [(&str, &str); 14] = [
     (
         "\"fields\":\"id,name,score,flag,at,price",
@@ -39,7 +40,7 @@ const DIFFERENT: [(&str, &str); 14] = [
     ),
 ];
 
-/// Messages that hold what only Java has: compared up to here.
+/// Messages that end in Java-specific details and are compared only up to these phrases.
 const OWN_WORDS: [&str; 4] = [
     "No value specified for static field",
     "Timestamp missing on record",
@@ -115,7 +116,7 @@ fn transformed(question: &Json, envelope: &Envelope) -> Result<Json, ConnectErro
     Ok(Json::object(answer))
 }
 
-/// Bytes are text, one character a byte.
+/// Runs a converter test case. Bytes are encoded as a string with one character per byte.
 fn converted(question: &Json, envelope: &Envelope) -> Result<Json, ConnectError> {
     let name = question.get("converter").and_then(Json::as_str).expect("a name");
     let plugin = convert::find(&format!("org.apache.kafka.connect.{name}")).expect("a converter");
@@ -138,7 +139,7 @@ fn parsed(question: &str, envelope: &Envelope) -> Json {
     Json::object([("value", envelope.write(&value)), ("text", Json::text_or_null(text))])
 }
 
-/// Objects in one order: Java's maps have another.
+/// Sorts object members, because Java's maps iterate in a different order.
 fn sorted(json: Json) -> Json {
     match json {
         Json::Object(members) => {

@@ -1,4 +1,4 @@
-//! Settings of the clients that tasks use, and what a connector may override.
+//! Builds the configurations of the Kafka clients that tasks use, including connector overrides.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use ottla_connect_api::config::Properties;
 
 use crate::settings::{WorkerConfig, with_prefix};
 
-/// 24 days: longer ones would not fit into Java's int, where Kafka takes the largest number.
+/// About 24 days, the maximum of a Java int. Kafka also uses the largest possible timeouts here.
 const LONG_MS: &str = "2147483647";
 
 /// `connector.client.config.override.policy`.
@@ -21,7 +21,7 @@ pub enum OverridePolicy {
 }
 
 impl OverridePolicy {
-    /// Reads the policy's name, short or with its class.
+    /// Parses a policy's alias or class name.
     pub fn read(name: &str, allowed: &[String]) -> Result<Self, ConnectError> {
         let simple = name.rsplit('.').next().unwrap_or(name);
         match simple.trim_end_matches("ConnectorClientConfigOverridePolicy") {
@@ -33,7 +33,7 @@ impl OverridePolicy {
         }
     }
 
-    /// Kafka's sentence about a key that connectors must not override.
+    /// Returns Kafka's error message if the policy forbids overriding the setting.
     pub fn refusal(&self, key: &str) -> Option<String> {
         const PRINCIPAL: [&str; 3] = ["security.protocol", "sasl.jaas.config", "sasl.mechanism"];
         let (name, is_allowed) = match self {
@@ -48,14 +48,14 @@ impl OverridePolicy {
     }
 }
 
-/// Address at which a client asks for tokens. One that begins with `file:` has the token itself.
+/// The setting for the OAuth token endpoint. A `file:` URL points to the token itself.
 pub const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
 
-/// System properties of Java: they count for all clients, and connectors can't override them.
+/// Java system properties. They apply to all clients, and connectors cannot override them.
 pub const LOGIN_FILE: &str = "java.security.auth.login.config";
 pub const TOKEN_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
 
-/// Keys of the worker with which all its clients log in.
+/// Returns the worker's security settings, which its clients inherit.
 fn security(worker: &WorkerConfig) -> impl Iterator<Item = (String, String)> + '_ {
     let is_of_clients = |key: &str| {
         let is_secure = ["security.", "ssl.", "sasl."].iter().any(|start| key.starts_with(start));
@@ -65,12 +65,12 @@ fn security(worker: &WorkerConfig) -> impl Iterator<Item = (String, String)> + '
     own.map(|(key, value)| (key.clone(), value.clone()))
 }
 
-/// True for a [`TOKEN_URL`] that holds the token itself.
+/// Returns whether a [`TOKEN_URL`] points to a file that contains the token.
 pub fn is_file(url: &str) -> bool {
     url.trim_start().to_lowercase().starts_with("file:")
 }
 
-/// True for settings that say who a client is, not how it reaches a broker.
+/// Returns whether a setting holds a client's credentials, as opposed to connection details.
 fn is_login(key: &str, value: &str) -> bool {
     const BEGINNINGS: [&str; 5] = [
         "sasl.jaas.config",
@@ -82,8 +82,8 @@ fn is_login(key: &str, value: &str) -> bool {
     BEGINNINGS.iter().any(|start| key.starts_with(start)) || key == TOKEN_URL && is_file(value)
 }
 
-/// Layers of settings, later ones over earlier ones. A kind of client with a security protocol of its own has all that
-/// belongs to it too.
+/// Merges the layers of client settings, with later layers taking precedence. A client type that
+/// sets its own `security.protocol` inherits none of the worker's security settings.
 fn layers(
     worker: &WorkerConfig,
     own: &[(&str, String)],
@@ -93,7 +93,7 @@ fn layers(
     let servers = worker.properties.get("bootstrap.servers").cloned().unwrap_or_default();
     let mut values = BTreeMap::from([("bootstrap.servers".to_owned(), servers)]);
     let has_own_protocol = worker.properties.contains_key(&format!("{prefix}.security.protocol"));
-    // Where connectors have principals of their own, none acts as the worker.
+    // Under the Principal policy, connectors must not inherit the worker's credentials.
     let keeps_login = !has_own_protocol
         && connector.is_some()
         && worker.override_policy == OverridePolicy::Principal;
@@ -103,13 +103,13 @@ fn layers(
     }
     values.extend(own.iter().map(|(key, value)| ((*key).to_owned(), value.clone())));
     let own = worker.with_prefix(&format!("{prefix}.")).into_iter();
-    // `admin.listeners` and what belongs to it are the REST interface's.
+    // `admin.listeners` and related settings configure the REST API, not the admin client.
     values.extend(own.filter(|(key, _)| !key.starts_with("listeners")));
     let own_url = values.get(TOKEN_URL).cloned();
     let mut token_urls = worker.properties.get(TOKEN_URLS).cloned();
     if let Some(connector) = connector {
         values.extend(with_prefix(connector, &format!("{prefix}.override.")));
-        // A connector must not have the worker reach other hosts, or read files.
+        // A connector must not be able to make the worker contact other hosts or read files.
         token_urls = token_urls.or(Some(own_url.unwrap_or_default()));
     }
     let login_file = worker.properties.get(LOGIN_FILE).filter(|_| !keeps_login);
@@ -122,7 +122,7 @@ fn layers(
     values
 }
 
-/// Producer of a task, or of the worker itself without a connector.
+/// Builds the producer configuration for a task, or for the worker if `connector` is `None`.
 pub fn producer(
     worker: &WorkerConfig,
     client_id: &str,
@@ -131,7 +131,7 @@ pub fn producer(
     let own = [
         ("client.id", client_id.to_owned()),
         ("acks", "all".to_owned()),
-        // A task waits for brokers that are away, and is not failed by them.
+        // A task waits for unavailable brokers instead of failing.
         ("max.block.ms", LONG_MS.to_owned()),
         ("delivery.timeout.ms", LONG_MS.to_owned()),
     ];
@@ -140,10 +140,11 @@ pub fn producer(
     configured.map(|configured| configured.with_logged_warnings()).map_err(invalid)
 }
 
-/// Producer with transactions. Overrides of what makes them safe are ignored, as in Kafka.
+/// Builds the configuration of a transactional producer. As in Kafka, overrides of
+/// `enable.idempotence` and `transactional.id` are ignored.
 ///
 /// # Errors
-/// A setting is invalid.
+/// Fails if a setting is invalid.
 pub fn transactional(
     worker: &WorkerConfig,
     client_id: &str,
@@ -169,14 +170,14 @@ pub fn transactional(
     configured.map(|configured| configured.with_logged_warnings()).map_err(invalid)
 }
 
-/// Group of a sink's consumers: its own unless a setting names another.
+/// Returns a sink's consumer group ID, which is `connect-{name}` unless it is overridden.
 pub fn group_of_sink(worker: &WorkerConfig, name: &str, connector: &Properties) -> String {
     let own = connector.get("consumer.override.group.id");
     let group = own.or_else(|| worker.properties.get("consumer.group.id"));
     group.map_or_else(|| format!("connect-{name}"), |group| group.trim().to_owned())
 }
 
-/// Consumer of a sink's task.
+/// Builds the consumer configuration for a sink task.
 pub fn consumer(
     worker: &WorkerConfig,
     client_id: &str,
@@ -194,7 +195,8 @@ pub fn consumer(
     configured.map(|configured| configured.with_logged_warnings()).map_err(invalid)
 }
 
-/// Admin client of a connector, or of the worker itself.
+/// Builds the admin client configuration for a connector, or for the worker if `connector` is
+/// `None`.
 pub fn admin(
     worker: &WorkerConfig,
     connector: Option<&Properties>,

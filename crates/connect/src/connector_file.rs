@@ -1,4 +1,4 @@
-//! Files that name connectors on the command line of a standalone worker.
+//! Connector configuration files, as passed on the command line of a standalone worker.
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::json::Json;
@@ -14,10 +14,10 @@ pub struct ConnectorFile {
 }
 
 impl ConnectorFile {
-    /// Reads the text of a file; the ending of its name doesn't matter.
+    /// Parses a file's contents. The format is detected from the contents, not the extension.
     ///
     /// # Errors
-    /// The text is neither properties nor such JSON.
+    /// Fails if the text is not in one of the supported formats.
     pub fn parse(text: &str) -> Result<ConnectorFile, ConnectError> {
         let config: GivenConfig = match json_syntax::parse(text.as_bytes(), Json::parse_as_texts) {
             Ok(json) => {
@@ -49,7 +49,7 @@ impl ConnectorFile {
                 let entries = ottla_text_files::properties::parse(text);
                 let entries =
                     entries.map_err(|mistake| ConnectError::config(mistake.to_string()))?;
-                // Of a key given twice the last value counts.
+                // If a setting appears twice, the last value wins.
                 let entries: std::collections::BTreeMap<String, String> =
                     entries.into_iter().map(|entry| (entry.key, entry.value)).collect();
                 entries.into_iter().map(|(key, value)| (key, Some(value))).collect()

@@ -1,20 +1,22 @@
-//! The worker of Kafka Connect, for Ottla and for Apache Kafka.
+//! A Kafka Connect worker that runs against Ottla or Apache Kafka.
 //!
-//! A worker runs connectors and their tasks, and answers Kafka Connect's REST requests. Connectors are compiled in, see
-//! [`Plugins`] and the traits of `ottla-connect-api`, or are programs in `plugin.path`.
+//! A worker runs connectors and their tasks, and serves the Kafka Connect REST API. Connectors are
+//! either compiled in (see [`Plugins`] and the traits in `ottla-connect-api`) or run as external
+//! programs from `plugin.path`.
 //!
 //! # Layout
-//! - `worker`: start and stop
-//! - `worker_keys`, `settings`, `client_settings`: what a worker's properties say
-//! - `own_clients`: logins of clients that connectors make themselves
-//! - `plugins`, `validation`: connectors, and the answers about their configurations
-//! - `programs`: connectors that are programs of their own
-//! - `herder`: what users ask for becomes configuration, and that decides which tasks run
-//! - `runtime`: running tasks
-//! - `group`: workers that share connectors among them
-//! - `store`: configurations, statuses, offsets
-//! - `rest`: the REST interface; `internal_server`: the part of it that the workers of MirrorMaker share
-//! - `json_syntax`: line and column of errors in JSON
+//! - `worker`: startup and shutdown
+//! - `worker_keys`, `settings`, `client_settings`: the worker configuration
+//! - `own_clients`: credential checks for clients that connectors create themselves
+//! - `plugins`, `validation`: plugin lookup and configuration validation
+//! - `programs`: connectors that run as external programs
+//! - `herder`: turns user requests into configurations and running tasks
+//! - `runtime`: task execution
+//! - `group`: distributed mode
+//! - `store`: storage for configurations, statuses and offsets
+//! - `rest`: the REST API
+//! - `internal_server`: the internal REST endpoints that MirrorMaker's workers share
+//! - `json_syntax`: line and column numbers for JSON errors
 
 mod client_settings;
 mod connector_file;

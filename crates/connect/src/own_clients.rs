@@ -1,7 +1,9 @@
-//! Logins of clients that connectors make themselves, as those of MirrorMaker do.
+//! Restricts the credentials of clients that connectors create themselves, as MirrorMaker's
+//! connectors do.
 //!
-//! A client shows its login to whichever broker its connector names, and all who reach the worker create connectors. So
-//! such a login comes from no file, and from no address, that the worker's configuration does not name.
+//! Such a client sends its credentials to whichever broker the connector names, and anyone who can
+//! reach the worker can create a connector. Credentials may therefore be loaded only from files and
+//! URLs that the worker's configuration allows.
 
 use ottla_connect_api::config::Properties;
 use ottla_connect_api::{ConnectError, Connector};
@@ -10,17 +12,17 @@ use crate::client_settings::{LOGIN_FILE, TOKEN_URL, TOKEN_URLS, is_file};
 use crate::plugins::Plugins;
 use crate::settings::WorkerConfig;
 
-/// Keys of clients with files that the issuer of their tokens gets, or that prove to it who they are.
+/// Client settings that name files that are sent to the token issuer or used to authenticate to it.
 const ISSUERS_FILES: [&str; 3] = [
     "sasl.oauthbearer.assertion.file",
     "sasl.oauthbearer.assertion.private.key.file",
     "sasl.oauthbearer.assertion.template.file",
 ];
 
-/// Refuses the configuration of a task whose clients would read a login that the worker does not allow.
+/// Checks that a task's clients load credentials only from allowed locations.
 ///
 /// # Errors
-/// It names one.
+/// Fails if a setting names a file or URL that the worker does not allow.
 pub fn check(
     plugins: &Plugins,
     worker: &WorkerConfig,
@@ -33,8 +35,8 @@ pub fn check(
     }
 }
 
-/// Keys with logins that the worker does not allow, and a sentence about each. It does not show the value, which may come
-/// from a variable.
+/// Returns the settings that load credentials from a disallowed location, each with an error
+/// message. The message omits the value, which may have come from a config provider.
 pub fn refused<'c>(
     plugins: &Plugins,
     worker: &WorkerConfig,
@@ -46,13 +48,13 @@ pub fn refused<'c>(
     }
     let given = config.iter().filter(|(_, value)| !value.trim().is_empty());
     let refusal = |(key, value): (&'c String, &'c String)| {
-        // Overrides are for the clients that the worker makes.
+        // Overrides apply to the clients that the worker creates.
         let is = |name: &str| {
             let prefix = key.strip_suffix(name);
             prefix.is_some_and(|prefix| prefix.ends_with('.') && !prefix.ends_with(".override."))
         };
         let hint = if is(LOGIN_FILE) {
-            format!("set {} in its place", key.replace(LOGIN_FILE, "sasl.jaas.config"))
+            format!("set {} instead", key.replace(LOGIN_FILE, "sasl.jaas.config"))
         } else {
             let url = match value.trim() {
                 url if is(TOKEN_URL) => url.to_owned(),
@@ -63,21 +65,23 @@ pub fn refused<'c>(
                 return None;
             }
             let form = if is_file(&url) { ", as file:/path" } else { "" };
-            format!("name it in {TOKEN_URLS} of the worker's configuration{form}")
+            format!("add it to {TOKEN_URLS} in the worker's configuration{form}")
         };
         let sentence = format!(
-            "Invalid value for configuration {key}: the worker does not allow its connectors this login; hint: {hint}"
+            "Invalid value for configuration {key}: the worker does not allow its connectors \
+             to use these credentials; hint: {hint}"
         );
         Some((key.as_str(), sentence))
     };
     given.filter_map(refusal).collect()
 }
 
-/// True if connectors may get tokens there: where the worker's list says so, or, without a list, where it asks itself.
+/// Returns whether connectors may fetch tokens from `url`. It must be on the worker's allowlist or,
+/// if there is no allowlist, be the worker's own token endpoint.
 fn allows(worker: &WorkerConfig, url: &str) -> bool {
     match worker.properties.get(TOKEN_URLS) {
         Some(allowed) => allowed.split(',').any(|allowed| allowed.trim() == url),
-        // The worker's own token is not for others.
+        // The worker's token file is never shared.
         None => {
             !is_file(url) && worker.properties.get(TOKEN_URL).is_some_and(|own| own.trim() == url)
         }

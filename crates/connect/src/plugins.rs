@@ -1,4 +1,4 @@
-//! Connectors that a worker has, and all other plugins by their names.
+//! The registry of a worker's connectors and other plugins.
 
 use std::sync::Arc;
 
@@ -10,10 +10,11 @@ use ottla_connect_api::{Connector, SinkConnector, SourceConnector, names};
 
 use crate::validation;
 
-/// Version that transforms, predicates and converters have: that of the Kafka whose behaviour is theirs.
+/// The version reported for transforms, predicates and converters: the Kafka release whose behavior
+/// they match.
 pub const VERSION: &str = "4.4.0";
 
-/// A connector by its kind.
+/// A source or sink connector.
 #[derive(Clone)]
 pub enum ConnectorPlugin {
     Source(Arc<dyn SourceConnector>),
@@ -21,7 +22,7 @@ pub enum ConnectorPlugin {
 }
 
 impl ConnectorPlugin {
-    /// The connector, whatever its kind.
+    /// Returns the interface common to sources and sinks.
     pub fn connector(&self) -> &dyn Connector {
         match self {
             ConnectorPlugin::Source(source) => &**source,
@@ -29,7 +30,7 @@ impl ConnectorPlugin {
         }
     }
 
-    /// Kind as answers name it.
+    /// Returns the connector type as it appears in responses.
     pub fn kind(&self) -> &'static str {
         match self {
             ConnectorPlugin::Source(_) => "source",
@@ -38,14 +39,14 @@ impl ConnectorPlugin {
     }
 }
 
-/// All connectors of a worker, and its converters beside Kafka's.
+/// A worker's connectors, and any converters in addition to Kafka's.
 #[derive(Clone, Default)]
 pub struct Plugins {
     connectors: Vec<ConnectorPlugin>,
-    /// Connectors for names that none of `connectors` has.
+    /// Connectors that are considered only if a name matches nothing in `connectors`.
     fallbacks: Vec<ConnectorPlugin>,
     converters: Vec<&'static ConverterPlugin>,
-    /// True if clients that connectors make may read every login that their configurations name.
+    /// Whether clients that connectors create may load credentials from any location.
     pub(crate) has_trusted_logins: bool,
 }
 
@@ -62,8 +63,8 @@ impl Plugins {
         self
     }
 
-    /// Adds the connectors of `others` for names that no other connector has, even one that is added later. So they change
-    /// the meaning of no name. A short name that several of them have is refused, as in Kafka.
+    /// Adds the connectors of `others` as fallbacks, which never shadow a regular connector, even
+    /// one that is added later. As in Kafka, an alias that matches several fallbacks is rejected.
     pub fn with_fallbacks(mut self, others: Plugins) -> Self {
         self.fallbacks.extend(others.connectors.into_iter().chain(others.fallbacks));
         self
@@ -75,19 +76,19 @@ impl Plugins {
         self
     }
 
-    /// Lets clients that connectors make themselves read every login that their configurations name. For a worker whose
-    /// connectors come from the file that its process was started with.
+    /// Allows clients that connectors create to load credentials from any location. Use this only
+    /// if all connectors come from the configuration file that the process was started with.
     pub fn with_trusted_logins(self) -> Self {
         Self { has_trusted_logins: true, ..self }
     }
 
-    /// The converter with this class or the short form of its name.
+    /// Looks up a converter by class name or alias.
     pub fn converter(&self, name: &str) -> Option<&'static ConverterPlugin> {
         let all = CONVERTERS.iter().chain(self.converters.iter().copied());
         all.into_iter().find(|plugin| names::matches(plugin.class, name))
     }
 
-    /// The connector with this class or the short form of its name.
+    /// Looks up a connector by class name or alias.
     pub fn find(&self, name: &str) -> Option<&ConnectorPlugin> {
         self.find_without_fallbacks(name).or_else(|| {
             let mut found = named(&self.fallbacks, name);
@@ -95,12 +96,13 @@ impl Plugins {
         })
     }
 
-    /// The first connector with this name that is no fallback.
+    /// Returns the first matching connector, ignoring fallbacks.
     pub(crate) fn find_without_fallbacks(&self, name: &str) -> Option<&ConnectorPlugin> {
         named(&self.connectors, name).next()
     }
 
-    /// Keys of connectors for the manual: those of all, of sources, of sinks, and of each class.
+    /// Returns the sections of the settings reference: common, source and sink settings, then those
+    /// of each connector class.
     pub fn documented_keys(&self) -> Vec<(&'static str, Vec<ConfigKey>)> {
         let mut sections = validation::shared_keys();
         let plugins = self.sorted().into_iter().map(ConnectorPlugin::connector);
@@ -123,7 +125,7 @@ impl Plugins {
         sorted
     }
 
-    /// Kafka's sentence about a name that is that of no connector, or of several.
+    /// Returns Kafka's error message for an unknown or ambiguous connector name.
     pub fn unknown(&self, name: &str) -> String {
         let describe = |plugin: &&ConnectorPlugin| {
             let (class, version, kind) =
@@ -150,7 +152,7 @@ impl Plugins {
         )
     }
 
-    /// Answer to `GET /connector-plugins`.
+    /// Builds the response to `GET /connector-plugins`.
     pub fn list(&self, with_all: bool) -> Json {
         let plugin = |class: &str, kind: &str, version: &str| {
             Json::object([
@@ -182,7 +184,7 @@ impl Plugins {
     }
 }
 
-/// The connectors with this class or the short form of its name.
+/// Iterates over the connectors that match a class name or alias.
 fn named<'a>(
     connectors: &'a [ConnectorPlugin],
     name: &str,

@@ -1,4 +1,4 @@
-//! Settings of a worker, by Kafka's names.
+//! The worker configuration, which uses Kafka's setting names.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -13,7 +13,7 @@ use crate::client_settings::OverridePolicy;
 use crate::rest::{self, RestConfig};
 use crate::worker_keys;
 
-/// Beginnings of keys that belong to clients and plugins.
+/// Prefixes of the settings that are passed on to clients, plugins and internal topics.
 const PREFIXES: [&str; 10] = [
     "producer.",
     "consumer.",
@@ -27,26 +27,26 @@ const PREFIXES: [&str; 10] = [
     "status.storage.",
 ];
 
-/// Key that decides about topics which a group of workers is missing.
+/// The setting that controls whether missing internal topics are created.
 pub const CREATES_INTERNAL_TOPICS: &str = "internal.topics.automatic.creation.enable";
 
 /// Settings of a worker.
 #[derive(Clone)]
 pub struct WorkerConfig {
-    /// All keys, for clients and converters.
+    /// All raw properties, for configuring clients and converters.
     pub properties: Properties,
     pub rest: RestConfig,
     pub offset_flush_interval: Duration,
     pub offset_flush_timeout: Duration,
-    /// Longest wait for a task that stops.
+    /// How long to wait for a task to stop.
     pub task_shutdown_timeout: Duration,
     pub creates_topics: bool,
     /// `topic.tracking.enable`.
     pub tracks_topics: bool,
     pub override_policy: OverridePolicy,
-    /// `offset.storage.file.filename`, of a standalone worker.
+    /// `offset.storage.file.filename`, in standalone mode.
     pub offset_file: Option<PathBuf>,
-    /// `group.id` and the three topics, of a distributed worker.
+    /// `group.id` and the internal topics, in distributed mode.
     pub cluster: Option<ClusterConfig>,
 }
 
@@ -65,7 +65,8 @@ impl fmt::Debug for WorkerConfig {
 pub enum ExactlyOnce {
     #[default]
     Disabled,
-    /// The leader writes configurations in transactions, so that sources may follow once all workers do.
+    /// Only the leader's config writes are transactional. All workers must reach this stage before
+    /// exactly-once is enabled.
     Preparing,
     /// Records of sources and their offsets are committed together.
     Enabled,
@@ -83,12 +84,12 @@ pub struct ClusterConfig {
     pub session_timeout: Duration,
     pub heartbeat_interval: Duration,
     pub rebalance_timeout: Duration,
-    /// Longest wait for a worker that is gone before its tasks move.
+    /// How long to wait for a departed worker to return before reassigning its tasks.
     pub rebalance_delay: Duration,
     pub exactly_once: ExactlyOnce,
-    /// Protocols that the worker offers to its group, by the name of the newest.
+    /// The newest group protocol that the worker offers.
     pub protocol: String,
-    /// Age at which the leader makes a new key for requests between workers.
+    /// The age at which the leader rotates the session key.
     pub session_key_lifetime: Duration,
 }
 
@@ -98,7 +99,7 @@ pub struct InternalTopic {
     pub name: String,
     pub partitions: i32,
     pub replication_factor: i16,
-    /// Topic configurations of the same prefix.
+    /// The topic settings given under the same prefix.
     pub configs: Properties,
 }
 
@@ -110,10 +111,10 @@ pub enum Mode {
 }
 
 impl WorkerConfig {
-    /// Reads the properties of a worker. Returns warnings for keys that have no effect.
+    /// Parses a worker's properties. Also returns warnings about settings that have no effect.
     ///
     /// # Errors
-    /// A value is missing, invalid or not served.
+    /// Fails if a value is missing, invalid or unsupported.
     pub fn read(
         mode: Mode,
         properties: &Properties,
@@ -184,13 +185,13 @@ impl WorkerConfig {
         self.cluster.as_ref().map(|cluster| cluster.exactly_once).unwrap_or_default()
     }
 
-    /// Properties after `prefix`, without it.
+    /// Returns the properties that start with `prefix`, with the prefix removed.
     pub fn with_prefix(&self, prefix: &str) -> Properties {
         with_prefix(&self.properties, prefix)
     }
 }
 
-/// Properties after `prefix`, without it.
+/// Returns the properties that start with `prefix`, with the prefix removed.
 pub fn with_prefix(properties: &Properties, prefix: &str) -> Properties {
     let named = properties.iter().filter_map(|(key, value)| {
         let key = key.strip_prefix(prefix)?;

@@ -1,4 +1,4 @@
-//! A worker from its start to its end.
+//! Worker startup and shutdown.
 
 use std::sync::atomic::AtomicI32;
 use std::sync::{Arc, OnceLock};
@@ -25,7 +25,7 @@ use crate::runtime::Context;
 use crate::settings::{ClusterConfig, Mode, WorkerConfig};
 use crate::store::{Offsets, Statuses};
 
-/// Time in which a worker that starts may become healthy before it is asked again.
+/// How long a health check waits for the worker to finish starting.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Attempts to write a connector's configuration, and the pause between them.
@@ -68,7 +68,7 @@ struct GroupPart {
     logs: OpenLogs,
 }
 
-/// Parts that both kinds of worker begin with.
+/// The components common to standalone and distributed workers.
 struct Base {
     config: WorkerConfig,
     plugins: Plugins,
@@ -95,12 +95,13 @@ impl Base {
 }
 
 impl Worker {
-    /// Starts a worker with these properties. Must be called inside a tokio runtime.
+    /// Starts a worker with the given properties. Must be called inside a tokio runtime.
     ///
-    /// The futures of a worker are boxed: so their code is compiled here, and optimised as this crate is.
+    /// The worker's futures are boxed so that their code is generated in this crate, with this
+    /// crate's optimization level.
     ///
     /// # Errors
-    /// The properties are invalid, the address is taken, or the cluster can't be reached.
+    /// Fails if the properties are invalid, the address is in use, or the cluster is unreachable.
     pub fn start<'a>(
         mode: Mode,
         properties: &'a Properties,
@@ -138,7 +139,7 @@ impl Worker {
         }
         let plugin_path = config.properties.get("plugin.path").map(String::as_str);
         let plugins = programs::add(plugins, plugin_path.unwrap_or_default()).await;
-        // Its health can be asked for from here on.
+        // The health endpoint is available from this point on.
         let (ready, api) = watch::channel(None);
         let handler = answer_when_ready(api);
         let endpoint = match namespace {
@@ -167,15 +168,15 @@ impl Worker {
         Ok(Worker { herder, endpoint, group })
     }
 
-    /// `host:port` of the REST interface.
+    /// Returns the `host:port` of the REST API.
     pub fn address(&self) -> &str {
         self.endpoint.address()
     }
 
-    /// Creates the connector of a file, or gives it the file's configuration.
+    /// Creates or reconfigures the connector that a file defines.
     ///
     /// # Errors
-    /// The configuration is invalid.
+    /// Fails if the configuration is invalid.
     pub fn create(&self, connector: ConnectorFile) -> BoxFuture<'_, Result<(), ConnectError>> {
         Box::pin(async move {
             // Workers of a group that start together fence each other's writes to the config topic.
@@ -193,7 +194,7 @@ impl Worker {
         })
     }
 
-    /// Stops the tasks, commits their offsets and ends.
+    /// Stops the tasks, commits their offsets and shuts the worker down.
     pub fn stop(self) -> BoxFuture<'static, ()> {
         Box::pin(self.end())
     }
@@ -219,13 +220,13 @@ impl Worker {
     }
 }
 
-/// Answers requests; before the worker has started, only those about its health.
+/// Builds the request handler. Until the worker has started, it serves only health checks.
 fn answer_when_ready(api: watch::Receiver<Option<Arc<Api>>>) -> Handler {
     let answer = move |request: Request| -> BoxFuture<'static, Reply> {
         let mut api = api.clone();
         Box::pin(async move {
             if request.path == ["health"] {
-                // The time is up, or the worker has failed to start.
+                // A timeout or failed startup is reported below.
                 let _ = timeout(HEALTH_TIMEOUT, api.wait_for(Option::is_some)).await;
             }
             let ready = api.borrow().clone();
@@ -279,7 +280,7 @@ async fn in_group(
         Arc::new(Herder::new(Arc::clone(&context), admin, Arc::clone(&configs), Some(log)));
     let membership = Arc::new(Membership::default());
     let leader = Leader::new(&herder, Arc::clone(&membership));
-    // It is new, so that nobody has set this before.
+    // This cannot fail, because the context was just created.
     let _ = context.fencing.set(Box::new(leader.clone()));
     let (stop, stopping) = watch::channel(false);
     let parts = group::Parts {

@@ -1,4 +1,5 @@
-//! Keys of a worker, by Kafka's names. Those of its clients, converters and config providers are in their own tables.
+//! Definitions of the worker's settings, which use Kafka's names. Clients, converters and config
+//! providers have separate tables.
 
 use ottla_settings::Kind::{Boolean, Class, Int, List, Long, Short, String as Text};
 use ottla_settings::{Effect, Key, Rule};
@@ -7,74 +8,76 @@ use crate::settings::{CREATES_INTERNAL_TOPICS, Mode};
 use crate::validation::PATHS;
 
 const NO_JVM: &str = "there is no JVM";
-const READS_ON: &str = "a worker goes on as soon as it has read the configurations";
+const READS_ON: &str = "a worker continues as soon as it has read the config topic";
 
-/// Signature of requests between workers.
+/// The supported algorithms for signing requests between workers.
 const SIGNATURES: &[&str] = &["HmacSHA256"];
 
-/// Keys of every worker.
+/// Settings common to all workers.
 pub static COMMON_KEYS: &[Key] = &[
-    Key::new("bootstrap.servers", List, "Brokers to ask for the others.")
+    Key::new("bootstrap.servers", List, "Brokers to contact for the initial connection to the cluster.")
         .rule(Rule::AnyItems)
         .or("localhost:9092"),
     Key::new("client.id", Text, "Name of the worker in the brokers' logs.").or(""),
-    Key::new("key.converter", Class, "Converter of keys, for connectors that name none. Required."),
+    Key::new("key.converter", Class, "Default converter for record keys. Required."),
     Key::new(
         "value.converter",
         Class,
-        "Converter of values, for connectors that name none. Required.",
+        "Default converter for record values. Required.",
     ),
-    Key::new("header.converter", Class, "Converter of headers, for connectors that name none.")
+    Key::new("header.converter", Class, "Default converter for record headers.")
         .or("org.apache.kafka.connect.storage.SimpleHeaderConverter"),
-    Key::new("offset.flush.interval.ms", Long, "Interval between commits of offsets.")
+    Key::new("offset.flush.interval.ms", Long, "Interval between offset commits.")
         .or("60000")
         .rule(Rule::AtLeast(0)),
-    Key::new("offset.flush.timeout.ms", Long, "Limit for a commit of offsets.")
+    Key::new("offset.flush.timeout.ms", Long, "Timeout for an offset commit.")
         .or("5000")
         .rule(Rule::AtLeast(0)),
-    Key::new("task.shutdown.graceful.timeout.ms", Long, "Longest wait for tasks that stop.")
+    Key::new("task.shutdown.graceful.timeout.ms", Long, "How long to wait for tasks to shut down gracefully.")
         .or("5000")
         .rule(Rule::AtLeast(0)),
     Key::new(
         "topic.creation.enable",
         Boolean,
-        "Create topics of sources by their topic.creation keys.",
+        "Whether to create a source connector's topics according to its topic.creation settings.",
     )
     .or("true"),
     Key::new(
         "topic.tracking.enable",
         Boolean,
-        "Keep the names of the topics that each connector uses.",
+        "Whether to track the topics that each connector uses.",
     )
     .or("true"),
-    Key::new("topic.tracking.allow.reset", Boolean, "Requests may empty that list.").or("true"),
+    Key::new("topic.tracking.allow.reset", Boolean, "Whether REST requests may reset a connector's tracked topics.").or("true"),
     Key::new(
         "connector.client.config.override.policy",
         Text,
-        "Keys of their clients that connectors may set: All, None, Principal or Allowlist.",
+        "Which client settings connectors may override: All, None, Principal or Allowlist.",
     )
     .or("All"),
     Key::new(
         "connector.client.config.override.allowlist",
         List,
-        "These keys, for the policy Allowlist.",
+        "Client settings that connectors may override under the Allowlist policy.",
     )
     .rule(Rule::AnyItems)
     .or(""),
-    Key::new("plugin.path", List, "Folders with connectors that are programs.")
+    Key::new("plugin.path", List, "Directories that contain connector programs.")
         .rule(Rule::AnyItems)
         .or(""),
     Key::new(
         PATHS,
         List,
-        "Files and folders that connectors may name on a worker that other machines reach.",
+        "Files and directories that connectors may access if the worker is reachable from \
+         other machines.",
     )
     .rule(Rule::AnyItems)
     .or(""),
     Key::new(
         "config.providers",
         List,
-        "Names of the providers of values such as `${file:/secrets:password}`.",
+        "Names of the config providers that resolve variables such as \
+         `${file:/secrets:password}`.",
     )
     .rule(Rule::AnyItems)
     .or(""),
@@ -87,123 +90,125 @@ pub static COMMON_KEYS: &[Key] = &[
     Key::unused("auto.include.jmx.reporter", Boolean, "true", NO_JVM),
 ];
 
-/// Keys of the REST interface, beside those that all servers with HTTP have.
+/// REST API settings, in addition to the settings common to all HTTP servers.
 pub static REST_KEYS: &[Key] = &[
     Key::new(
         "listeners",
         List,
-        "Addresses for requests, with http:// or https://; http://127.0.0.1:8083 without the key.",
+        "Addresses of the REST API, starting with http:// or https://. Defaults to \
+         http://127.0.0.1:8083.",
     )
     .rule(Rule::AnyItems),
     Key::new(
         "admin.listeners",
         List,
-        "Addresses for /admin/loggers, which the others refuse then; empty: none.",
+        "Separate addresses for /admin/loggers, which the regular listeners then stop serving. \
+         An empty value disables the endpoint.",
     )
     .rule(Rule::AnyItems),
     Key::new(
         "rest.host.name",
         Text,
-        "Host to listen on where there are no listeners, as in older versions of Kafka.",
+        "Host to listen on if listeners is not set, as in older versions of Kafka.",
     ),
     Key::new(
         "rest.port",
         Int,
-        "Port to listen on where there are no listeners, as in older versions of Kafka.",
+        "Port to listen on if listeners is not set, as in older versions of Kafka.",
     )
     .rule(Rule::Between(0, 65_535)),
     Key::new(
         "rest.advertised.host.name",
         Text,
-        "Host by which other workers reach this one; the listener's without it.",
+        "Host name advertised to other workers. Defaults to the listener's host.",
     ),
     Key::new(
         "rest.advertised.port",
         Int,
-        "Port by which other workers reach this one; the listener's without it.",
+        "Port advertised to other workers. Defaults to the listener's port.",
     )
     .rule(Rule::Between(0, 65_535)),
     Key::new(
         "rest.advertised.listener",
         Text,
-        "http or https: protocol by which other workers reach this one.",
+        "Protocol advertised to other workers: http or https.",
     ),
     Key::new(
         "rest.extension.classes",
         List,
-        "BasicAuthSecurityRestExtension: callers need a name and a password.",
+        "REST extensions. BasicAuthSecurityRestExtension requires a username and password.",
     )
     .rule(Rule::AnyItems)
     .or(""),
-    Key::new("ssl.client.auth", Text, "required: callers need a trusted certificate.")
+    Key::new("ssl.client.auth", Text, "If set to required, clients must present a trusted certificate.")
         .or("none")
         .rule(Rule::OneOf(&["required", "requested", "none"])),
     Key::refused(
         "rest.servlet.initializor.classes",
         List,
         "",
-        "Java classes cannot run here, and the worker would be open without them; hint: \
-         remove the key, and set rest.extension.classes=BasicAuthSecurityRestExtension for \
-         users with passwords",
+        "Java classes cannot run here, and the worker would be unprotected without them; hint: \
+         remove the setting, and set rest.extension.classes=BasicAuthSecurityRestExtension for \
+         password authentication",
     ),
 ];
 
-/// Keys of a worker by itself.
+/// Settings for standalone mode.
 pub static STANDALONE_KEYS: &[Key] =
-    &[Key::new("offset.storage.file.filename", Text, "File for the offsets of sources. Required.")];
+    &[Key::new("offset.storage.file.filename", Text, "File that stores source offsets. Required.")];
 
 const fn number(name: &'static str, default: &'static str, least: i64, doc: &'static str) -> Key {
     Key::new(name, Int, doc).or(default).rule(Rule::AtLeast(least))
 }
 
-/// Keys of workers in a group.
+/// Settings for distributed mode.
 pub static DISTRIBUTED_KEYS: &[Key] = &[
     Key::new("group.id", Text, "Name of the group of workers. Required.").rule(Rule::NonEmpty),
-    Key::new("config.storage.topic", Text, "Topic for the configurations of connectors. Required.")
+    Key::new("config.storage.topic", Text, "Topic that stores connector configurations. Required.")
         .rule(Rule::NonEmpty),
-    Key::new("offset.storage.topic", Text, "Topic for the offsets of sources. Required.")
+    Key::new("offset.storage.topic", Text, "Topic that stores source offsets. Required.")
         .rule(Rule::NonEmpty),
     Key::new(
         "status.storage.topic",
         Text,
-        "Topic for the states of connectors and tasks. Required.",
+        "Topic that stores connector and task statuses. Required.",
     )
     .rule(Rule::NonEmpty),
     Key::new(
         "config.storage.replication.factor",
         Short,
-        "Replicas of the topic; -1: the brokers' default.",
+        "Replication factor of the config topic, or -1 for the broker default.",
     )
     .or("3"),
     Key::new(
         "offset.storage.replication.factor",
         Short,
-        "Replicas of the topic; -1: the brokers' default.",
+        "Replication factor of the offsets topic, or -1 for the broker default.",
     )
     .or("3"),
     Key::new(
         "status.storage.replication.factor",
         Short,
-        "Replicas of the topic; -1: the brokers' default.",
+        "Replication factor of the status topic, or -1 for the broker default.",
     )
     .or("3"),
-    number("offset.storage.partitions", "25", 1, "Partitions of the topic."),
-    number("status.storage.partitions", "5", 1, "Partitions of the topic."),
-    Key::new(CREATES_INTERNAL_TOPICS, Boolean, "Create these topics if they are missing.")
+    number("offset.storage.partitions", "25", 1, "Number of partitions in the offsets topic."),
+    number("status.storage.partitions", "5", 1, "Number of partitions in the status topic."),
+    Key::new(CREATES_INTERNAL_TOPICS, Boolean, "Whether to create the internal topics if they do not exist.")
         .or("true"),
-    number("session.timeout.ms", "10000", 1, "Time after which a silent worker loses its tasks."),
+    number("session.timeout.ms", "10000", 1, "Time without heartbeats after which a worker loses its tasks."),
     number(
         "heartbeat.interval.ms",
         "3000",
         1,
-        "Interval of heartbeats to the group's coordinator.",
+        "Interval between heartbeats to the group coordinator.",
     ),
-    number("rebalance.timeout.ms", "60000", 1, "Limit for workers to join a rebalance."),
+    number("rebalance.timeout.ms", "60000", 1, "Maximum time for workers to rejoin during a rebalance."),
     number(
         "scheduled.rebalance.max.delay.ms",
         "300000",
         0,
-        "Longest wait for a worker that is gone before its tasks move.",
+        "How long to wait for a departed worker to return before reassigning its tasks.",
     ),
     Key::new("connect.protocol", Text, "Newest protocol that the worker offers to its group.")
         .or("sessioned")
@@ -212,26 +217,26 @@ pub static DISTRIBUTED_KEYS: &[Key] = &[
         "inter.worker.key.ttl.ms",
         "3600000",
         0,
-        "Age at which workers change the key that signs their requests.",
+        "Lifetime of the session key that signs requests between workers.",
     ),
-    Key::new("inter.worker.key.generation.algorithm", Text, "Algorithm of that key.")
+    Key::new("inter.worker.key.generation.algorithm", Text, "Algorithm used to generate the session key.")
         .or("HmacSHA256")
         .rule(Rule::OneOf(SIGNATURES)),
-    Key::new("inter.worker.key.size", Int, "").effect(Effect::None("the algorithm decides")),
-    Key::new("inter.worker.signature.algorithm", Text, "Algorithm of the signatures.")
+    Key::new("inter.worker.key.size", Int, "").effect(Effect::None("the algorithm determines the key size")),
+    Key::new("inter.worker.signature.algorithm", Text, "Algorithm used to sign requests between workers.")
         .or("HmacSHA256")
         .rule(Rule::OneOf(SIGNATURES)),
     Key::unused(
         "inter.worker.verification.algorithms",
         List,
         "HmacSHA256",
-        "signatures with HmacSHA256 alone are accepted",
+        "only HmacSHA256 signatures are accepted",
     ),
     Key::new(
         "exactly.once.source.support",
         Text,
-        "enabled: commit records of sources and their offsets together; preparing: before \
-         all workers do.",
+        "If enabled, source records and their offsets are committed atomically. On an existing \
+         cluster, set all workers to preparing first.",
     )
     .or("disabled")
     .rule(Rule::OneOfAnyCase(&["disabled", "enabled", "preparing"])),
@@ -239,7 +244,7 @@ pub static DISTRIBUTED_KEYS: &[Key] = &[
     Key::unused("worker.unsync.backoff.ms", Int, "300000", READS_ON),
 ];
 
-/// Keys that a worker of a kind cannot do without.
+/// Returns the settings that are required in the given mode.
 pub fn required(mode: Mode) -> &'static [&'static str] {
     match mode {
         Mode::Standalone => &["key.converter", "value.converter", "offset.storage.file.filename"],
@@ -254,7 +259,7 @@ pub fn required(mode: Mode) -> &'static [&'static str] {
     }
 }
 
-/// Every key of a worker of a kind.
+/// Iterates over all settings for the given mode.
 pub fn all(mode: Mode) -> impl Iterator<Item = &'static Key> {
     let own = match mode {
         Mode::Standalone => STANDALONE_KEYS,

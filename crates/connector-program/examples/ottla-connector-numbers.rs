@@ -1,7 +1,8 @@
-//! A source as a program of its own: counts, a record a second, and goes on where it was after a restart.
+//! A source connector that runs as an external program. It emits one number per second and resumes
+//! where it left off after a restart.
 //!
-//! `cargo build --release --example ottla-connector-numbers`, then name the folder of the program in the worker's
-//! `plugin.path` and create a connector of the class `Numbers`.
+//! Build it with `cargo build --release --example ottla-connector-numbers`, add the program's
+//! directory to the worker's `plugin.path`, and create a connector with the class `Numbers`.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -59,7 +60,7 @@ impl SourceConnector for Numbers {
     }
 }
 
-/// The one series of numbers, as its offset is kept.
+/// Returns the only source partition, under which the offset is stored.
 fn partition() -> Json {
     Json::object([("series", Json::from("numbers"))])
 }

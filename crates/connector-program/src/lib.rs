@@ -1,5 +1,6 @@
-//! Runs a connector as a program of its own, which a worker finds in its `plugin.path` and talks to over its standard input
-//! and output. The connector implements the same traits as one that is compiled in.
+//! Runs a connector as an external program. A worker finds the program in its `plugin.path` and
+//! communicates with it over standard input and output. The connector implements the same traits as
+//! a built-in connector.
 //!
 //! ```no_run
 //! use std::process::ExitCode;
@@ -25,7 +26,8 @@
 //! }
 //! ```
 //!
-//! The name of the program begins with `ottla-connector-`. What it writes to standard error goes to the worker's log.
+//! The program's name must begin with `ottla-connector-`. Its standard error goes to the worker's
+//! log.
 
 #![warn(missing_docs)]
 
@@ -46,7 +48,7 @@ use ottla_connect_api::{
 };
 use tokio::runtime::Runtime;
 
-/// Runs a source until the worker ends it.
+/// Runs a source connector until the worker stops it.
 pub fn source(connector: impl SourceConnector) -> ExitCode {
     let config = Properties::new();
     let is_exact = connector.exactly_once(&config);
@@ -67,7 +69,7 @@ pub fn source(connector: impl SourceConnector) -> ExitCode {
                 runtime.block_on(task.committed(&offsets));
                 return Some(taken_line(&[]));
             }
-            // Marks of the task go with its records.
+            // Polls are handled here so that the task's marks can be added to the response.
             let answer = match codec.parse_request(line) {
                 Ok(Request::Poll) => {
                     runtime.block_on(task.poll()).map(|polled| records(&**task, polled))
@@ -90,7 +92,7 @@ pub fn source(connector: impl SourceConnector) -> ExitCode {
     })
 }
 
-/// Records with their offsets written out.
+/// Expands the records' partitions and offsets into their committed form.
 fn records(task: &dyn SourceTask, polled: Vec<SourceRecord>) -> Vec<SourceRecord> {
     let record = |record: SourceRecord| {
         let (partition, offset) = task.written_out(record.partition, record.offset);
@@ -108,15 +110,15 @@ fn told(task: &mut dyn SourceTask, call: Call) -> Result<String, ConnectError> {
 }
 
 fn unknown(who: &str) -> ConnectError {
-    ConnectError::connect(format!("{who} got a request that it does not know"))
+    ConnectError::connect(format!("{who} received an unknown request"))
 }
 
-/// The line of an answer, or of a failure.
+/// Returns the response line, encoding an error as a failure response.
 fn answer_of(codec: &Codec, answer: Result<String, ConnectError>) -> Option<String> {
     answer.or_else(|error| codec.answer(&Answer::Failed(error))).ok()
 }
 
-/// Answers whether an offset that a user sets can be used.
+/// Validates a user-supplied offset from standard input and prints the result.
 fn check_offset(connector: &impl SourceConnector) -> std::io::Result<()> {
     let mut line = String::new();
     std::io::stdin().lock().read_line(&mut line)?;
@@ -132,12 +134,12 @@ fn check_offset(connector: &impl SourceConnector) -> std::io::Result<()> {
     writeln!(std::io::stdout(), "{answer}")
 }
 
-/// Runs a sink until the worker ends it.
+/// Runs a sink connector until the worker stops it.
 pub fn sink(connector: impl SinkConnector) -> ExitCode {
     main_of(&connector, None, &SINK_CALLS, |runtime, input, output| {
         let task: RefCell<Option<Box<dyn SinkTask>>> = RefCell::default();
         let codec = Codec::new();
-        // The answer to records names those that were refused.
+        // The response to `put` lists the rejected records.
         let put = |line: &str| {
             let mut task = task.borrow_mut();
             let task = task.as_mut()?;
@@ -201,7 +203,8 @@ fn main_of(
             })
         }
         _ => Err(std::io::Error::other(format!(
-            "this is the connector {}: put the program into plugin.path of a worker of Kafka Connect",
+            "this is the connector {}: add the program to the plugin.path of a Kafka Connect \
+             worker",
             connector.class()
         ))),
     };
@@ -218,9 +221,10 @@ fn ended(outcome: std::io::Result<()>) -> ExitCode {
     }
 }
 
-/// `source` is `None` for a sink, and holds what a source says of its offsets.
+/// Builds the description. `source` is `None` for a sink; for a source, it holds the declared
+/// exactly-once support.
 fn description(connector: &dyn Connector, source: Option<Option<bool>>) -> Description {
-    // Two tasks for two are one for each.
+    // Ask for two tasks to find out whether the connector supports more than one.
     let tasks = connector.task_configs(&Properties::new(), 2).map_or(1, |tasks| tasks.len());
     Description {
         class: connector.class().to_owned(),
@@ -232,7 +236,8 @@ fn description(connector: &dyn Connector, source: Option<Option<bool>>) -> Descr
     }
 }
 
-/// Answers requests until the input ends. `other` has the lines of answers that are none of [`Answer`].
+/// Handles requests until the input ends. `other` is tried first and encodes the responses that
+/// [`Answer`] cannot represent.
 fn serve(
     input: &mut dyn BufRead,
     output: &mut dyn Write,

@@ -1,4 +1,5 @@
-//! `Datagen`: made-up records for demonstrations. The same sequence of numbers gives the same records.
+//! `Datagen`, which generates mock records for demos. The contents are derived from each record's
+//! sequence number.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -18,10 +19,10 @@ const RATE: &str = "records.per.second";
 const COUNT: &str = "iterations";
 const QUICKSTARTS: [&str; 3] = ["clickstream", "orders", "pageviews"];
 
-/// Records in one batch.
+/// The maximum number of records in a batch.
 const BATCH_MAX: u64 = 1000;
 
-/// Source of made-up records.
+/// A source of mock records.
 pub struct Datagen;
 
 impl Connector for Datagen {
@@ -50,10 +51,10 @@ impl Connector for Datagen {
             .or("pageviews")
             .importance(Importance::High)
             .check(|name, value| checks::one_of(name, value, &QUICKSTARTS)),
-            ConfigKey::new(RATE, ConfigType::Int, "Records a second, of each task.")
+            ConfigKey::new(RATE, ConfigType::Int, "Records per second for each task.")
                 .or("10")
                 .check(checks::at_least_one),
-            ConfigKey::new(COUNT, ConfigType::Long, "Records in all, of each task; -1 for no end.")
+            ConfigKey::new(COUNT, ConfigType::Long, "Total number of records for each task, or -1 for no limit.")
                 .or("-1"),
         ])
     }
@@ -147,7 +148,7 @@ fn schema(kind: &str) -> Schema {
     Schema::structure(fields.collect()).named(&format!("datagen.{kind}"))
 }
 
-/// SplitMix64: a number for each pair of record and draw.
+/// Returns a pseudorandom number less than `below` for a seed and index, using SplitMix64.
 fn draw(seed: u64, index: u64, below: u64) -> u64 {
     let mut mixed = seed.wrapping_add(index.wrapping_mul(0x9e37_79b9_7f4a_7c15));
     mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

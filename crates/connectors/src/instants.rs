@@ -1,8 +1,9 @@
-//! Pure. Moments as texts in ISO 8601.
+//! Pure. Parses and formats ISO 8601 timestamps.
 
 use ottla_java::date_pattern::{Pattern, ZonedTime};
 
-/// Milliseconds of a time in ISO 8601 with a zone, and with a fraction of any length or without one.
+/// Parses an ISO 8601 timestamp to epoch milliseconds. The zone is required; the fraction is
+/// optional and may have any length.
 pub fn read_instant(text: &str) -> Option<i64> {
     let (seconds, rest) = text.split_once('.').unwrap_or((text, ""));
     let zone = rest.trim_start_matches(|digit: char| digit.is_ascii_digit());
@@ -12,7 +13,7 @@ pub fn read_instant(text: &str) -> Option<i64> {
     whole.checked_add(fraction[..3].parse().ok()?)
 }
 
-/// Text of a `java.time.Instant`.
+/// Formats epoch milliseconds like `java.time.Instant`.
 pub fn instant_text(ms: i64) -> String {
     let pattern = match ms % 1000 {
         0 => "uuuu-MM-dd'T'HH:mm:ss'Z'",

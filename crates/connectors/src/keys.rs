@@ -1,4 +1,4 @@
-//! Pure. Kinds of keys that the tables of several connectors have.
+//! Pure. Helpers for defining and reading connector settings.
 
 use std::time::Duration;
 
@@ -7,18 +7,18 @@ use ottla_connect_api::config::{
     ConfigKey, ConfigType, ConfigValue, HIDDEN, Importance, Properties, Settings, checks, invalid,
 };
 
-/// A text that may be missing.
+/// Defines an optional string setting.
 pub fn text(name: &'static str, documentation: &'static str) -> ConfigKey {
     ConfigKey::new(name, ConfigType::String, documentation).or_null()
 }
 
-/// A text that must be given.
+/// Defines a required, non-empty string setting.
 pub fn required(name: &'static str, documentation: &'static str) -> ConfigKey {
     let key = ConfigKey::new(name, ConfigType::String, documentation);
     key.importance(Importance::High).check(checks::non_empty)
 }
 
-/// A number from 0 on, which may be missing.
+/// Defines an optional, non-negative integer setting.
 pub fn number(name: &'static str, documentation: &'static str) -> ConfigKey {
     let key = ConfigKey::new(name, ConfigType::Int, documentation).or_null();
     key.check(|name, value| match value {
@@ -27,12 +27,13 @@ pub fn number(name: &'static str, documentation: &'static str) -> ConfigKey {
     })
 }
 
-/// A flag that is false by default.
+/// Defines a boolean setting that defaults to false.
 pub fn flag(name: &'static str, documentation: &'static str) -> ConfigKey {
     ConfigKey::new(name, ConfigType::Boolean, documentation).or("false")
 }
 
-/// A key of the original that is refused unless it is empty or false. Its documentation is the reason.
+/// Defines an unsupported setting of the upstream connector, which is rejected unless it is empty
+/// or false. The reason also serves as its documentation.
 macro_rules! refused {
     ($name:literal, $reason:literal) => {
         $crate::keys::text($name, concat!("Refused: ", $reason, ".")).check(|name, value| {
@@ -45,35 +46,35 @@ macro_rules! refused {
 }
 pub(crate) use refused;
 
-/// Error about a value that may hold a secret.
+/// Builds an invalid-value error that hides the value, which may contain a secret.
 pub fn mistake(name: &str, reason: &str) -> ConnectError {
     ConnectError::config(invalid(name, HIDDEN, reason))
 }
 
-/// A text that is not empty.
+/// Returns a string setting, or `None` if it is null or empty.
 pub fn given<'a>(settings: &'a Settings, name: &str) -> Option<&'a str> {
     settings.text(name).filter(|text| !text.is_empty())
 }
 
-/// A text that another setting has made necessary.
+/// Returns a string setting that is required because of another setting.
 ///
 /// # Errors
-/// It is missing or empty.
+/// Fails if the setting is missing or empty.
 pub fn needed<'a>(settings: &'a Settings, name: &str) -> Result<&'a str, ConnectError> {
     given(settings, name).ok_or_else(|| ConnectError::missing(name))
 }
 
-/// True if a key has this value, in capitals or not.
+/// Returns whether a setting equals `choice`, ignoring case.
 pub fn is(settings: &Settings, name: &str, choice: &str) -> bool {
     settings.text(name).is_some_and(|text| text.eq_ignore_ascii_case(choice))
 }
 
-/// A number of milliseconds.
+/// Reads a setting as a duration in milliseconds.
 pub fn duration(settings: &Settings, name: &str) -> Duration {
     Duration::from_millis(settings.number(name).unwrap_or(0).unsigned_abs())
 }
 
-/// True if the worker goes on after a record that has failed.
+/// Returns whether the worker continues after a record fails.
 pub fn tolerates_errors(properties: &Properties) -> bool {
     properties.get("errors.tolerance").is_some_and(|tolerance| tolerance == "all")
 }

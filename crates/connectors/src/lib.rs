@@ -1,23 +1,26 @@
-//! Connectors in the box, by Kafka's class names and by short ones.
+//! The built-in connectors, which are selected by their Java class names or by alias.
 //!
 //! # Layout
-//! - [`FileStreamSource`], [`FileStreamSink`] (`file`): lines of files; the source follows a whole directory as well
-//! - [`Datagen`] (`datagen`): made-up records for demonstrations
-//! - [`AivenHttpSink`], [`ConfluentHttpSink`], [`HttpSource`] (`http`): records to and from an HTTP server
-//! - [`RedisSink`] (`redis`): records as keys of Redis
-//! - [`S3Sink`] (`s3`): records as objects in a bucket
-//! - [`MqttSource`], [`MqttSink`] (`mqtt`): messages of an MQTT server
-//! - [`SearchSink`] (`opensearch`): records as documents of OpenSearch or Elasticsearch
-//! - [`MongoSource`], [`MongoSink`] (`mongodb`): changes of MongoDB, and records as its documents
-//! - [`ClickHouseSink`] (`clickhouse`): records as rows of ClickHouse
-//! - `keys`, `instants`: kinds of keys that several connectors have; moments in ISO 8601
-//! - `zone`: time zones that settings name
-//! - `outbound`: TLS and back-off for the clients of all connectors
-//! - `cdc`: events, filters and settings that the sources for databases share
-//! - [`BinlogSource`] (`mysql`): tables of MySQL and MariaDB, and their changes
-//! - [`mirror`]: topics and groups of one cluster on another
-//! - [`PostgresSource`] (`postgres`): tables of PostgreSQL and their changes
-//! - [`JdbcSource`], [`PostgresSink`], [`AivenJdbcSource`], [`AivenJdbcSink`] (`jdbc`): rows of PostgreSQL, MySQL and MariaDB
+//! - [`FileStreamSource`], [`FileStreamSink`] (`file`): read and write lines of files; the source
+//!   can also tail a directory
+//! - [`Datagen`] (`datagen`): generates mock records for demos
+//! - [`AivenHttpSink`], [`ConfluentHttpSink`], [`HttpSource`] (`http`): send to and poll HTTP
+//!   endpoints
+//! - [`RedisSink`] (`redis`): writes records to Redis
+//! - [`S3Sink`] (`s3`): writes records to object storage
+//! - [`MqttSource`], [`MqttSink`] (`mqtt`): subscribe and publish to an MQTT broker
+//! - [`SearchSink`] (`opensearch`): indexes records in OpenSearch or Elasticsearch
+//! - [`MongoSource`], [`MongoSink`] (`mongodb`): read MongoDB change streams and write documents
+//! - [`ClickHouseSink`] (`clickhouse`): inserts records into ClickHouse
+//! - `keys`, `instants`: shared helpers for settings and ISO 8601 timestamps
+//! - `zone`: time zones named in settings
+//! - `outbound`: TLS and backoff for all connector clients
+//! - `cdc`: events, filters and settings shared by the change data capture sources
+//! - [`BinlogSource`] (`mysql`): change data capture for MySQL and MariaDB
+//! - [`mirror`]: replicates topics and consumer groups between clusters
+//! - [`PostgresSource`] (`postgres`): change data capture for PostgreSQL
+//! - [`JdbcSource`], [`PostgresSink`], [`AivenJdbcSource`], [`AivenJdbcSink`] (`jdbc`): read and
+//!   write rows in PostgreSQL, MySQL and MariaDB
 
 mod cdc;
 mod clickhouse;
@@ -30,11 +33,11 @@ mod instants;
 mod jdbc;
 mod keys;
 pub mod mirror;
-// Public for the tests against a real server alone.
+// Public only for the tests against a real server.
 #[doc(hidden)]
 pub mod mongodb;
 mod mqtt;
-// Public for the tests against real servers alone.
+// Public only for the tests against real servers.
 #[doc(hidden)]
 pub mod mysql;
 mod opensearch;
@@ -57,5 +60,6 @@ pub use postgres::PostgresSource;
 pub use redis::RedisSink;
 pub use s3::S3Sink;
 
-/// Version that all connectors of this crate have: that of the Kafka whose connectors they stand for.
+/// The version that all connectors in this crate report: the Kafka release that they are compatible
+/// with.
 const VERSION: &str = "4.4.0";

@@ -1,6 +1,6 @@
-//! Time zones that settings name, and conversions between instants and local times. Pure.
+//! Time zones named in settings, and conversions between instants and local times.
 //!
-//! A local time is the number of microseconds since 1970 that a clock in the zone shows.
+//! A local time is the zone's wall-clock time, expressed in microseconds since 1970.
 
 use jiff::Timestamp;
 use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
@@ -50,17 +50,17 @@ impl Zone {
         self.offset_us(0) == 0 && self.0.following(Timestamp::UNIX_EPOCH).next().is_none()
     }
 
-    /// The name in the IANA database, which a fixed offset does not have.
+    /// Returns the IANA name, or `None` for a fixed offset.
     pub fn name(&self) -> Option<&str> {
         self.0.iana_name()
     }
 
-    /// The abbreviation at an instant, such as `CEST`.
+    /// Returns the abbreviation in effect at an instant, such as `CEST`.
     pub fn abbreviation(&self, instant_us: i64) -> Option<String> {
         Some(self.0.to_offset_info(timestamp(instant_us)?).abbreviation().to_owned())
     }
 
-    /// The offset from UTC at an instant.
+    /// Returns the UTC offset at an instant.
     pub fn offset_us(&self, instant_us: i64) -> i64 {
         timestamp(instant_us).map_or(0, |instant| microseconds(self.0.to_offset(instant)))
     }
@@ -81,7 +81,8 @@ impl Zone {
         local_us - before.max(after)
     }
 
-    /// The earliest local time that clocks show from an instant on. It is in their past when they are about to be set back.
+    /// Returns the earliest local time at or after an instant. It precedes the current local time
+    /// if clocks are about to be set back.
     pub fn earliest_local_us_from(&self, instant_us: i64) -> i64 {
         let local_us = self.local_us(instant_us);
         match timestamp(instant_us).and_then(|instant| self.0.following(instant).next()) {
@@ -90,7 +91,8 @@ impl Zone {
         }
     }
 
-    /// The next multiple of a period since midnight, or the next midnight if that comes first.
+    /// Returns the next multiple of a period since midnight, or the next midnight if that comes
+    /// first.
     pub fn next_multiple_ms(&self, now_ms: i64, period_ms: i64) -> i64 {
         let day = || {
             let today =
@@ -105,7 +107,8 @@ impl Zone {
         now_ms.saturating_add(period_ms - (now_ms - start_ms) % period_ms).min(end_ms)
     }
 
-    /// The offsets before and after a change around a local time. They are equal if there is no change.
+    /// Returns the offsets before and after a transition at a local time. They are equal if there
+    /// is no transition.
     fn offsets_us(&self, local_us: i64) -> (i64, i64) {
         let Some(local) = timestamp(local_us) else { return (0, 0) };
         match self.0.to_ambiguous_timestamp(Offset::UTC.to_datetime(local)).offset() {

@@ -1,4 +1,5 @@
-//! Settings that stand in the manuals of Debezium and Confluent: each works, or is refused with its reason.
+//! Checks that each setting in the Debezium and Confluent documentation either works or is rejected
+//! with a reason.
 
 use ottla_connect_api::config::Properties;
 use ottla_connect_api::json::Json;
@@ -34,7 +35,7 @@ impl Kind {
         }
     }
 
-    /// Starts a task, which ends before it finds that its socket does not exist.
+    /// Starts a task and drops it before it discovers that its socket does not exist.
     async fn start(&self, config: &Properties) -> Result<(), ConnectError> {
         match self {
             Kind::Source(source) => source.start(config, &NoOffsets).await.map(drop),
@@ -47,7 +48,7 @@ impl Kind {
         connector.has_key(key) || connector.config().keys.iter().any(|known| known.name == key)
     }
 
-    /// First reason for which the connector does not run with these settings.
+    /// Returns the first error that prevents the connector from running with these settings.
     async fn refusal(&self, config: &Properties) -> Option<String> {
         let connector = self.connector();
         let errors = connector.config().validate(config).into_iter().flat_map(|key| key.errors);
@@ -82,7 +83,7 @@ async fn documented_settings_work_or_are_refused_with_the_reason() {
         let (setting, expected) = line.rsplit_once(" | ").expect("a setting and its outcome");
         let setting = setting.split_once('=').expect("a key and its value");
         let needed = base.iter().filter(|(key, _)| kind.has(key));
-        // Modes need their columns.
+        // Each mode requires its column settings.
         let columns = [("incrementing.column.name", "id"), ("timestamp.column.name", "at")];
         let columns = columns.iter().filter(|_| setting.0 == "mode");
         let pairs = needed.chain(columns).chain([&setting]);

@@ -1,4 +1,4 @@
-//! The default converter of headers: text, whose type is guessed on the way back.
+//! The default header converter. It writes values as strings and infers their types when reading.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! JSON, with the schema beside each value or without.
+//! The JSON converter, with or without a schema envelope around each value.
 
 mod reading;
 mod text;
@@ -22,7 +22,7 @@ use crate::data::{
 use crate::error::ConnectError;
 use crate::json::Json;
 
-/// Room that a value begins with.
+/// The initial buffer capacity for a serialized value.
 const USUAL_BYTES: usize = 512;
 
 const NO_ENVELOPE: &str = "JsonConverter with schemas.enable requires \"schema\" and \"payload\" fields and may not \
@@ -38,17 +38,17 @@ pub fn config() -> ConfigDef {
         key(
             "schemas.enable",
             ConfigType::Boolean,
-            "Write the schema beside each value, and expect it there.",
+            "Whether each serialized value includes its schema.",
         )
         .or("true")
         .shown("Schemas", 0, Width::Medium, "Enable Schemas"),
-        key("schemas.cache.size", ConfigType::Int, "Number of schemas to remember.")
+        key("schemas.cache.size", ConfigType::Int, "Number of schemas to cache.")
             .or("1000")
             .shown("Schemas", 1, Width::Medium, "Schema Cache Size"),
         key("schema.content", ConfigType::String, "Schema of all values that are read, as JSON.")
             .or_null()
             .shown("Schemas", 2, Width::Medium, "Schema Content"),
-        key("decimal.format", ConfigType::String, "Form of decimals: BASE64 or NUMERIC.")
+        key("decimal.format", ConfigType::String, "Format of decimals: BASE64 or NUMERIC.")
             .or("BASE64")
             .importance(Importance::Low)
             .check(|name, value| checks::one_of_any_case(name, value, &["NUMERIC", "BASE64"]))
@@ -78,10 +78,10 @@ pub struct JsonConverter {
 }
 
 impl JsonConverter {
-    /// A converter with these settings.
+    /// Creates a converter with the given settings.
     ///
     /// # Errors
-    /// A setting is invalid.
+    /// Fails if a setting is invalid.
     pub fn new(properties: &Properties) -> Result<Self, ConnectError> {
         let mut properties = properties.clone();
         properties.entry("converter.type".to_owned()).or_insert_with(|| "value".to_owned());
@@ -107,12 +107,13 @@ impl JsonConverter {
         })
     }
 
-    /// A converter for JSON with schemas beside the values.
+    /// Creates a converter that wraps each value in an envelope with its schema.
     pub fn with_schemas() -> Self {
         Self { with_schemas: true, ..Self::without_schemas(false) }
     }
 
-    /// A converter for JSON without schemas beside it, which `value_of_json` reads by a schema from elsewhere.
+    /// Creates a converter for plain JSON, which `value_of_json` can read back with an external
+    /// schema.
     pub fn without_schemas(decimals_as_numbers: bool) -> Self {
         let (written, read) = (Mutex::default(), Mutex::default());
         Self {
@@ -125,7 +126,7 @@ impl JsonConverter {
         }
     }
 
-    /// The converter with nulls as they are, where others write a field's default.
+    /// Sets whether nulls are preserved instead of being replaced with the field's default.
     #[must_use]
     pub fn keeping_nulls(self, keeps: bool) -> Self {
         Self { replace_null: !keeps, ..self }
@@ -144,7 +145,7 @@ impl JsonConverter {
     fn schema_to_json(&self, schema: &Schema) -> Result<Json, ConnectError> {
         let mut members = vec![("type".to_owned(), Json::from(type_name(schema.kind)))];
         let mut add = |name: &str, value: Json| members.push((name.to_owned(), value));
-        // A list of mixed elements has no schema for them.
+        // A list of mixed types has no element schema.
         let inner = |schema: &Option<Arc<Schema>>| match schema {
             Some(schema) => self.schema_to_json(schema),
             None => Ok(Json::Null),
@@ -191,10 +192,10 @@ impl JsonConverter {
         Ok(Json::Object(members))
     }
 
-    /// JSON for a value, without a schema beside it.
+    /// Converts a value to JSON, without the schema envelope.
     ///
     /// # Errors
-    /// The value does not fit its schema, or has no form in JSON.
+    /// Fails if the value does not match its schema or cannot be represented in JSON.
     pub fn to_json(&self, schema: Option<&Schema>, value: &Value) -> Result<Json, ConnectError> {
         if value.is_null() {
             return match schema {
@@ -259,7 +260,7 @@ impl JsonConverter {
         })
     }
 
-    /// Text keys are names of members; other keys make a list of pairs.
+    /// Converts a map with string keys to an object, and any other map to an array of pairs.
     fn map_to_json(
         &self,
         schema: Option<&Schema>,
@@ -379,10 +380,10 @@ impl Converter for JsonConverter {
 }
 
 impl JsonConverter {
-    /// A value from JSON that was read already.
+    /// Converts already parsed JSON to a value.
     ///
     /// # Errors
-    /// It has no schema where one is expected, or does not fit it.
+    /// Fails if an expected schema is missing or the payload does not match the schema.
     pub fn read(&self, json: &Json) -> Result<SchemaAndValue, ConnectError> {
         self.read_with(json, &Reading::new(self.replace_null, None))
     }
@@ -429,7 +430,7 @@ fn type_name(kind: SchemaType) -> &'static str {
     }
 }
 
-/// Reads the JSON of a schema; null is none.
+/// Parses a schema from JSON. Returns `None` for null.
 fn schema_of_json(json: &Json) -> Result<Option<Arc<Schema>>, ConnectError> {
     if json.is_null() {
         return Ok(None);
@@ -491,16 +492,16 @@ fn fields_of_json(json: &Json) -> Result<Vec<Field>, ConnectError> {
     fields.iter().map(field).collect()
 }
 
-/// A value from JSON, by its schema.
+/// Converts JSON to a value of the given schema.
 ///
 /// # Errors
-/// The JSON does not fit.
+/// Fails if the JSON does not match the schema.
 pub fn value_of_json(schema: Option<&Arc<Schema>>, json: &Json) -> Result<Value, ConnectError> {
     to_value(schema, json, &Reading::new(true, None), None)
 }
 
-/// A JSON value by its schema, which is within the structs in `around`; without one, whole numbers are int64 and others
-/// doubles.
+/// Converts JSON to a value of `schema`, whose enclosing structs are in `around`. Without a schema,
+/// integers become int64 and other numbers become doubles.
 fn to_value(
     schema: Option<&Arc<Schema>>,
     json: &Json,
@@ -527,13 +528,13 @@ fn to_value(
     }
     let (schema, around) = Around::resolve(schema, around).ok_or_else(|| {
         let id = schema.struct_id().unwrap_or_default();
-        ConnectError::data(format!("The schema stands for the struct {id}, which is not around it"))
+        ConnectError::data(format!("The schema refers to the struct {id}, which does not enclose it"))
     })?;
     let double = match json {
         Json::Integer(number) => Some(*number as f64),
         Json::Double(number) => Some(*number),
         Json::Number(digits) => digits.parse().ok(),
-        // JSON has no numbers for them, so they are written as texts.
+        // JSON numbers cannot represent NaN or infinity, so these are written as strings.
         Json::String(text) if matches!(schema.kind, SchemaType::Float32 | SchemaType::Float64) => {
             match text.as_str() {
                 "NaN" => Some(f64::NAN),

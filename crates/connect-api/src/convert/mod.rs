@@ -1,4 +1,4 @@
-//! Converters: bytes of a record to a value and back.
+//! Converters, which translate between serialized bytes and Connect values.
 
 mod headers;
 mod json;
@@ -14,7 +14,7 @@ use crate::error::ConnectError;
 
 pub use json::{JsonConverter, check_json_size, content_bytes, value_of_json};
 
-/// A header of a record as it is in a topic.
+/// A record header in serialized form.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicHeader {
     /// The name, UTF-8 by convention.
@@ -23,17 +23,17 @@ pub struct TopicHeader {
     pub value: Option<Bytes>,
 }
 
-/// Converts keys or values. Those that keep something in headers, such as the id of a schema, have the methods for it too,
-/// which the worker calls.
+/// Converts record keys or values. The worker calls the `_with_headers` methods, which a converter
+/// overrides if it stores information such as a schema ID in headers.
 pub trait Converter: Send + Sync {
-    /// Bytes for a topic; `None` is null.
+    /// Serializes a value for `topic`. `None` means null.
     ///
     /// # Errors
-    /// The converter has no form for such a value.
+    /// Fails if the converter cannot represent the value.
     fn to_bytes(&self, topic: &str, value: &SchemaAndValue) -> Result<Option<Bytes>, ConnectError>;
 
-    /// Fetches what [`to_bytes`](Self::to_bytes) needs for such a value from elsewhere, such as a schema from a registry.
-    /// Asked before each conversion; `None` where nothing is missing.
+    /// Fetches anything that [`to_bytes`](Self::to_bytes) needs for this value, such as a schema
+    /// from a registry. Called before each conversion. Returns `None` if there is nothing to fetch.
     fn prepare_to_bytes<'a>(
         &'a self,
         topic: &'a str,
@@ -43,7 +43,8 @@ pub trait Converter: Send + Sync {
         None
     }
 
-    /// The same for [`to_value`](Self::to_value).
+    /// Fetches anything that [`to_value`](Self::to_value) needs for these bytes. Returns `None` if
+    /// there is nothing to fetch.
     fn prepare_to_value<'a>(
         &'a self,
         topic: &'a str,
@@ -53,16 +54,16 @@ pub trait Converter: Send + Sync {
         None
     }
 
-    /// Value of a topic's bytes.
+    /// Deserializes bytes read from `topic`.
     ///
     /// # Errors
-    /// The bytes are none of this converter's.
+    /// Fails if the bytes are not in this converter's format.
     fn to_value(&self, topic: &str, bytes: Option<&Bytes>) -> Result<SchemaAndValue, ConnectError>;
 
-    /// [`to_bytes`](Self::to_bytes) for a record with these headers, which the converter may change.
+    /// Like [`to_bytes`](Self::to_bytes), but may also modify the record's headers.
     ///
     /// # Errors
-    /// The converter has no form for such a value.
+    /// Fails if the converter cannot represent the value.
     fn to_bytes_with_headers(
         &self,
         topic: &str,
@@ -73,7 +74,7 @@ pub trait Converter: Send + Sync {
         self.to_bytes(topic, value)
     }
 
-    /// [`prepare_to_value`](Self::prepare_to_value) for a record with these headers.
+    /// Like [`prepare_to_value`](Self::prepare_to_value), with access to the record's headers.
     fn prepare_to_value_with_headers<'a>(
         &'a self,
         topic: &'a str,
@@ -84,10 +85,10 @@ pub trait Converter: Send + Sync {
         self.prepare_to_value(topic, bytes)
     }
 
-    /// [`to_value`](Self::to_value) for a record with these headers.
+    /// Like [`to_value`](Self::to_value), with access to the record's headers.
     ///
     /// # Errors
-    /// The bytes are none of this converter's.
+    /// Fails if the bytes are not in this converter's format.
     fn to_value_with_headers(
         &self,
         topic: &str,
@@ -99,11 +100,11 @@ pub trait Converter: Send + Sync {
     }
 }
 
-/// A converter that configurations can name.
+/// A converter that a configuration can select.
 pub struct ConverterPlugin {
     /// The fully qualified class name by which configurations select the converter.
     pub class: &'static str,
-    /// True if it converts keys and values; one converts headers alone.
+    /// Whether the converter handles keys and values, rather than only headers.
     pub is_for_records: bool,
     /// Returns the definitions of the converter's settings.
     pub config: fn() -> ConfigDef,
@@ -160,7 +161,7 @@ const fn plain(
     ConverterPlugin { class, is_for_records: true, config: type_config, create }
 }
 
-/// The key that every converter of Kafka's has; the worker sets it.
+/// Defines `converter.type`, which all of Kafka's converters have and the worker sets.
 fn converter_type() -> ConfigKey {
     ConfigKey::new(
         "converter.type",
@@ -175,13 +176,13 @@ fn type_config() -> ConfigDef {
     ConfigDef::new([converter_type()])
 }
 
-/// The converter with this class or the short form of its name.
+/// Looks up a converter by class name or alias.
 pub fn find(class: &str) -> Option<&'static ConverterPlugin> {
     CONVERTERS.iter().find(|plugin| crate::names::matches(plugin.class, class))
 }
 
 impl ConverterPlugin {
-    /// A converter of keys and values that is not Kafka's own.
+    /// Defines a key and value converter that is not part of Apache Kafka.
     pub const fn new(
         class: &'static str,
         config: fn() -> ConfigDef,
@@ -190,10 +191,10 @@ impl ConverterPlugin {
         ConverterPlugin { class, is_for_records: true, config, create }
     }
 
-    /// A converter with these settings.
+    /// Creates a converter with the given settings.
     ///
     /// # Errors
-    /// A setting is invalid.
+    /// Fails if a setting is invalid.
     pub fn create(&self, properties: &Properties) -> Result<Box<dyn Converter>, ConnectError> {
         (self.create)(properties)
     }

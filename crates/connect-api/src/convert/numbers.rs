@@ -1,4 +1,4 @@
-//! Converters for one number or one boolean, as Kafka's serializers write them.
+//! Converters for a single number or boolean, in the format of Kafka's serializers.
 
 use bytes::Bytes;
 

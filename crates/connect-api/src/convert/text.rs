@@ -1,4 +1,4 @@
-//! Converters for text and for bytes as they are.
+//! Converters for strings and raw bytes.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ pub fn config() -> ConfigDef {
     ConfigDef::new([converter_type(), encoding])
 }
 
-/// UTF-8 text; other values as Java prints them.
+/// Converts UTF-8 strings. Other values are formatted as by Java's `toString`.
 pub struct StringConverter;
 
 impl StringConverter {
@@ -62,7 +62,7 @@ impl Converter for StringConverter {
     }
 }
 
-/// Bytes as they are.
+/// Passes bytes through unchanged.
 pub struct ByteArrayConverter;
 
 impl Converter for ByteArrayConverter {

@@ -16,7 +16,8 @@ pub struct Decimal {
 }
 
 impl Decimal {
-    /// Reads the big-endian integer of a schema with this scale; `None` if it has more than 38 digits.
+    /// Decodes a big-endian unscaled integer. Returns `None` if it is empty or has more than 38
+    /// digits.
     pub fn from_bytes(bytes: &[u8], scale: i32) -> Option<Decimal> {
         if bytes.is_empty() {
             return None;
@@ -25,17 +26,17 @@ impl Decimal {
         Some(Decimal { unscaled, scale })
     }
 
-    /// The integer in as few big-endian bytes as hold it.
+    /// Encodes the unscaled integer in the fewest possible big-endian bytes.
     pub fn to_bytes(self) -> Vec<u8> {
         BigInt::from(self.unscaled).to_signed_bytes_be()
     }
 
-    /// Nearest double.
+    /// Returns the nearest `f64`.
     pub fn to_f64(self) -> f64 {
         decimal::Decimal::new(self.unscaled, self.scale).to_double()
     }
 
-    /// Integer part, if it fits.
+    /// Returns the integer part, or `None` on overflow.
     pub fn to_i64(self) -> Option<i64> {
         let factor = 10i128.checked_pow(self.scale.unsigned_abs())?;
         let whole = match self.scale {
@@ -56,7 +57,7 @@ impl fmt::Display for Decimal {
 impl FromStr for Decimal {
     type Err = ();
 
-    /// Reads what `new BigDecimal(text)` reads.
+    /// Parses the syntax that Java's `new BigDecimal(text)` accepts.
     fn from_str(text: &str) -> Result<Decimal, ()> {
         let decimal::Decimal { unscaled, scale } = decimal::Decimal::parse(text).ok_or(())?;
         Ok(Decimal { unscaled: unscaled.try_into().map_err(|_| ())?, scale })

@@ -1,4 +1,4 @@
-//! Numbers as Java prints them, and the order of Java's hash maps.
+//! Java-compatible number formatting and `HashMap` iteration order.
 
 use ottla_java::order::{self, HashCode};
 
@@ -6,14 +6,14 @@ use super::value::Value;
 
 pub use ottla_java::number::{double_text, float_text};
 
-/// Entries in the order in which a Java `HashMap` iterates over them, which is what users see in its text.
+/// Returns the entries in the order in which a Java `HashMap` iterates over and prints them.
 pub fn hash_map_order(entries: &[(Value, Value)]) -> Vec<&(Value, Value)> {
     let mut ordered: Vec<&(Value, Value)> = entries.iter().collect();
     order::sort_as_hash_map(&mut ordered, |entry| &entry.0);
     ordered
 }
 
-/// Sorts items with names as a `HashMap` from these names iterates over them.
+/// Sorts items into the iteration order of a Java `HashMap` keyed by `name`.
 pub fn sort_as_hash_map<T>(items: &mut [T], name: impl Fn(&T) -> &str) {
     order::sort_as_hash_map(items, name);
 }

@@ -1,5 +1,5 @@
-//! Decimals of any length. Those with more than 38 digits travel as bytes: the integer of the logical type `Decimal`, whose
-//! schema has the scale.
+//! Arbitrary-precision decimals. A decimal with more than 38 digits is represented as the bytes of
+//! its unscaled integer, with the scale in its `Decimal` schema.
 
 use num_bigint::BigInt;
 use ottla_java::decimal;
@@ -7,20 +7,20 @@ use ottla_java::decimal;
 use super::decimal::Decimal;
 use super::value::Value;
 
-/// Value for a plain number such as `-12.50` under a schema with this scale; `None` if the text is none, or has digits that
-/// the scale cuts off.
+/// Parses a plain number such as `-12.50` at the given scale. Returns `None` if `text` is not a
+/// plain number or would lose digits.
 pub fn value(text: &str, scale: i32) -> Option<Value> {
     let plain = if text.contains(['e', 'E']) { None } else { decimal::Decimal::parse(text) };
     from_bytes(&plain?.with_exact_scale(scale)?.unscaled.to_signed_bytes_be(), scale)
 }
 
-/// Value for the big-endian integer of a schema with this scale; `None` without any byte.
+/// Decodes a big-endian unscaled integer at the given scale. Returns `None` if `bytes` is empty.
 pub fn from_bytes(bytes: &[u8], scale: i32) -> Option<Value> {
     let short = || Decimal::from_bytes(bytes, scale).map(Value::Decimal);
     (!bytes.is_empty()).then(|| short().unwrap_or_else(|| Value::Bytes(bytes.to_vec().into())))
 }
 
-/// Plain text of the big-endian integer of a schema with this scale.
+/// Formats a big-endian unscaled integer at the given scale, without an exponent.
 pub fn text(bytes: &[u8], scale: i32) -> String {
     decimal::Decimal::new(BigInt::from_signed_bytes_be(bytes), scale).plain()
 }

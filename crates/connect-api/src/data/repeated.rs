@@ -1,42 +1,44 @@
-//! Structs that hold themselves, as the nodes of a tree do.
+//! Recursive structs, such as the nodes of a tree.
 //!
-//! No schema is endless: within such a struct, another schema stands for it. Both have the parameter [`STRUCT_ID`] with the
-//! same text, and the one that stands for the other has no fields. A value there is a struct with the other's schema.
+//! A schema must be finite, so a recursive struct refers to itself through a placeholder: a struct
+//! schema with no fields and the same [`STRUCT_ID`] parameter. A value in the placeholder's
+//! position carries the full schema.
 
 use std::sync::Arc;
 
 use super::schema::{Field, Schema, SchemaType};
 
-/// Parameter of a struct that holds itself, and of the schemas within it that stand for it.
+/// The schema parameter that links a recursive struct to its placeholders.
 pub const STRUCT_ID: &str = "ottla.connect.struct.id";
 
 impl Schema {
-    /// Schema that stands for the struct around it whose [`STRUCT_ID`] is `id`.
+    /// Creates a placeholder for the enclosing struct whose [`STRUCT_ID`] is `id`.
     pub fn repeated(id: impl Into<String>) -> Schema {
         let parameters = vec![(STRUCT_ID.to_owned(), id.into())];
         Schema { parameters, ..Schema::new(SchemaType::Struct) }
     }
 
-    /// The text by which schemas within a struct stand for it.
+    /// Returns the ID of a recursive struct or placeholder, or `None` for any other schema.
     pub fn struct_id(&self) -> Option<&str> {
         let found = self.parameters.iter().find(|(name, _)| name == STRUCT_ID);
         found.map(|(_, id)| id.as_str())
     }
 
-    /// Id of the struct that this schema stands for.
+    /// Returns the ID of the referenced struct, or `None` if this schema is not a placeholder.
     pub fn repeats(&self) -> Option<&str> {
         let stands = self.kind == SchemaType::Struct && self.fields.is_empty();
         self.struct_id().filter(|_| stands)
     }
 
-    /// True if values here can be structs with this schema: an equal one, or one that is stood for.
+    /// Returns whether this schema accepts a struct with the schema `of_value`. The two schemas
+    /// must be equal or have the same struct ID.
     pub fn takes(&self, of_value: &Schema) -> bool {
         let is_same = |id| of_value.struct_id() == Some(id);
         std::ptr::eq(self, of_value) || self == of_value || self.struct_id().is_some_and(is_same)
     }
 }
 
-/// Structs around a place in a schema, the innermost first.
+/// The structs that enclose a position in a schema, innermost first.
 #[derive(Clone, Copy, Debug)]
 pub struct Around<'a> {
     schema: &'a Arc<Schema>,
@@ -44,13 +46,13 @@ pub struct Around<'a> {
 }
 
 impl<'a> Around<'a> {
-    /// The fields of `schema`, which is within `outer`.
+    /// Returns the scope for the fields of `schema`, which is nested in `outer`.
     pub fn fields_of(schema: &'a Arc<Schema>, outer: Option<&'a Around<'a>>) -> Around<'a> {
         Around { schema, outer }
     }
 
-    /// The struct that a schema stands for, and what is around that; any other schema as it is. `None` if the struct is not
-    /// there.
+    /// Resolves a placeholder to the referenced struct and that struct's scope. Any other schema is
+    /// returned unchanged. Returns `None` if the referenced struct is not in scope.
     pub fn resolve(
         schema: &'a Arc<Schema>,
         around: Option<&'a Around<'a>>,
@@ -71,7 +73,7 @@ impl<'a> Around<'a> {
     }
 }
 
-/// A schema for use outside of the structs around it: with those that it stands for, or that others within it do.
+/// Makes a nested schema self-contained by inlining the enclosing structs that it refers to.
 pub fn alone(schema: &Arc<Schema>, around: Option<&Around<'_>>) -> Arc<Schema> {
     match around {
         Some(around) if around.has_ids() => filled(schema, around, &mut Vec::new()),
@@ -79,7 +81,8 @@ pub fn alone(schema: &Arc<Schema>, around: Option<&Around<'_>>) -> Arc<Schema> {
     }
 }
 
-/// The same schema if nothing in it stands for a struct in `around`. `within` has the ids of structs that go along.
+/// Replaces placeholders for structs in `around`, and returns the same `Arc` if there are none.
+/// `within` holds the IDs of structs that the extracted schema already contains.
 fn filled(schema: &Arc<Schema>, around: &Around<'_>, within: &mut Vec<String>) -> Arc<Schema> {
     if let Some(id) = schema.repeats() {
         if within.iter().any(|known| known == id) {
@@ -150,7 +153,7 @@ mod tests {
         let next = alone(&node.fields[1].schema, Some(&around));
         assert!(next.optional);
         assert_eq!(next.fields, node.fields);
-        // A list within the struct has its elements outside of it, too.
+        // A list extracted from the struct keeps its full element schema too.
         let list = Arc::new(Schema::array(Arc::clone(&node.fields[1].schema)));
         let element = alone(&list, Some(&around)).element.clone().expect("an array's");
         assert_eq!(element.fields, node.fields);

@@ -1,13 +1,13 @@
-//! Schemas, as Kafka's `org.apache.kafka.connect.data.Schema` describes them.
+//! Schemas, modeled on Kafka's `org.apache.kafka.connect.data.Schema`.
 
 use std::sync::{Arc, LazyLock};
 
 use super::value::Value;
 
-/// Schema of texts, which most records have.
+/// The shared schema of a required string, which most records use.
 pub static STRING: LazyLock<Arc<Schema>> =
     LazyLock::new(|| Arc::new(Schema::new(SchemaType::String)));
-/// Schema of texts that may be null.
+/// The shared schema of an optional string.
 pub static OPTIONAL_STRING: LazyLock<Arc<Schema>> =
     LazyLock::new(|| Arc::new(Schema::optional(SchemaType::String)));
 
@@ -57,7 +57,7 @@ pub const TYPES: [SchemaType; 12] = [
 ];
 
 impl SchemaType {
-    /// Name in capitals, as messages have it.
+    /// Returns the uppercase name that is used in messages.
     pub fn name(self) -> &'static str {
         match self {
             SchemaType::Int8 => "INT8",
@@ -75,13 +75,13 @@ impl SchemaType {
         }
     }
 
-    /// Type with this name, in capitals.
+    /// Looks up a type by its uppercase name.
     pub fn from_name(name: &str) -> Option<SchemaType> {
         TYPES.into_iter().find(|one| one.name() == name)
     }
 }
 
-/// Names of schemas whose values have a meaning of their own.
+/// The schema names of the logical types.
 pub mod logical {
     /// Exact decimals: bytes of the unscaled integer, with the parameter `scale`.
     pub const DECIMAL: &str = "org.apache.kafka.connect.data.Decimal";
@@ -93,10 +93,10 @@ pub mod logical {
     pub const TIMESTAMP: &str = "org.apache.kafka.connect.data.Timestamp";
 }
 
-/// Parameter of a decimal's schema.
+/// The schema parameter that holds a decimal's scale.
 pub const SCALE: &str = "scale";
 
-/// Type of a value with everything that describes it. Records share schemas by reference.
+/// The type and metadata of a value. Records share schemas by reference.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Schema {
     /// The type of the values.
@@ -115,9 +115,9 @@ pub struct Schema {
     pub parameters: Vec<(String, String)>,
     /// Fields of a struct, in order.
     pub fields: Vec<Field>,
-    /// Keys of a map.
+    /// The schema of a map's keys.
     pub key: Option<Arc<Schema>>,
-    /// Elements of an array, values of a map.
+    /// The schema of an array's elements or a map's values.
     pub element: Option<Arc<Schema>>,
 }
 
@@ -131,7 +131,7 @@ pub struct Field {
 }
 
 impl Schema {
-    /// Schema of a required value without a name.
+    /// Creates an unnamed schema for a required value.
     pub fn new(kind: SchemaType) -> Schema {
         Schema {
             kind,
@@ -147,12 +147,12 @@ impl Schema {
         }
     }
 
-    /// Schema of a value that may be null.
+    /// Creates a schema for a value that may be null.
     pub fn optional(kind: SchemaType) -> Schema {
         Schema { optional: true, ..Schema::new(kind) }
     }
 
-    /// Schema of one of the [`logical`] types; `scale` is for decimals.
+    /// Creates the schema of a [`logical`] type. `scale` applies only to decimals.
     pub fn logical(name: &str, scale: i32) -> Schema {
         let kind = match name {
             logical::DECIMAL => SchemaType::Bytes,
@@ -166,38 +166,38 @@ impl Schema {
         Schema { name: Some(name.to_owned()), version: Some(1), parameters, ..Schema::new(kind) }
     }
 
-    /// Schema of a list.
+    /// Creates an array schema.
     pub fn array(element: Arc<Schema>) -> Schema {
         Schema { element: Some(element), ..Schema::new(SchemaType::Array) }
     }
 
-    /// Schema of a map.
+    /// Creates a map schema.
     pub fn map(key: Arc<Schema>, value: Arc<Schema>) -> Schema {
         Schema { key: Some(key), element: Some(value), ..Schema::new(SchemaType::Map) }
     }
 
-    /// Schema of a struct.
+    /// Creates a struct schema.
     pub fn structure(fields: Vec<Field>) -> Schema {
         Schema { fields, ..Schema::new(SchemaType::Struct) }
     }
 
-    /// The same schema with a name.
+    /// Sets the name of the schema.
     pub fn named(self, name: &str) -> Schema {
         Schema { name: Some(name.to_owned()), ..self }
     }
 
-    /// A field's index and schema.
+    /// Returns the index and schema of the named field, if it exists.
     pub fn field(&self, name: &str) -> Option<(usize, &Arc<Schema>)> {
         let index = self.fields.iter().position(|field| field.name == name)?;
         Some((index, &self.fields[index].schema))
     }
 
-    /// True if the schema has this logical name.
+    /// Returns whether the schema has the given name.
     pub fn is(&self, name: &str) -> bool {
         self.name.as_deref() == Some(name)
     }
 
-    /// Scale of a decimal.
+    /// Returns a decimal's scale, or `None` if the parameter is missing or invalid.
     pub fn scale(&self) -> Option<i32> {
         let (_, scale) = self.parameters.iter().find(|(name, _)| name == SCALE)?;
         scale.parse().ok()
@@ -205,7 +205,7 @@ impl Schema {
 }
 
 impl Field {
-    /// A field.
+    /// Creates a field.
     pub fn new(name: impl Into<String>, schema: impl Into<Arc<Schema>>) -> Field {
         Field { name: name.into(), schema: schema.into() }
     }

@@ -1,4 +1,5 @@
-//! Values as text and back, as Kafka's class `Values` does it: for headers and for literals in configurations.
+//! Formats and parses values like Kafka's `Values` class, for headers and for literals in
+//! configurations.
 
 use std::sync::Arc;
 
@@ -15,7 +16,7 @@ const TIMESTAMP: &str = "yyyy-MM-dd'T'HH:mm:ss.SSS'Z'";
 const TIME: &str = "HH:mm:ss.SSS'Z'";
 const DATE: &str = "yyyy-MM-dd";
 
-/// Text of a value. Texts inside of lists and maps are quoted.
+/// Formats a value. Strings nested in lists and maps are quoted.
 pub fn to_text(value: &Value) -> String {
     let mut out = String::new();
     append(&mut out, value, false);
@@ -67,7 +68,8 @@ fn append(out: &mut String, value: &Value, is_embedded: bool) {
     }
 }
 
-/// A time of the first day is a time, midnight a date, everything else a time stamp.
+/// Formats milliseconds since the Unix epoch: as a time if they fall on 1970-01-01, as a date if
+/// they fall on midnight, and as a timestamp otherwise.
 pub fn date_text(ms: i64) -> String {
     let pattern = match ms {
         0..DAY_MS => TIME,
@@ -77,7 +79,8 @@ pub fn date_text(ms: i64) -> String {
     calendar::format(ms, pattern).unwrap_or_default()
 }
 
-/// Reads a text, guessing the type: null, true and false, numbers, dates, lists and maps. Everything else is text.
+/// Parses a string and infers its type: null, boolean, number, date, list or map. Anything else
+/// remains a string.
 pub fn parse(text: &str) -> SchemaAndValue {
     let as_text = || SchemaAndValue::string(text);
     if text.trim().is_empty() {
@@ -110,7 +113,7 @@ impl Parser<'_> {
             true => self.rest.find([',', ']', '}', ':', '"']).unwrap_or(self.rest.len()),
             false => self.rest.len(),
         };
-        // Times have colons inside.
+        // Times contain colons, which would otherwise end the token.
         let end = match is_embedded.then(|| temporal_len(self.rest)).flatten() {
             Some(longer) => longer,
             None => end,
@@ -152,7 +155,7 @@ impl Parser<'_> {
             if self.takes(']') {
                 break;
             }
-            // Kafka takes a list with null for text.
+            // Kafka treats a list that contains null as a plain string.
             items.push(self.value(true).filter(|item| !item.value.is_null())?);
         }
         let element = common_schema(items.iter());
@@ -182,7 +185,7 @@ impl Parser<'_> {
     }
 }
 
-/// Length of a time or time stamp at the start of `text`.
+/// Returns the length of the time or timestamp at the start of `text`.
 fn temporal_len(text: &str) -> Option<usize> {
     let len = text.find([',', ']', '}', '"']).unwrap_or(text.len());
     let token = text[..len].trim_end();
@@ -206,7 +209,7 @@ fn scalar(token: &str) -> Option<SchemaAndValue> {
     number(decimal)
 }
 
-/// The smallest type that holds the number.
+/// Converts a number to the smallest type that can hold it.
 fn number(decimal: Decimal) -> Option<SchemaAndValue> {
     let of = |kind, value| Some(SchemaAndValue::new(Schema::new(kind), value));
     let is_whole = decimal.to_i64().is_some_and(|whole| {
@@ -241,12 +244,13 @@ fn temporal(token: &str) -> Option<SchemaAndValue> {
         _ => return None,
     };
     let ms = calendar::parse(token, pattern)?;
-    // Refuses what only a lenient reader takes for a date.
+    // Reject dates that only a lenient parser would accept.
     let is_exact = calendar::format(ms, pattern).is_ok_and(|text| text == token);
     is_exact.then(|| SchemaAndValue::new(Schema::logical(name, 0), Value::Date(ms)))
 }
 
-/// Schema for all elements: numbers widen to the largest, other types must agree. Mixed elements have none.
+/// Returns a schema that fits all elements, or `None` for mixed types. Numbers widen to the largest
+/// type; other types must be equal.
 fn common_schema<'a>(items: impl Iterator<Item = &'a SchemaAndValue>) -> Option<Arc<Schema>> {
     let mut common: Option<Arc<Schema>> = None;
     for item in items {
@@ -269,7 +273,7 @@ fn rank(schema: &Schema) -> Option<usize> {
     numbers.iter().position(|kind| *kind == schema.kind && schema.name.is_none())
 }
 
-/// The number in the type that all elements have.
+/// Widens a number to the common element type.
 fn widen(value: Value, schema: Option<&Schema>) -> Value {
     let Some(kind) = schema.filter(|schema| rank(schema).is_some()).map(|schema| schema.kind)
     else {

@@ -1,4 +1,4 @@
-//! Values, and their text as Java prints it.
+//! Connect values and their Java-compatible string form.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use super::decimal::Decimal;
 use super::java_text::{double_text, float_text, hash_map_order};
 use super::schema::{STRING, Schema, SchemaType};
 
-/// A value of a record, with or without a schema beside it.
+/// A record value, which may or may not have a schema.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
     /// The absence of a value.
@@ -54,7 +54,7 @@ pub struct Struct {
     pub values: Vec<Value>,
 }
 
-/// A value and its schema; without one, the value's own type counts.
+/// A value and its schema. Without a schema, the type is inferred from the value.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SchemaAndValue {
     /// The schema; `None` for schemaless data.
@@ -67,24 +67,24 @@ impl SchemaAndValue {
     /// Null without a schema.
     pub const NULL: SchemaAndValue = SchemaAndValue { schema: None, value: Value::Null };
 
-    /// A value with its schema.
+    /// Pairs a value with its schema.
     pub fn new(schema: impl Into<Arc<Schema>>, value: Value) -> SchemaAndValue {
         SchemaAndValue { schema: Some(schema.into()), value }
     }
 
-    /// A required string.
+    /// Creates a required string.
     pub fn string(text: impl Into<String>) -> SchemaAndValue {
         SchemaAndValue::new(Arc::clone(&STRING), Value::String(text.into()))
     }
 }
 
 impl Value {
-    /// True for null.
+    /// Returns whether the value is null.
     pub fn is_null(&self) -> bool {
         matches!(self, Value::Null)
     }
 
-    /// Text of a string.
+    /// Returns the string, or `None` for any other type.
     pub fn as_str(&self) -> Option<&str> {
         match self {
             Value::String(text) => Some(text),
@@ -92,7 +92,7 @@ impl Value {
         }
     }
 
-    /// Type that a value without a schema has; null and the logical types have none.
+    /// Infers the type of a schemaless value. Returns `None` for null and for the logical types.
     pub fn kind(&self) -> Option<SchemaType> {
         Some(match self {
             Value::Null | Value::Decimal(_) | Value::Date(_) => return None,
@@ -111,7 +111,7 @@ impl Value {
         })
     }
 
-    /// Java's class of the value, as messages name it.
+    /// Returns the value's Java class, for use in error messages.
     pub fn java_class(&self) -> &'static str {
         match self {
             Value::Null => "null",
@@ -132,7 +132,7 @@ impl Value {
         }
     }
 
-    /// Value under a key of a map with text keys.
+    /// Looks up a string key in a map. Returns `None` if the key is absent or this is not a map.
     pub fn entry(&self, name: &str) -> Option<&Value> {
         let Value::Map(entries) = self else { return None };
         let found = entries.iter().find(|(key, _)| key.as_str() == Some(name));
@@ -141,18 +141,18 @@ impl Value {
 }
 
 impl Struct {
-    /// A field's value.
+    /// Returns the value of the named field, if the field exists.
     pub fn get(&self, name: &str) -> Option<&Value> {
         self.schema.field(name).and_then(|(index, _)| self.values.get(index))
     }
 
-    /// Fields with their values.
+    /// Iterates over the fields and their values.
     pub fn fields(&self) -> impl Iterator<Item = (&super::schema::Field, &Value)> {
         self.schema.fields.iter().zip(&self.values)
     }
 }
 
-/// Text as `toString()` returns it in Java.
+/// Formats the value like Java's `toString()`.
 impl fmt::Display for Value {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -165,7 +165,7 @@ impl fmt::Display for Value {
             Value::Float64(number) => out.write_str(&double_text(*number)),
             Value::Boolean(flag) => write!(out, "{flag}"),
             Value::String(text) => out.write_str(text),
-            // Java prints the type and an identity hash, which says nothing.
+            // Java prints the type and a meaningless identity hash.
             Value::Bytes(bytes) => write!(out, "[B@{:x}", bytes.len()),
             Value::Array(items) => {
                 out.write_str("[")?;

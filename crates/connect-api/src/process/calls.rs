@@ -1,5 +1,6 @@
-//! Calls of a task beside those that carry records. A program names the ones that it answers in its description, so that one
-//! of an earlier release is asked for none.
+//! Optional task calls, in addition to the requests that carry records. A program lists the calls
+//! it supports in its description, so a program built against an earlier release never receives
+//! them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,24 +11,25 @@ use crate::error::ConnectError;
 use crate::json::Json;
 use crate::record::ConnectRecord;
 
-/// Member of a description, and the names that it may hold.
+/// The description field that lists the supported calls.
 const CALLS: &str = "calls";
-/// Answered by sinks.
+/// The calls that sinks support.
 pub const SINK_CALLS: [&str; 4] = [ASSIGNED, TICK, COMMITTABLE, PLACES];
 
 const ASSIGNED: &str = "assigned";
 const TICK: &str = "tick";
 const COMMITTABLE: &str = "committable";
 const ACKNOWLEDGED: &str = "acknowledged";
-/// Name for sinks that are told where their records were read.
+/// The call name with which a sink asks for the original positions of its records.
 pub const PLACES: &str = "places";
-/// Beginning of an answer with [`Marks`].
+/// The prefix of a response that carries [`Marks`].
 const MARKED: &str = "{\"passed\":";
 
-/// A record of a source, by its partition and offset, and its place in a topic; none for one that was skipped.
+/// A record's source partition, source offset and Kafka position. The position is `None` if the
+/// record was skipped.
 pub type Acknowledged = (Json, Json, Option<RecordPlace>);
 
-/// A call of a task's method.
+/// A call to one of a task's methods.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Call {
@@ -47,7 +49,7 @@ pub enum Call {
 }
 
 impl Call {
-    /// Name of the call in a description.
+    /// Returns the name under which a description lists the call.
     pub fn name(&self) -> &'static str {
         match self {
             Call::Assigned { .. } => ASSIGNED,
@@ -57,7 +59,7 @@ impl Call {
         }
     }
 
-    /// The line of the call.
+    /// Encodes the call as one line.
     pub fn line(&self) -> String {
         let content = match self {
             Call::Assigned { given, taken } => {
@@ -70,7 +72,7 @@ impl Call {
         Json::object([(self.name(), content)]).to_string()
     }
 
-    /// The call of such a line; `None` for other requests.
+    /// Parses a call. Returns `None` for any other request.
     pub fn parse(line: &str) -> Option<Result<Call, ConnectError>> {
         let starts =
             |name: &&&str| line.strip_prefix("{\"").is_some_and(|rest| rest.starts_with(**name));
@@ -95,14 +97,14 @@ impl Call {
     }
 }
 
-/// Calls that a source's program answers.
+/// Returns the calls that a source program supports.
 pub fn source_calls(wants_places: bool, chooses_transactions: bool) -> Vec<&'static str> {
     let places = wants_places.then_some(ACKNOWLEDGED);
     let transactions = chooses_transactions.then_some("transactions");
     [super::OFFSET].into_iter().chain(places).chain(transactions).collect()
 }
 
-/// Additions of a source to the records of one answer.
+/// Offsets and transaction boundaries that accompany the records in a poll response.
 #[derive(Clone, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub struct Marks {
@@ -113,12 +115,12 @@ pub struct Marks {
 }
 
 impl Marks {
-    /// Additions of a task to what it has just returned.
+    /// Collects the marks for the records that `task` has just returned.
     pub fn of(task: &mut dyn SourceTask) -> Marks {
         Marks { passed: task.passed_offsets(), ends: task.transaction_ends() }
     }
 
-    /// The answer with records, and these additions.
+    /// Adds the marks to an encoded poll response.
     pub fn added_to(&self, answer: &str) -> String {
         let Some(rest) = answer.strip_prefix('{').filter(|_| *self != Marks::default()) else {
             return answer.to_owned();
@@ -134,10 +136,11 @@ impl Marks {
         format!("{MARKED}{passed},\"ends\":{ends},{rest}")
     }
 
-    /// Additions in an answer. Most have none, and are not read a second time.
+    /// Parses the marks in a poll response. Most responses have none and are not parsed a second
+    /// time.
     ///
     /// # Errors
-    /// They are invalid.
+    /// Fails if the marks are malformed.
     pub fn parse(answer: &str) -> Result<Marks, ConnectError> {
         if !answer.starts_with(MARKED) {
             return Ok(Marks::default());
@@ -157,28 +160,28 @@ impl Marks {
     }
 }
 
-/// The line of a description with the calls that the program answers.
+/// Adds the supported calls to an encoded description.
 pub fn with_calls(description: &str, calls: &[&str]) -> String {
     let calls = Json::Array(calls.iter().map(|call| Json::from(*call)).collect());
     let rest = description.trim_end().strip_suffix('}').unwrap_or(description);
     format!("{rest},\"{CALLS}\":{calls}}}")
 }
 
-/// Calls that a program answers, by the line of its description.
+/// Returns the calls listed in an encoded description.
 pub fn calls_of(description: &str) -> BTreeSet<String> {
     let Ok(json) = Json::parse(description.as_bytes()) else { return BTreeSet::new() };
     items(&json, CALLS).iter().filter_map(|call| Some(call.as_str()?.to_owned())).collect()
 }
 
-/// The answer to [`Call::Committable`].
+/// Encodes the response to [`Call::Committable`].
 pub fn committable_line(committable: &SinkOffsets) -> String {
     Json::object([("done", Json::Boolean(true)), (COMMITTABLE, offsets(committable))]).to_string()
 }
 
-/// Offsets of such an answer.
+/// Parses the offsets in a `committable` response.
 ///
 /// # Errors
-/// It has none.
+/// Fails if the offsets are missing or malformed.
 pub fn parse_committable(line: &str) -> Result<SinkOffsets, ConnectError> {
     let json = Json::parse(line.as_bytes()).map_err(|error| invalid(&error))?;
     parse_offsets(json.get(COMMITTABLE).ok_or_else(|| invalid(COMMITTABLE))?)
@@ -228,7 +231,8 @@ fn parse_offsets(json: &Json) -> Result<SinkOffsets, ConnectError> {
     list(json).iter().map(item).collect()
 }
 
-/// The request to take records, with the places that they were read from where a transform has changed them.
+/// Adds the records' original positions to an encoded `put` request if a transform changed any of
+/// them.
 pub fn with_places(request: &str, records: &[ConnectRecord], places: &[RecordPlace]) -> String {
     let is_same = |(record, place): (&ConnectRecord, &RecordPlace)| {
         *record.topic == *place.topic
@@ -245,10 +249,10 @@ pub fn with_places(request: &str, records: &[ConnectRecord], places: &[RecordPla
     }
 }
 
-/// Places of the records of such a request.
+/// Returns the original positions of the records in a `put` request.
 ///
 /// # Errors
-/// They are invalid.
+/// Fails if the positions are missing or malformed.
 pub fn parse_places(
     request: &str,
     records: &[ConnectRecord],

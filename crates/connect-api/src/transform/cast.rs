@@ -1,4 +1,4 @@
-//! Cast: other types for fields, or for the whole.
+//! The Cast transform, which changes the type of fields or of the entire key or value.
 
 use super::side::{
     NO_STRUCT, Side, copy_basics, entry, field_value, put, require_map, require_struct,
@@ -13,7 +13,7 @@ use crate::data::{Field, Schema, SchemaAndValue, SchemaType, Value, logical, tex
 use crate::error::ConnectError;
 use crate::record::ConnectRecord;
 
-/// Types that can be cast to; bytes can be cast from as well.
+/// The supported target types. Bytes are also supported, but only as input.
 const TARGETS: [SchemaType; 8] = [
     SchemaType::Int8,
     SchemaType::Int16,
@@ -32,7 +32,8 @@ pub fn config() -> ConfigDef {
         ConfigKey::new(
             "spec",
             ConfigType::List,
-            "Fields with their new types, such as a:int32, or one type for the whole.",
+            "Fields and their target types, such as a:int32, or a single type to cast the \
+             entire value.",
         )
         .importance(Importance::High)
         .check(|_, value| match value {
@@ -43,7 +44,7 @@ pub fn config() -> ConfigDef {
     ])
 }
 
-/// A field and its new type; without a field, the type is for the whole.
+/// A field and its target type. Without a field, the cast applies to the entire value.
 type Target = (Option<String>, SchemaType);
 
 fn spec(items: &[String]) -> Result<Vec<Target>, ConnectError> {
@@ -162,7 +163,7 @@ impl Cast {
     }
 }
 
-/// `to` with the default of `from`, and optional like it.
+/// Returns `to` with the default value and optionality of `from`.
 fn cast_schema(from: &Schema, to: Schema) -> Result<Schema, ConnectError> {
     let default = from.default.as_ref().map(|default| to_type(Some(from), default, to.kind));
     Ok(Schema { optional: from.optional, default: default.transpose()?, ..to })
@@ -211,7 +212,7 @@ fn to_type(schema: Option<&Schema>, value: &Value, to: SchemaType) -> Result<Val
     })
 }
 
-/// `None` if the value has no such form.
+/// Casts to a number or boolean. Returns `None` if the value cannot be converted.
 fn number(value: &Value, to: SchemaType) -> Option<Value> {
     if let Value::String(text) = value {
         return Some(match to {
@@ -235,7 +236,7 @@ fn number(value: &Value, to: SchemaType) -> Option<Value> {
         Value::Float64(number) => (*number as i64, *number),
         _ => return None,
     };
-    // Java narrows a floating number to int first, then cuts its bits.
+    // Java narrows a floating-point number to int first, then drops the high bits.
     let is_float = matches!(value, Value::Float32(_) | Value::Float64(_));
     let narrow = if is_float { i64::from(double as i32) } else { whole };
     Some(match to {

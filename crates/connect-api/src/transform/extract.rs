@@ -25,14 +25,15 @@ fn syntax() -> ConfigKey {
     .check(|name, value| checks::one_of_any_case(name, value, &["V1", "V2"]))
 }
 
-/// Names on the way to a field.
+/// The path to a possibly nested field.
 struct FieldPath {
     text: String,
     steps: Vec<String>,
 }
 
 impl FieldPath {
-    /// Reads a name, or with V2 a path whose steps may stand in backticks.
+    /// Parses a field name or, with V2 syntax, a dotted path whose segments may be quoted in
+    /// backticks.
     fn new(text: &str, syntax: &str) -> Result<FieldPath, ConnectError> {
         let mut steps = Vec::new();
         if !syntax.eq_ignore_ascii_case("V2") {
@@ -69,7 +70,7 @@ impl FieldPath {
         }
     }
 
-    /// Schema of the field, for use outside of its struct.
+    /// Returns the field's schema in self-contained form.
     fn schema(&self, schema: &Arc<Schema>) -> Result<Option<Arc<Schema>>, ConnectError> {
         schema_at(&self.steps, schema, None)
     }
@@ -112,7 +113,7 @@ fn schema_at(
 
 pub fn extract_config() -> ConfigDef {
     ConfigDef::new([
-        ConfigKey::new("field", ConfigType::String, "Field to take the place of the whole."),
+        ConfigKey::new("field", ConfigType::String, "Field to extract."),
         replace_null(),
         syntax(),
     ])
@@ -164,7 +165,7 @@ impl Transform for ExtractField {
 
 pub fn to_key_config() -> ConfigDef {
     ConfigDef::new([
-        ConfigKey::new("fields", ConfigType::List, "Fields of the value that make the key.")
+        ConfigKey::new("fields", ConfigType::List, "Fields of the value to use as the key.")
             .importance(Importance::High)
             .check(checks::non_empty_list),
         replace_null(),

@@ -1,4 +1,4 @@
-//! Transforms that add, wrap, choose and mask fields.
+//! Transforms that insert, wrap, filter and mask fields.
 
 use super::side::{
     Side, copy_basics, entry, field_value, put, require_map, require_struct, struct_value,
@@ -17,17 +17,17 @@ pub fn insert_config() -> ConfigDef {
     let field =
         |name, documentation| ConfigKey::new(name, ConfigType::String, documentation).or_null();
     ConfigDef::new([
-        field("topic.field", "Field for the topic's name. `!` behind it makes the field required."),
+        field("topic.field", "Field for the topic name. Append `!` to make the field required."),
         field("partition.field", "Field for the partition."),
-        field("offset.field", "Field for the offset, in sinks alone."),
-        field("timestamp.field", "Field for the record's time stamp."),
+        field("offset.field", "Field for the offset (sink connectors only)."),
+        field("timestamp.field", "Field for the record's timestamp."),
         field("static.field", "Field for the text in static.value."),
         field("static.value", "Text for the field in static.field."),
         replace_null(),
     ])
 }
 
-/// Name of a new field; `!` behind it makes the field required, `?` optional.
+/// A field to insert. A `!` suffix in the setting makes it required, and `?` optional.
 struct NewField {
     name: String,
     is_optional: bool,
@@ -77,7 +77,7 @@ pub fn create_insert(side: Side, properties: &Properties) -> Created {
 }
 
 impl InsertField {
-    /// New fields with schema and value, in Kafka's order.
+    /// Returns the fields to insert with their schemas and values, in Kafka's order.
     fn additions(
         &self,
         record: &ConnectRecord,
@@ -193,9 +193,9 @@ impl Transform for HoistField {
 pub fn replace_config() -> ConfigDef {
     let list = |name, documentation| ConfigKey::new(name, ConfigType::List, documentation).or("");
     ConfigDef::new([
-        list("exclude", "Fields to leave out; wins over include.").check(checks::distinct),
-        list("include", "The only fields to keep, if there are any.").check(checks::distinct),
-        list("renames", "Fields with new names: old:new.").check(|name, value| {
+        list("exclude", "Fields to exclude. Takes precedence over include.").check(checks::distinct),
+        list("include", "Fields to include. If set, all other fields are dropped.").check(checks::distinct),
+        list("renames", "Fields to rename, as old:new.").check(|name, value| {
             let ConfigValue::List(items) = value else { return Ok(()) };
             let broken = items.iter().find(|item| item.split(':').count() != 2);
             broken.map_or(Ok(()), |item| {
@@ -228,7 +228,7 @@ pub fn create_replace(side: Side, properties: &Properties) -> Created {
 }
 
 impl ReplaceField {
-    /// New name of a field that stays.
+    /// Returns the output name of a field, or `None` if the field is dropped.
     fn renamed<'a>(&'a self, name: &'a str) -> Option<&'a str> {
         let is_named = |names: &[String]| names.iter().any(|one| one == name);
         if is_named(&self.exclude) || !(self.include.is_empty() || is_named(&self.include)) {
@@ -283,7 +283,8 @@ pub fn mask_config() -> ConfigDef {
         ConfigKey::new(
             "replacement",
             ConfigType::String,
-            "Text or number in place of the value; without it, the empty value of the type.",
+            "String or number that replaces the value. Defaults to the empty value of the \
+             field's type.",
         )
         .or_null()
         .importance(Importance::Low)

@@ -1,4 +1,4 @@
-//! Flatten: nested structs and maps become fields of the outermost one.
+//! The Flatten transform, which lifts the fields of nested structs and maps to the top level.
 
 use super::Transform;
 use super::side::{Side, copy_basics, put, require_map, struct_value};
@@ -11,7 +11,7 @@ pub fn config() -> ConfigDef {
     ConfigDef::new([ConfigKey::new(
         "delimiter",
         ConfigType::String,
-        "Text between the names of nested fields.",
+        "Delimiter between the names of nested fields.",
     )
     .or(".")])
 }
@@ -81,7 +81,8 @@ impl Flatten {
             match field.schema.kind {
                 SchemaType::Struct if field.schema.repeats().is_some() => {
                     return Err(ConnectError::data(format!(
-                        "Flatten transformation does not support structs that hold themselves (for field {name})."
+                        "Flatten transformation does not support recursive structs (for field \
+                         {name})."
                     )));
                 }
                 SchemaType::Struct => {
@@ -104,7 +105,7 @@ impl Flatten {
                         default: default.cloned(),
                         ..Schema::clone(&field.schema)
                     };
-                    // A struct that is null has no fields whose defaults could count.
+                    // Field defaults do not apply if the enclosing struct is null.
                     let value = match value {
                         Some(Value::Null) => default,
                         other => other,

@@ -1,4 +1,4 @@
-//! Transforms of headers: InsertHeader, HeaderFrom, DropHeaders.
+//! Header transforms: InsertHeader, HeaderFrom and DropHeaders.
 
 use super::side::{
     Side, copy_basics, entry, field_value, require_map, require_struct, struct_value,
@@ -38,7 +38,7 @@ impl Transform for DropHeaders {
 pub fn insert_config() -> ConfigDef {
     ConfigDef::new([
         required("header", ConfigType::String, "Name of the header.").check(checks::non_null),
-        required("value.literal", ConfigType::String, "Value of the header; its type is guessed.")
+        required("value.literal", ConfigType::String, "Value of the header; its type is inferred.")
             .check(checks::non_null),
     ])
 }
@@ -62,7 +62,7 @@ pub fn from_config() -> ConfigDef {
     ConfigDef::new([
         required("fields", ConfigType::List, "Fields whose values become headers.")
             .check(checks::filled_list),
-        required("headers", ConfigType::List, "Names of these headers, in the same order.")
+        required("headers", ConfigType::List, "Header names, in the same order as the fields.")
             .check(checks::filled_list),
         required("operation", ConfigType::String, "move removes the fields, copy keeps them.")
             .check(|name, value| checks::one_of(name, value, &["move", "copy"])),
@@ -72,7 +72,7 @@ pub fn from_config() -> ConfigDef {
 
 struct HeaderFrom {
     side: Side,
-    /// Fields with the headers that they become.
+    /// Pairs of field name and header name.
     fields: Vec<(String, String)>,
     is_move: bool,
     replace_null: bool,

@@ -1,14 +1,14 @@
-//! Transforms and predicates: the steps between a connector and its converters.
+//! Transforms and predicates, which run between a connector and its converters.
 //!
 //! # Layout
-//! - `side`: the key or the value of a record, and the errors about its form
+//! - `side`: access to a record's key or value, and type errors
 //! - `fields`: InsertField, HoistField, ReplaceField, MaskField
 //! - `extract`: ExtractField, ValueToKey, paths to nested fields
 //! - `cast`, `flatten`, `timestamps`, `schema_metadata`: one transform each
 //! - `headers`: InsertHeader, HeaderFrom, DropHeaders
 //! - `routers`: RegexRouter, TimestampRouter
-//! - `debezium`: transforms for the events of its connectors
-//! - `predicates`: what decides whether a transform applies
+//! - `debezium`: transforms for Debezium change events
+//! - `predicates`: conditions under which a transform applies
 
 mod cast;
 mod debezium;
@@ -29,20 +29,20 @@ use crate::record::ConnectRecord;
 pub use predicates::{PREDICATES, Predicate, PredicatePlugin};
 use side::Side;
 
-/// Changes records one by one.
+/// A single message transform.
 pub trait Transform: Send + Sync {
-    /// The changed record; `None` drops it.
+    /// Returns the transformed record, or `None` to drop it.
     ///
     /// # Errors
-    /// The record has not the form that the transform needs.
+    /// Fails if the record does not have the structure that the transform requires.
     fn apply(&self, record: ConnectRecord) -> Result<Option<ConnectRecord>, ConnectError>;
 }
 
 type Create = fn(Side, &Properties) -> Result<Box<dyn Transform>, ConnectError>;
 
-/// A transform that configurations can name.
+/// A transform that a configuration can select.
 pub struct TransformPlugin {
-    /// Class without `$Key` and `$Value`; that of others than Kafka has its package.
+    /// The class name without `$Key` or `$Value`. Only third-party classes include their package.
     class: &'static str,
     /// `None` for transforms that don't choose between key and value.
     side: Option<Side>,
@@ -91,7 +91,7 @@ pub static TRANSFORMS: [&[TransformPlugin]; 16] = [
     &[plugin("ValueToKey", None, extract::to_key_config, extract::create_to_key)],
 ];
 
-/// Transforms of others, with their packages.
+/// Third-party transforms, with fully qualified names.
 static OTHERS: [TransformPlugin; 4] = [
     plugin(
         "io.debezium.transforms.ByLogicalTableRouter",
@@ -119,12 +119,12 @@ static OTHERS: [TransformPlugin; 4] = [
     ),
 ];
 
-/// Every transform of Kafka.
+/// Iterates over Kafka's built-in transforms.
 pub fn all() -> impl Iterator<Item = &'static TransformPlugin> {
     TRANSFORMS.iter().copied().flatten()
 }
 
-/// Outcome of a search by name.
+/// The result of looking up a transform by name.
 pub enum Found {
     /// The transform that has the name.
     Transform(&'static TransformPlugin),
@@ -134,7 +134,7 @@ pub enum Found {
     Nothing,
 }
 
-/// Finds a transform by its class or the short form of its name.
+/// Looks up a transform by class name or alias.
 pub fn find(name: &str) -> Found {
     let every = || all().chain(&OTHERS);
     if let Some(found) = every().find(|plugin| crate::names::matches(&plugin.class(), name)) {
@@ -148,7 +148,7 @@ pub fn find(name: &str) -> Found {
 }
 
 impl TransformPlugin {
-    /// The whole name.
+    /// Returns the fully qualified class name.
     pub fn class(&self) -> String {
         let side = match self.side {
             None => "",
@@ -159,23 +159,23 @@ impl TransformPlugin {
         format!("{package}{}{side}", self.class)
     }
 
-    /// A transform with these settings.
+    /// Creates a transform with the given settings.
     ///
     /// # Errors
-    /// A setting is missing or invalid.
+    /// Fails if a setting is missing or invalid.
     pub fn create(&self, properties: &Properties) -> Result<Box<dyn Transform>, ConnectError> {
         (self.create)(self.side.unwrap_or(Side::Value), properties)
     }
 }
 
-/// Key that most transforms of fields have.
+/// A setting that most field transforms share.
 const REPLACE_NULL: &str = "replace.null.with.default";
 
 fn replace_null() -> ConfigKey {
     ConfigKey::new(
         REPLACE_NULL,
         ConfigType::Boolean,
-        "Take the default of a field in place of null.",
+        "Whether to replace null with the field's default.",
     )
     .or("true")
 }

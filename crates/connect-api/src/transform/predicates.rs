@@ -17,7 +17,7 @@ pub enum Predicate {
     TopicNameMatches(Regex),
 }
 
-/// A predicate that configurations can name.
+/// A predicate that a configuration can select.
 pub struct PredicatePlugin {
     /// The fully qualified class name by which configurations select the predicate.
     pub class: &'static str,
@@ -60,30 +60,30 @@ fn topic_config() -> ConfigDef {
     ConfigDef::new([ConfigKey::new(
         "pattern",
         ConfigType::String,
-        "Expression that the whole name of the topic has to match.",
+        "Regular expression that must match the entire topic name.",
     )
     .check(checks::non_empty)
     .check(checks::regex)])
 }
 
 impl PredicatePlugin {
-    /// The predicate with this class or the short form of its name.
+    /// Looks up a predicate by class name or alias.
     pub fn find(name: &str) -> Option<&'static PredicatePlugin> {
         const ALL: &[PredicatePlugin] = &PREDICATES;
         ALL.iter().find(|plugin| crate::names::matches(plugin.class, name))
     }
 
-    /// A predicate with these settings.
+    /// Creates a predicate with the given settings.
     ///
     /// # Errors
-    /// A setting is missing or invalid.
+    /// Fails if a setting is missing or invalid.
     pub fn create(&self, properties: &Properties) -> Result<Predicate, ConnectError> {
         (self.create)(properties)
     }
 }
 
 impl Predicate {
-    /// True if the record fulfils the condition.
+    /// Returns whether the record satisfies the condition.
     pub fn test(&self, record: &ConnectRecord) -> bool {
         match self {
             Predicate::HasHeaderKey(name) => {

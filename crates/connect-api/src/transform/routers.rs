@@ -1,4 +1,4 @@
-//! Transforms of the topic: RegexRouter and TimestampRouter. Filter, which drops all records.
+//! RegexRouter and TimestampRouter, which change a record's topic, and Filter, which drops records.
 
 use fancy_regex::{Captures, Regex};
 
@@ -28,11 +28,11 @@ pub fn regex_config() -> ConfigDef {
         ConfigKey::new(
             "regex",
             ConfigType::String,
-            "Expression that the whole name of the topic has to match.",
+            "Regular expression that must match the entire topic name.",
         )
         .importance(Importance::High)
         .check(checks::regex),
-        ConfigKey::new("replacement", ConfigType::String, "New name; $1 is the first group.")
+        ConfigKey::new("replacement", ConfigType::String, "New topic name; $1 is the first capture group.")
             .importance(Importance::High),
     ])
 }
@@ -48,14 +48,14 @@ pub fn create_regex(_side: Side, properties: &Properties) -> Created {
     Ok(Box::new(RegexRouter { regex, replacement: settings.string("replacement") }))
 }
 
-/// An expression that has to match the whole text.
+/// Compiles a regular expression that must match the entire input.
 pub fn whole_match(expression: &str) -> Result<Regex, ConnectError> {
     let whole = Regex::new(&format!("\\A(?:{expression})\\z"));
     whole.map_err(|error| ConnectError::config(format!("Invalid regex: {error}")))
 }
 
-/// Fills `$1`, `${name}` and escaped characters into a replacement, as Java does: a group's number ends where a longer
-/// one would be no group.
+/// Expands `$1`, `${name}` and escapes in a replacement string. As in Java, a group reference takes
+/// as many digits as still form a valid group number.
 pub fn expand(replacement: &str, captures: &Captures<'_, str>) -> Result<String, ConnectError> {
     let illegal =
         |message: &str| ConnectError::of_class("java.lang.IllegalArgumentException", message);
@@ -119,14 +119,14 @@ pub fn timestamp_config() -> ConfigDef {
         ConfigKey::new(
             "topic.format",
             ConfigType::String,
-            "New name, with ${topic} and ${timestamp}.",
+            "New topic name, which may contain ${topic} and ${timestamp}.",
         )
         .or("${topic}-${timestamp}")
         .importance(Importance::High),
         ConfigKey::new(
             "timestamp.format",
             ConfigType::String,
-            "Pattern of Java's SimpleDateFormat, in UTC.",
+            "Java SimpleDateFormat pattern for the timestamp, in UTC.",
         )
         .or("yyyyMMdd")
         .importance(Importance::High),

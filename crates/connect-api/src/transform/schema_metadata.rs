@@ -1,4 +1,4 @@
-//! SetSchemaMetadata: another name or version for a schema.
+//! The SetSchemaMetadata transform, which sets a schema's name or version.
 
 use std::sync::Arc;
 

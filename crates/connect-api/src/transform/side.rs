@@ -1,4 +1,4 @@
-//! The key or the value of a record.
+//! Helpers for transforms that operate on either the key or the value of a record.
 
 use std::sync::Arc;
 
@@ -28,19 +28,20 @@ impl Side {
         }
     }
 
-    /// The record with another key or value.
+    /// Replaces the record's key or value.
     pub fn replace(self, mut record: ConnectRecord, with: SchemaAndValue) -> ConnectRecord {
         *self.of_mut(&mut record) = with;
         record
     }
 }
 
-/// Kafka's message about fields of other values.
+/// Kafka's error message for listing the fields of a value that is not a struct.
 pub const NO_STRUCT: &str = "Cannot list fields on non-struct type";
 
 type Entries = Vec<(Value, Value)>;
 
-/// Entries of a map without a schema; `purpose` is Kafka's name for what the transform does.
+/// Returns the entries of a schemaless map. `purpose` describes the transform in Kafka's error
+/// message.
 pub fn require_map<'a>(value: &'a Value, purpose: &str) -> Result<&'a Entries, ConnectError> {
     match value {
         Value::Map(entries) => Ok(entries),
@@ -51,7 +52,7 @@ pub fn require_map<'a>(value: &'a Value, purpose: &str) -> Result<&'a Entries, C
     }
 }
 
-/// A struct.
+/// Returns the value as a struct, or Kafka's error for any other type.
 pub fn require_struct<'a>(value: &'a Value, purpose: &str) -> Result<&'a Struct, ConnectError> {
     match value {
         Value::Struct(found) => Ok(found),
@@ -69,7 +70,7 @@ fn class_name(value: &Value) -> &str {
     }
 }
 
-/// Sets an entry of a map without a schema.
+/// Sets an entry in a schemaless map.
 pub fn put(entries: &mut Entries, name: &str, value: Value) {
     match entries.iter_mut().find(|(key, _)| key.as_str() == Some(name)) {
         Some((_, known)) => *known = value,
@@ -77,13 +78,13 @@ pub fn put(entries: &mut Entries, name: &str, value: Value) {
     }
 }
 
-/// An entry of a map without a schema; null if there is none.
+/// Returns an entry of a schemaless map, or null if it is absent.
 pub fn entry(entries: &Entries, name: &str) -> Value {
     let found = entries.iter().find(|(key, _)| key.as_str() == Some(name));
     found.map_or(Value::Null, |(_, value)| value.clone())
 }
 
-/// Value of a field; with `replace_null` its default in place of null.
+/// Returns a field's value, substituting the default for null if `replace_null` is set.
 pub fn field_value(schema: &Schema, value: &Value, replace_null: bool) -> Value {
     match &schema.default {
         Some(default) if value.is_null() && replace_null => default.clone(),
@@ -91,7 +92,8 @@ pub fn field_value(schema: &Schema, value: &Value, replace_null: bool) -> Value 
     }
 }
 
-/// Name, version, documentation and parameters of `source`, with other fields.
+/// Creates a schema of type `kind` with the name, version, documentation and parameters of
+/// `source`.
 pub fn copy_basics(source: &Schema, kind: SchemaType) -> Schema {
     Schema {
         name: source.name.clone(),
@@ -117,7 +119,7 @@ fn check_names(schema: &Schema) -> Result<(), ConnectError> {
     Ok(())
 }
 
-/// A struct by its fields.
+/// Builds a struct, validating required values and field names.
 pub fn struct_value(schema: Schema, values: Vec<Value>) -> Result<SchemaAndValue, ConnectError> {
     for (field, value) in schema.fields.iter().zip(&values) {
         if value.is_null() && !field.schema.optional && field.schema.default.is_none() {

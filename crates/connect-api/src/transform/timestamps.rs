@@ -1,4 +1,5 @@
-//! TimestampConverter: dates between text, numbers and the logical types.
+//! The TimestampConverter transform, which converts among strings, Unix times and the logical
+//! types.
 
 use super::side::{
     Side, copy_basics, entry, field_value, put, require_map, require_struct, struct_value,
@@ -18,7 +19,7 @@ pub fn config() -> ConfigDef {
         ConfigKey::new(
             "field",
             ConfigType::String,
-            "Field with the time stamp; without one, the whole is it.",
+            "Field that contains the timestamp, or empty to convert the entire value.",
         )
         .or("")
         .importance(Importance::High),
@@ -32,10 +33,10 @@ pub fn config() -> ConfigDef {
         ConfigKey::new(
             "format",
             ConfigType::String,
-            "Pattern of Java's SimpleDateFormat for text, in UTC.",
+            "Java SimpleDateFormat pattern for string timestamps, in UTC.",
         )
         .or(""),
-        ConfigKey::new("unix.precision", ConfigType::String, "Unit of numbers.")
+        ConfigKey::new("unix.precision", ConfigType::String, "Unit of Unix timestamps.")
             .or("milliseconds")
             .importance(Importance::Low)
             .check(|name, value| checks::one_of(name, value, &PRECISIONS)),

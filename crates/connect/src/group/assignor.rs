@@ -1,25 +1,32 @@
-//! Incremental cooperative rebalancing (KIP-415): which worker runs what. Pure; time is an input.
+//! Incremental cooperative rebalancing (KIP-415), which assigns connectors and tasks to workers.
+//! This module performs no I/O and takes the time as an input.
 //!
-//! Workers keep what they run. Work of a worker that has left rests for a while, because the worker may come back from a
-//! restart; then it is given to others. A new worker gets its share in two rounds: one revokes, the next gives.
+//! Each member reports the units (connectors and tasks) that it is running, and keeps them where
+//! possible. New units go to the least loaded member. When a worker leaves, its units stay
+//! unassigned for the rebalance delay in case the worker is only restarting, and are then
+//! reassigned.
+//!
+//! Moving a unit, for example to a new worker, takes two rounds. The first round revokes the unit,
+//! and its owner stops it and rejoins. Only the second round assigns it, so a move never leaves two
+//! members running the same unit.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::store::{Assigned, Unit};
 
-/// Changes for one member.
+/// The assignment changes for one member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Share {
     pub assigned: Assigned,
     pub revoked: Assigned,
 }
 
-/// Memory of the leader between two rounds.
+/// The state that the leader keeps between rebalances.
 #[derive(Clone, Debug, Default)]
 pub struct Assignor {
-    /// Everything that a member had after the last round.
+    /// All units that were assigned as of the last round.
     given: Assigned,
-    /// Moment at which work of workers that have left is given to others.
+    /// The time at which the units of departed workers are reassigned.
     lost_until_ms: Option<u64>,
 }
 
@@ -27,12 +34,13 @@ pub struct Assignor {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Round {
     pub shares: BTreeMap<String, Share>,
-    /// Time after which all members shall join again; 0 for none.
+    /// The delay after which all members must rejoin; 0 if no rebalance is scheduled.
     pub delay_ms: u64,
 }
 
 impl Assignor {
-    /// Shares out `wanted` among members that run `owned`.
+    /// Distributes the units in `wanted` among the members, given the units that they currently
+    /// own.
     pub fn assign(
         &mut self,
         wanted: &Assigned,
@@ -46,7 +54,8 @@ impl Assignor {
         let mut taken = Assigned::new();
         for (member, units) in owned {
             for unit in units {
-                // Of two members that claim a unit, one was away while the other got it.
+                // Two members can claim a unit if it was reassigned while one of them was
+                // unreachable.
                 if wanted.contains(unit) && taken.insert(unit.clone()) {
                     kept.entry(member.clone()).or_default().insert(unit.clone());
                 } else if let Some(share) = shares.get_mut(member) {
@@ -57,7 +66,7 @@ impl Assignor {
         }
         let revoked: Assigned =
             shares.values().flat_map(|share| share.revoked.iter().cloned()).collect();
-        // A unit that a member has to stop is free in the next round.
+        // A revoked unit cannot be assigned until the next round.
         let free = wanted.iter().filter(|unit| !taken.contains(*unit) && !revoked.contains(*unit));
         let (lost, new): (Vec<&Unit>, Vec<&Unit>) =
             free.partition(|unit| self.given.contains(*unit));
@@ -87,7 +96,7 @@ impl Assignor {
         Round { shares, delay_ms: rest_ms }
     }
 
-    /// Time that lost work still has to rest.
+    /// Returns the time remaining until the units of departed workers are reassigned.
     fn rest_of_delay(&mut self, is_lost: bool, now_ms: u64, delay_ms: u64) -> u64 {
         if !is_lost {
             self.lost_until_ms = None;
@@ -102,7 +111,8 @@ impl Assignor {
     }
 }
 
-/// Connectors and tasks are balanced apart from each other: a connector costs little.
+/// Counts the units of the same kind as `like`. Connectors are cheap, so they are balanced
+/// separately from tasks.
 fn load(units: &Assigned, like: &Unit) -> usize {
     units.iter().filter(|unit| unit.task.is_some() == like.task.is_some()).count()
 }
@@ -112,7 +122,7 @@ fn least_loaded(kept: &BTreeMap<String, Assigned>, unit: &Unit) -> Option<String
     least.map(|(member, _)| member.clone())
 }
 
-/// Units that members have above their share.
+/// Returns the units that members hold in excess of their fair share.
 fn surplus(
     kept: &BTreeMap<String, Assigned>,
     shares: &BTreeMap<String, Share>,
@@ -128,7 +138,7 @@ fn surplus(
         let floor = total / loads.len().max(1);
         let mut above = total % loads.len().max(1);
         for (member, units) in loads {
-            // So many members may have one more than the others.
+            // Up to `above` members may keep one extra unit.
             let allowed = if units.len() > floor && above > 0 { floor + 1 } else { floor };
             above -= usize::from(allowed > floor);
             let fresh = shares.get(member).map(|share| &share.assigned);
@@ -161,7 +171,7 @@ mod tests {
     }
 
     impl Group {
-        /// Runs rounds until no member has to join again at once. Returns the rest of the delay.
+        /// Runs rounds until no member must rejoin immediately. Returns the remaining delay.
         fn settle(&mut self) -> u64 {
             for _ in 0..10 {
                 let round = self.leader.assign(&self.wanted, &self.owned, self.now_ms, DELAY);
@@ -245,7 +255,7 @@ mod tests {
                         let connector = draw(5);
                         group.wanted.retain(|unit| unit.connector != format!("c{connector}"));
                     }
-                    // The leader has left: its successor knows nothing.
+                    // The leader leaves, and its successor starts with no state.
                     3 if draw(4) == 0 => group.leader = Assignor::default(),
                     _ => {
                         let connector = draw(5);

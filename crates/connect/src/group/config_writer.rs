@@ -1,7 +1,8 @@
-//! The config topic's writer.
+//! Writes to the config topic.
 //!
-//! Where sources are exactly-once, the leader writes in transactions: with its first one a new leader fences the writer
-//! of a former leader that does not know yet that it has lost its place.
+//! With exactly-once source support, the leader writes in transactions, under a transactional ID
+//! that is the same for the whole group. Initializing that producer fences any previous leader that
+//! has not yet noticed that it was replaced.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +17,7 @@ use crate::herder::ConfigLog;
 use crate::settings::{ClusterConfig, ExactlyOnce, WorkerConfig};
 use crate::store::{ConfigRecord, LogRecord, TopicLog};
 
-/// Beginnings of keys that every worker may write.
+/// Prefixes of the record keys that any worker may write.
 const OF_ALL_WORKERS: [&str; 2] = ["target-state-", "logger-cluster-"];
 
 /// Writes to the config topic, and waits until the records are read back.
@@ -29,10 +30,10 @@ pub struct ConfigWriter {
 }
 
 impl ConfigWriter {
-    /// A writer to `log`.
+    /// Creates a writer for `log`.
     ///
     /// # Errors
-    /// A setting of the worker's producer is invalid.
+    /// Fails if a producer setting of the worker is invalid.
     pub fn new(
         worker: &WorkerConfig,
         cluster: &ClusterConfig,
@@ -49,7 +50,7 @@ impl ConfigWriter {
         Ok(ConfigWriter { log, leader, producer: Mutex::default() })
     }
 
-    /// Follows a rebalance: a new leader fences the former one's writer.
+    /// Updates leadership after a rebalance. A new leader fences the previous leader's producer.
     pub async fn set_leading(&self, is_leader: bool) {
         let mut held = self.producer.lock().await;
         if !is_leader {
@@ -104,7 +105,7 @@ impl ConfigWriter {
 
 async fn give_up(held: &mut Option<Producer>) {
     if let Some(producer) = held.take() {
-        // What it had open is fenced by the next leader.
+        // The next leader aborts any open transaction when it fences this producer.
         let _ = producer.close(Duration::ZERO).await;
     }
 }

@@ -1,4 +1,5 @@
-//! Contact with the group's coordinator. A worker without it for a whole session is no member any more, and others get its work.
+//! Detects loss of contact with the group coordinator. A worker that is out of contact for a full
+//! session timeout is no longer a member, and its work is reassigned.
 
 use std::time::Duration;
 
@@ -6,11 +7,13 @@ use ottla_client::{Admin, ClientConfig, Cluster, Error, ErrorCode};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// Answers that a user without the right to look at the group gets, from whichever broker.
+/// Errors that any broker returns to a user who may not describe the group. They still count as
+/// contact.
 const REFUSALS: [ErrorCode; 2] =
     [ErrorCode::GroupAuthorizationFailed, ErrorCode::ClusterAuthorizationFailed];
 
-/// Questions to the coordinator, on a connection of their own: on that of the group an answer may wait for other members.
+/// Probes the coordinator over a separate connection, because a response on the group's connection
+/// may be blocked waiting for other members.
 pub struct Contact {
     admin: Admin,
     group: String,
@@ -19,10 +22,10 @@ pub struct Contact {
 }
 
 impl Contact {
-    /// Contact over connections with these settings.
+    /// Creates a probe that uses the given client settings.
     ///
     /// # Errors
-    /// There is no address among them.
+    /// Fails if the settings contain no bootstrap address.
     pub fn new(
         client: ClientConfig,
         group: &str,
@@ -33,7 +36,7 @@ impl Contact {
         Ok(Contact { admin, group: group.to_owned(), session, interval })
     }
 
-    /// Says each time that a session is over without an answer.
+    /// Signals `lost` whenever a session timeout passes without a response.
     pub async fn watch(self, lost: watch::Sender<()>) {
         let mut heard_at = Instant::now();
         loop {

@@ -1,4 +1,4 @@
-//! Requests to other workers.
+//! Sends REST requests to other workers.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use super::signature::{self, Signature};
 use crate::herder::{Answer, Refusal};
 use crate::rest::{Reply, Request};
 
-/// Longest wait for an answer. Each step of a worker has a shorter limit of its own.
+/// The overall request timeout. Each operation on the other worker has its own, shorter timeout.
 const TIMEOUT: Duration = Duration::from_mins(5);
 
 /// A request to another worker.
@@ -20,16 +20,17 @@ pub struct Message<'a> {
     /// Path and query.
     pub target: &'a str,
     pub body: Bytes,
-    /// Of a worker.
+    /// The signature, if a worker originated the request.
     pub signature: Option<&'a Signature>,
-    /// Of a user.
+    /// The `Authorization` header, if a user originated the request.
     pub authorization: Option<&'a HeaderValue>,
 }
 
-/// Hands a user's request on to the worker at `url`, such as `http://10.0.0.7:8083/`, and returns its answer.
+/// Forwards a user's request to the worker at `url`, such as `http://10.0.0.7:8083/`, and returns
+/// the response.
 ///
 /// # Errors
-/// The worker can't be reached.
+/// Fails if the worker is unreachable.
 pub async fn forward(
     client: &HttpClient,
     url: &str,
@@ -45,13 +46,13 @@ pub async fn forward(
         authorization: request.authorization.as_ref(),
     };
     let mut reply = send(client, url, message).await?;
-    // Links lead to the worker that was asked.
+    // `Location` must point to the worker that the user contacted.
     let own = format!("{}://{}/", request.protocol, request.host);
     reply.location = reply.location.map(|location| location.replacen(url, &own, 1));
     Ok(reply)
 }
 
-/// `host:port` of a worker's address.
+/// Returns the `host:port` part of a worker's URL.
 pub fn authority(url: &str) -> &str {
     let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
     rest.split_once('/').map_or(rest, |(authority, _)| authority)

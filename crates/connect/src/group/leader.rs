@@ -1,4 +1,5 @@
-//! Requests of a worker to its group's leader: to fence a source's earlier producers, and to take new tasks.
+//! Requests from a worker to the group leader: fencing a source's zombie producers, and writing new
+//! task configurations.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -18,22 +19,22 @@ use crate::herder::{Answer, Herder, Refusal};
 use crate::runtime::Fencing;
 use crate::store::{TaskId, Unit, records};
 
-/// Time in which another worker may take the lead, or hand out its key.
+/// How long to retry fencing, which allows time to elect a leader or distribute a new session key.
 const PATIENCE: Duration = Duration::from_secs(60);
 /// Time after which failed attempts to fence are no longer explained by a rebalance.
 const WARNING_DELAY: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
-/// The leader, as one of its workers reaches it.
+/// A worker's handle to the group leader.
 #[derive(Clone)]
 pub struct Leader {
-    /// The worker's own, which owns this.
+    /// This worker's herder. The reference is weak because the herder owns this handle.
     herder: Weak<Herder>,
     membership: Arc<Membership>,
 }
 
 impl Leader {
-    /// The leader of a worker's group.
+    /// Creates a handle to the leader of the worker's group.
     pub fn new(herder: &Arc<Herder>, membership: Arc<Membership>) -> Leader {
         Leader { herder: Arc::downgrade(herder), membership }
     }
@@ -42,11 +43,12 @@ impl Leader {
         self.herder.upgrade().ok_or_else(|| Refusal::internal("Worker is shutting down"))
     }
 
-    /// Has the leader fence a source's earlier producers.
+    /// Asks the leader once to fence a source's previous producers.
     async fn fence_once(&self, connector: &str) -> Answer<()> {
         let herder = self.herder()?;
         if self.membership.is_leading() {
-            // A caller that gives up leaves no request behind that would fence producers later: the next one waits.
+            // Run to completion even if the caller is dropped. The next attempt then waits for this
+            // one, so a stale request cannot fence newer producers.
             let connector = connector.to_owned();
             let fenced = tokio::spawn(async move { herder.fence(&connector).await }).await;
             return fenced.unwrap_or_else(|error| Err(Refusal::internal(error.to_string())));
@@ -67,10 +69,10 @@ impl Leader {
         )
     }
 
-    /// Has the leader write new configurations of a connector's tasks.
+    /// Asks the leader to write new task configurations for a connector.
     ///
     /// # Errors
-    /// The leader can't be reached, or refuses them.
+    /// Fails if the leader is unreachable or rejects the configurations.
     pub async fn put_tasks(&self, connector: &str, tasks: Vec<Properties>) -> Answer<()> {
         let herder = self.herder()?;
         if self.membership.is_leading() {
@@ -103,7 +105,7 @@ impl Leader {
     }
 }
 
-/// True for refusals that a new leader or a new key ends.
+/// Returns whether a new leader or session key may resolve the error.
 fn may_pass(refusal: &Refusal) -> bool {
     matches!(refusal.status, 403 | 409 | 500..)
 }

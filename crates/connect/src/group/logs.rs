@@ -1,4 +1,4 @@
-//! Configurations, statuses and offsets of a group in their topics.
+//! The internal topics that store a group's configurations, statuses and offsets.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,19 +20,21 @@ use crate::store::{
     StatusRecord, Statuses, TopicLog, create_topic,
 };
 
-/// Changes that the worker has not followed yet.
+/// The maximum number of configuration changes waiting to be processed.
 const CHANGES_MAX: usize = 10_000;
 
-/// Statuses that are written together.
+/// The maximum number of statuses in one write.
 const STATUSES_PER_WRITE: usize = 500;
 
-/// Limit for the last statuses of a worker that ends: its brokers may be away.
+/// The timeout for writing the final statuses at shutdown, when the brokers may be unavailable.
 const LAST_STATUSES_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Creates the three topics of a group where they are missing. Returns their names, with false for those that were there.
+/// Creates the group's three internal topics if they do not exist. Returns each topic's name and
+/// whether it was created.
 ///
 /// # Errors
-/// The properties are no worker's, or the cluster can't be reached or refuses a topic.
+/// Fails if the worker configuration is invalid, the cluster is unreachable, or a topic cannot be
+/// created.
 pub async fn create_internal_topics(
     properties: &Properties,
 ) -> Result<Vec<(String, bool)>, ConnectError> {
@@ -62,16 +64,16 @@ pub struct Logs {
     pub offsets: KnownOffsets,
     pub config_log: Arc<TopicLog>,
     pub offset_log: Arc<TopicLog>,
-    /// Changes of configurations since the start.
+    /// Configuration changes made since the worker started.
     pub changes: mpsc::Receiver<Change>,
-    /// Has to be kept while the worker runs.
+    /// Must be kept alive while the worker runs.
     pub open: OpenLogs,
 }
 
-/// Logs of a worker, which it closes at its end.
+/// The topic logs that a worker closes at shutdown.
 pub struct OpenLogs {
     logs: [Arc<TopicLog>; 3],
-    /// Ends the writing of statuses once there are no more.
+    /// Tells the status writer to drain its queue and exit.
     last_status: oneshot::Sender<()>,
     statuses: JoinHandle<()>,
 }
@@ -83,7 +85,7 @@ impl OpenLogs {
         let abort = self.statuses.abort_handle();
         if tokio::time::timeout(LAST_STATUSES_TIMEOUT, self.statuses).await.is_err() {
             tracing::warn!(
-                "cannot write the last statuses of the tasks: the brokers do not answer"
+                "cannot write the final task statuses: the brokers are not responding"
             );
             abort.abort();
         }
@@ -93,7 +95,7 @@ impl OpenLogs {
     }
 }
 
-/// Writes statuses to their topic. Once `last` comes, it ends with those that wait.
+/// Writes statuses to the status topic. When `last` fires, drains the queue and returns.
 async fn write_statuses(
     log: Arc<TopicLog>,
     mut statuses: mpsc::Receiver<StatusRecord>,
@@ -116,16 +118,16 @@ async fn write_statuses(
     }
 }
 
-/// A record of an internal topic.
+/// Encodes a record for an internal topic.
 pub fn record_of(key: String, value: Option<Json>) -> LogRecord {
     (key.into(), value.map(|value| value.to_string().into()))
 }
 
 impl Logs {
-    /// Creates the topics where they are missing, and reads them.
+    /// Creates the topics if necessary and reads them to the end.
     ///
     /// # Errors
-    /// The cluster can't be reached, or a topic is not compacted.
+    /// Fails if the cluster is unreachable or a topic is not compacted.
     pub async fn open(
         worker: &WorkerConfig,
         cluster: &ClusterConfig,
@@ -143,14 +145,15 @@ impl Logs {
                     return;
                 };
                 if let Err(error) = changed.try_send(change) {
-                    tracing::error!(%error, "cannot apply a change of a connector: restart the worker");
+                    tracing::error!(%error, "cannot apply a connector change: restart the worker");
                 }
             })
         };
         let config_log = async {
             let (topic, key) = (&cluster.config_topic, "config.storage.topic");
             let log = TopicLog::open(worker, None, topic, key, reader).await;
-            // History needs no reaction: the first assignment starts what there is.
+            // Replayed records need no handling, because the first assignment starts the existing
+            // connectors.
             is_live.store(true, Ordering::Release);
             log
         };
@@ -185,7 +188,7 @@ impl Logs {
         Ok(Logs { configs, statuses, offsets, config_log, offset_log, changes, open })
     }
 
-    /// Offsets of sources in their topic.
+    /// Returns a source offset store backed by the offsets topic.
     pub fn offsets(&self) -> Offsets {
         Offsets::in_topic(
             self.offsets.clone(),

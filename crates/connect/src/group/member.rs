@@ -1,4 +1,5 @@
-//! This worker as a member of its group.
+//! This worker's group membership: joins the group, applies assignments and reacts to configuration
+//! changes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,26 +28,27 @@ use crate::rest::Loggers;
 use crate::settings::{ClusterConfig, ExactlyOnce};
 use crate::store::{Assigned, Change, Configs, TargetState, TopicLog, Unit, records};
 
-/// Pause before the leader is asked to write a connector's tasks: most often they are on their way.
+/// The delay before asking the leader to write task configurations. Usually it is already writing
+/// them.
 const PUBLISH_PAUSE: Duration = Duration::from_secs(1);
 const PUBLISH_ATTEMPTS: u32 = 60;
 
-/// Pause in which a leader of Apache Kafka reads configurations that it lacks.
+/// The delay that gives an Apache Kafka leader time to catch up on the config topic.
 const REJOIN_PAUSE: Duration = Duration::from_millis(100);
 
-/// Pause after the group could not be reached.
+/// The backoff after failing to reach the group coordinator.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// State of the membership that other parts of the worker ask for.
+/// Membership state that is shared with the rest of the worker.
 #[derive(Default)]
 pub struct Membership {
     owned: Mutex<Assigned>,
     /// Address of the leader; empty before the first assignment.
     leader_url: watch::Sender<String>,
     is_leading: AtomicBool,
-    /// Reason for which the leader cannot work for this worker.
+    /// The error message if this worker and the leader use different config topics.
     mismatch: Mutex<Option<String>>,
-    /// The worker has given its work up by itself.
+    /// Whether the worker stopped its own tasks after losing contact with the coordinator.
     has_given_up: AtomicBool,
 }
 
@@ -56,17 +58,18 @@ impl Membership {
         self.is_leading.load(Ordering::Acquire)
     }
 
-    /// True if the group has given a connector or task to this worker.
+    /// Returns whether a connector or task is assigned to this worker.
     pub fn owns(&self, unit: &Unit) -> bool {
         self.owned.lock().contains(unit)
     }
 
-    /// Reason for which changes can't be handed on to the leader: it keeps configurations elsewhere.
+    /// Returns an error message if changes cannot be forwarded because the leader uses a different
+    /// config topic.
     pub fn mismatch(&self) -> Option<String> {
         self.mismatch.lock().clone()
     }
 
-    /// Address of the leader, once the worker has joined.
+    /// Returns the leader's URL, waiting until the worker has joined the group.
     pub async fn leader_url(&self) -> String {
         let mut known = self.leader_url.subscribe();
         let url = known.wait_for(|url| !url.is_empty()).await;
@@ -74,11 +77,11 @@ impl Membership {
     }
 }
 
-/// The worker's part in joins, and in the leader's decisions.
+/// Provides the worker's join metadata and, on the leader, computes the assignment.
 struct Protocol {
     url: String,
     config_topic: String,
-    /// `connect.protocol`: older names leave the newer protocols out.
+    /// The newest protocol to offer, from `connect.protocol`.
     newest: String,
     rebalance_delay: Duration,
     membership: Arc<Membership>,
@@ -88,7 +91,7 @@ struct Protocol {
     started: Instant,
 }
 
-/// Everything that a group shall run.
+/// Returns all connectors and tasks that the group should run.
 fn wanted(configs: &Configs) -> Assigned {
     let mut wanted = Assigned::new();
     for name in configs.names() {
@@ -126,7 +129,8 @@ impl GroupProtocolHandler for Protocol {
         let version = version_of(protocol);
         let leader = leader_id.to_owned();
         Box::pin(async move {
-            // What a dead leader has left open is fenced once this worker leads.
+            // Do not wait for a dead leader's open transaction. It is aborted once this worker
+            // takes over.
             if let Err(error) = self.config_log.read_committed().await {
                 tracing::warn!(%error, "cannot read the config topic to its end, assigning by the last known configurations");
             }
@@ -168,8 +172,9 @@ impl GroupProtocolHandler for Protocol {
                     worker = metadata.url,
                     topic = metadata.config_topic,
                     own_topic = self.config_topic,
-                    "a worker of this group gets no work, for it keeps configurations in another topic: give it a \
-                     `group.id` of its own, or the same `config.storage.topic`"
+                    "a worker in this group is assigned no work because it uses a different \
+                     config topic: give it a separate `group.id` or the same \
+                     `config.storage.topic`"
                 );
                 (member_id, Share { assigned: Assigned::new(), revoked: metadata.owned })
             });
@@ -178,23 +183,23 @@ impl GroupProtocolHandler for Protocol {
     }
 }
 
-/// False for a worker that is known to keep configurations in another topic.
+/// Returns `false` if the member is known to use a different config topic.
 fn is_same_topic(own: &str, member: &MemberMetadata) -> bool {
     member.config_topic.is_empty() || member.config_topic == own
 }
 
-/// Warns when one of two workers is on loopback alone: they hand requests on to each other.
+/// Warns if only one of two workers advertises a loopback address, which breaks request forwarding.
 fn check_reachable(own: &str, other: &str) {
     let is_local = |url: &str| is_loopback(authority(url));
     if !other.is_empty() && is_local(own) != is_local(other) {
         tracing::warn!(
-            "the workers {own} and {other} of this group cannot reach each other: set `listeners` to an address of \
-             their network on both"
+            "the workers {own} and {other} of this group cannot reach each other: set \
+             `listeners` to a routable address on both"
         );
     }
 }
 
-/// Parts of the worker that the membership works with.
+/// The worker components that the membership task uses.
 pub struct Parts {
     pub herder: Arc<Herder>,
     pub loggers: Arc<Loggers>,
@@ -223,7 +228,7 @@ pub fn join(
         newest: match cluster.protocol.as_str() {
             "eager" => {
                 tracing::warn!(
-                    "connect.protocol=eager is not served: workers rebalance as with compatible"
+                    "connect.protocol=eager is not supported: using compatible instead"
                 );
                 "compatible".to_owned()
             }
@@ -245,7 +250,7 @@ pub fn join(
     };
     let invalid = |error: Error| ConnectError::config(error.to_string());
     let (session, interval) = (cluster.session_timeout, cluster.heartbeat_interval);
-    // Transactions keep what comes late out of the topics.
+    // With exactly-once support, fencing already keeps a zombie's writes out of the topics.
     let contact = match cluster.exactly_once {
         ExactlyOnce::Enabled => None,
         _ => {
@@ -260,7 +265,7 @@ pub fn join(
 
 /// Waits until the worker is being stopped.
 async fn stopped(stop: &mut watch::Receiver<bool>) {
-    // The sender is gone when the worker is.
+    // The sender is dropped only when the worker is dropped.
     let _ = stop.wait_for(|stop| *stop).await;
 }
 
@@ -276,7 +281,7 @@ async fn follow(
     if let Some(contact) = contact {
         watching.spawn(contact.watch(lost));
     }
-    // End of the delay after which the group shares out lost work.
+    // The time of the scheduled rebalance that reassigns the work of departed workers.
     let mut rejoin_at: Option<Instant> = None;
     let mut new_key_at: Option<Instant> = None;
     loop {
@@ -293,7 +298,8 @@ async fn follow(
             Ok(()) = is_lost.changed() => {
                 if !membership.owned.lock().is_empty() {
                     tracing::warn!(
-                        "no answer from the group's coordinator within the session timeout: stopping tasks, other workers may run them"
+                        "no response from the group coordinator within the session timeout: \
+                         stopping tasks, other workers may run them"
                     );
                     give_up(&parts).await;
                     new_key_at = None;
@@ -325,7 +331,7 @@ async fn follow(
                     new_key_at = is_leading.then(Instant::now);
                     take(&parts, assignment).await;
                     if must_rejoin {
-                        member.request_rejoin("revoked work is free for others");
+                        member.request_rejoin("revoked work is ready to be reassigned");
                     }
                 }
                 Ok(GroupEvent::Lost) => {
@@ -333,7 +339,7 @@ async fn follow(
                     new_key_at = None;
                     give_up(&parts).await;
                 }
-                // Work continues while the group decides.
+                // Tasks keep running during a rebalance.
                 Ok(_) => {}
                 Err(error) => {
                     tracing::warn!(%error, "cannot reach the group's coordinator, will retry");
@@ -342,12 +348,12 @@ async fn follow(
             },
         }
     }
-    // Tasks end before others may get them.
+    // Stop the tasks before leaving, so that they never run on two workers.
     parts.herder.stop().await;
     member.leave("the worker is being stopped").await;
 }
 
-/// Stops everything that the group has given to this worker.
+/// Stops all connectors and tasks assigned to this worker.
 async fn give_up(parts: &Parts) {
     parts.membership.owned.lock().clear();
     parts.membership.is_leading.store(false, Ordering::Release);
@@ -355,7 +361,7 @@ async fn give_up(parts: &Parts) {
     parts.herder.assign(Assigned::new()).await;
 }
 
-/// Waits for a moment, or for ever without one.
+/// Sleeps until `at`, or forever if it is `None`.
 async fn reached(at: Option<Instant>) {
     match at {
         Some(at) => sleep_until(at).await,
@@ -363,8 +369,8 @@ async fn reached(at: Option<Instant>) {
     }
 }
 
-/// Hands out a new key for requests between workers when there is none or the present one is old. Returns the moment of
-/// the next look.
+/// Writes a new session key for signing internal requests if the current key is missing or expired.
+/// Returns the time of the next check.
 async fn keep_session_key(parts: &Parts) -> Instant {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let created_at = parts.configs.lock().session_key().map(|key| key.created_at);
@@ -388,7 +394,7 @@ async fn keep_session_key(parts: &Parts) -> Instant {
     }
 }
 
-/// Starts what is new, and stops what was revoked.
+/// Applies an assignment by starting new units and stopping revoked units.
 async fn take(parts: &Parts, assignment: MemberAssignment) {
     let membership = &parts.membership;
     if parts.config_log.next_offset() < assignment.config_offset
@@ -415,13 +421,14 @@ async fn take(parts: &Parts, assignment: MemberAssignment) {
     publish_tasks(parts);
 }
 
-/// Tells of workers that share a group without the topic of its configurations.
+/// Logs a problem if workers share a group but use different config topics.
 fn check_topics(parts: &Parts, leaders: &str, leader_url: &str, owned: &Assigned) {
     let own = parts.config_log.topic();
     let mismatch = (!leaders.is_empty() && leaders != own).then(|| {
         format!(
-            "This worker keeps configurations in topic {own}, and the leader of its group, {leader_url}, in topic {leaders}: \
-             give it a group.id of its own, or the same config.storage.topic"
+            "This worker keeps configurations in topic {own}, but the leader of its group, \
+             {leader_url}, keeps them in topic {leaders}: give this worker a separate group.id \
+             or the same config.storage.topic"
         )
     });
     if let Some(mismatch) = &mismatch {
@@ -429,19 +436,21 @@ fn check_topics(parts: &Parts, leaders: &str, leader_url: &str, owned: &Assigned
     }
     *parts.membership.mismatch.lock() = mismatch;
     let configs = parts.configs.lock();
-    // Workers of Apache Kafka do not tell their topic.
+    // Apache Kafka workers do not report their config topic.
     if let Some(unit) = owned.iter().find(|unit| configs.connector(&unit.connector).is_none()) {
         tracing::warn!(
             connector = unit.connector,
             topic = own,
-            "this worker shall run a connector that its topic of configurations does not hold: unless it was removed just \
-             now, workers of this `group.id` differ in `config.storage.topic`"
+            "this worker was assigned a connector that is not in its config topic: unless the \
+             connector was just deleted, the workers with this `group.id` disagree on \
+             `config.storage.topic`"
         );
     }
 }
 
-/// Has the leader write tasks of own connectors whose configuration asks for others. A leader of ours has written them
-/// with the configuration; Kafka's waits for the worker that has the connector.
+/// Asks the leader to rewrite outdated task configurations for the connectors that this worker
+/// owns. An Ottla leader writes them along with the connector configuration, but an Apache Kafka
+/// leader waits for the connector's owner to send them.
 fn publish_tasks(parts: &Parts) {
     for name in parts.herder.own_connectors() {
         let (herder, leader) = (Arc::clone(&parts.herder), parts.leader.clone());
@@ -473,7 +482,7 @@ fn publish_tasks(parts: &Parts) {
 
 async fn react(parts: &Parts, member: &mut GroupMember, change: Change) {
     match change {
-        // Kept work with a new configuration starts again at once; what is new or gone is the group's to share.
+        // Reconfigured tasks restart immediately. Added and removed tasks require a rebalance.
         Change::Connector(_) | Change::Tasks(_) => {
             parts.herder.refresh().await;
             publish_tasks(parts);

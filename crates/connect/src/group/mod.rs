@@ -1,13 +1,15 @@
-//! Workers of a group: who leads, and which worker runs what.
+//! Distributed mode: group membership, leadership and work assignment.
 //!
 //! # Layout
-//! - `member`: this worker as a member of its group; `contact`: whether the group's coordinator answers
-//! - `assignor`: the leader's decisions; pure
-//! - `protocol`: bytes of the group protocol; pure
-//! - `logs`: configurations, statuses and offsets in their topics
-//! - `config_writer`: changes of configurations, which only the leader makes
-//! - `forward`: requests that another worker has to answer
-//! - `leader`: what a worker asks of the leader; `signature`: how it shows that it is one
+//! - `member`: this worker's group membership
+//! - `contact`: detects loss of contact with the coordinator
+//! - `assignor`: the leader's assignment algorithm; no I/O
+//! - `protocol`: the wire format of the group protocol; no I/O
+//! - `logs`: the config, status and offsets topics
+//! - `config_writer`: the leader's writes to the config topic
+//! - `forward`: forwards REST requests to other workers
+//! - `leader`: a worker's requests to the leader
+//! - `signature`: authenticates requests between workers
 
 mod assignor;
 mod config_writer;

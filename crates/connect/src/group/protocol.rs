@@ -1,4 +1,4 @@
-//! Bytes of the group protocol `connect`: metadata of members, and assignments. Pure.
+//! The wire format of member metadata and assignments in the `connect` group protocol.
 
 use std::collections::BTreeMap;
 
@@ -8,46 +8,48 @@ use crate::store::{Assigned, Unit};
 
 /// Protocol type of the group.
 pub const PROTOCOL_TYPE: &str = "connect";
-/// The names that Kafka's workers offer, each with its version; the first is preferred.
+/// The protocol names and versions that Kafka's workers offer, in order of preference.
 pub const PROTOCOLS: [(&str, i16); 2] = [("sessioned", 2), ("compatible", 1)];
 
-/// Stands for the connector itself in a list of tasks.
+/// The task ID that represents the connector itself.
 const CONNECTOR_TASK: i32 = -1;
 
-/// Metadata of a member that joins.
+/// The metadata that a member sends in JoinGroup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberMetadata {
-    /// Address of its REST interface.
+    /// The URL of the member's REST API.
     pub url: String,
-    /// Last offset of the config topic that it has read.
+    /// The offset up to which the member has read the config topic.
     pub config_offset: i64,
-    /// Connectors and tasks that it runs.
+    /// The connectors and tasks that the member is running.
     pub owned: Assigned,
-    /// Name of its config topic; empty for a worker of Apache Kafka, which neither sends nor reads this.
+    /// The member's config topic. Empty for Apache Kafka workers, which neither send nor read this
+    /// field.
     pub config_topic: String,
 }
 
 /// Assignment of a member, as the leader sends it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberAssignment {
-    /// The leader has not read the latest configurations: all members shall join again. A leader of ours always has.
+    /// Whether the leader is behind on the config topic, in which case all members must rejoin. An
+    /// Ottla leader never sets this.
     pub has_failed: bool,
     /// Member id of the leader.
     pub leader: String,
     pub leader_url: String,
-    /// The config topic up to which this assignment holds.
+    /// The config topic offset on which this assignment is based.
     pub config_offset: i64,
-    /// Newly given; what the member had it keeps.
+    /// Newly assigned units, in addition to the units that the member already owns.
     pub assigned: Assigned,
     pub revoked: Assigned,
-    /// Time after which the member shall join again; 0 for none.
+    /// The delay after which the member must rejoin; 0 if no rebalance is scheduled.
     pub delay_ms: i32,
-    /// Name of the leader's config topic; empty if that is a worker of Apache Kafka.
+    /// The leader's config topic. Empty if the leader is an Apache Kafka worker.
     pub config_topic: String,
 }
 
 impl MemberMetadata {
-    /// The metadata in this version.
+    /// Encodes the metadata in the given protocol version.
     pub fn encode(&self, version: i16) -> Bytes {
         let mut out = BytesMut::new();
         out.put_i16(version);
@@ -62,7 +64,7 @@ impl MemberMetadata {
         out.freeze()
     }
 
-    /// Reads metadata; `None` if it is broken.
+    /// Decodes metadata. Returns `None` if it is malformed.
     pub fn decode(mut bytes: Bytes) -> Option<MemberMetadata> {
         let version = bytes.try_get_i16().ok()?;
         let url = text(&mut bytes)?;
@@ -79,7 +81,7 @@ impl MemberMetadata {
 }
 
 impl MemberAssignment {
-    /// The assignment in this version.
+    /// Encodes the assignment in the given protocol version.
     pub fn encode(&self, version: i16) -> Bytes {
         let mut out = BytesMut::new();
         out.put_i16(version);
@@ -94,7 +96,7 @@ impl MemberAssignment {
         out.freeze()
     }
 
-    /// Reads an assignment; `None` if it is broken.
+    /// Decodes an assignment. Returns `None` if it is malformed.
     pub fn decode(mut bytes: Bytes) -> Option<MemberAssignment> {
         let version = bytes.try_get_i16().ok()?;
         let has_failed = bytes.try_get_i16().ok()? != 0;
@@ -119,7 +121,7 @@ impl MemberAssignment {
     }
 }
 
-/// Adds a text after what Apache's workers read.
+/// Appends a trailing string, which Apache Kafka workers ignore.
 fn put_last(out: &mut BytesMut, value: &str) {
     if !value.is_empty() {
         put_text(out, value);

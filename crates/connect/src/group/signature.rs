@@ -1,4 +1,5 @@
-//! Signatures of requests between workers (KIP-507). The leader makes the key and hands it out in the config topic.
+//! Signs and verifies requests between workers (KIP-507). The leader generates the session key and
+//! distributes it through the config topic.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -12,21 +13,21 @@ use crate::store::SessionKey;
 pub const ALGORITHM: &str = "HmacSHA256";
 const KEY_BYTES: usize = 32;
 
-/// Signature of a request, as its headers have it.
+/// A request signature, as carried in the HTTP headers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Signature {
     pub algorithm: String,
-    /// In base64.
+    /// The base64-encoded signature.
     pub value: String,
 }
 
 /// Names of the headers for algorithm and value.
 pub const HEADERS: [&str; 2] = ["x-connect-request-signature-algorithm", "x-connect-authorization"];
 
-/// A new key.
+/// Generates a session key.
 ///
 /// # Errors
-/// The system has no random bytes.
+/// Fails if the system's random number generator is unavailable.
 pub fn new_key(now_ms: i64) -> Result<SessionKey, getrandom::Error> {
     let mut key = vec![0; KEY_BYTES];
     getrandom::fill(&mut key)?;
@@ -46,10 +47,10 @@ pub fn sign(key: &SessionKey, body: &[u8]) -> Signature {
     Signature { algorithm: ALGORITHM.to_owned(), value }
 }
 
-/// Checks that a request is another worker's.
+/// Verifies that a request comes from another worker.
 ///
 /// # Errors
-/// It is not, or the key is not known yet.
+/// Fails if the signature is missing or invalid, or the session key is not known yet.
 pub fn check(key: Option<&SessionKey>, signature: Option<&Signature>, body: &[u8]) -> Answer<()> {
     let Some(signature) = signature else {
         return Err(Refusal::bad_request("Internal request missing required signature"));

@@ -1,4 +1,4 @@
-//! JSON about connectors and tasks.
+//! Builds the REST responses that describe connectors and tasks.
 
 use ottla_connect_api::config::Properties;
 use ottla_connect_api::json::Json;
@@ -27,7 +27,7 @@ fn task_status(task: usize, status: &Status) -> Json {
 }
 
 impl Herder {
-    /// Kind of a connector by its configuration.
+    /// Returns the connector type: `source`, `sink` or `unknown`.
     pub(super) fn kind(&self, config: &Properties) -> &'static str {
         let class = config.get("connector.class").map(String::as_str).unwrap_or_default();
         self.context.plugins.find(class).map_or("unknown", |plugin| plugin.kind())
@@ -38,7 +38,7 @@ impl Herder {
         configs.connector(name).ok_or_else(missing)
     }
 
-    /// Answer to `GET /connectors`, with what `expand` asks for.
+    /// Builds the response to `GET /connectors`, including the sections named in `expand`.
     pub fn list(&self, expand: &[String]) -> Json {
         let configs = self.configs();
         if expand.is_empty() {
@@ -56,10 +56,10 @@ impl Herder {
         Json::object(configs.names().map(|name| (name, connector(name))))
     }
 
-    /// A connector with its configuration and tasks.
+    /// Returns a connector's configuration and task IDs.
     ///
     /// # Errors
-    /// There is no such connector.
+    /// Fails if the connector does not exist.
     pub fn info(&self, name: &str) -> Answer<Json> {
         let tasks = self.configs().tasks(name).len();
         self.info_with_tasks(name, tasks)
@@ -76,18 +76,18 @@ impl Herder {
         ]))
     }
 
-    /// A connector's configuration.
+    /// Returns a connector's configuration.
     ///
     /// # Errors
-    /// There is no such connector.
+    /// Fails if the connector does not exist.
     pub fn config(&self, name: &str) -> Answer<Json> {
         Ok(records::properties(self.config_of(&self.configs(), name)?))
     }
 
-    /// Configurations of a connector's tasks.
+    /// Returns a connector's task configurations.
     ///
     /// # Errors
-    /// There is no such connector.
+    /// Fails if the connector does not exist.
     pub fn tasks(&self, name: &str) -> Answer<Json> {
         let configs = self.configs();
         self.config_of(&configs, name)?;
@@ -97,14 +97,14 @@ impl Herder {
         Ok(Json::Array(configs.tasks(name).iter().enumerate().map(task).collect()))
     }
 
-    /// Status of a connector and its tasks.
+    /// Returns the status of a connector and its tasks.
     ///
     /// # Errors
-    /// There is none.
+    /// Fails if the connector has no status.
     pub fn status(&self, name: &str) -> Answer<Json> {
         let missing = || Refusal::not_found(format!("No status found for connector {name}"));
         let configs = self.configs();
-        // The status of a deleted connector goes a moment after its configuration.
+        // A deleted connector's status briefly outlives its configuration.
         let config = configs.connector(name).ok_or_else(missing)?;
         let status = self.context.statuses.connector(name).ok_or_else(missing)?;
         let tasks = self.context.statuses.tasks(name);
@@ -121,7 +121,7 @@ impl Herder {
         ]))
     }
 
-    /// [`status`](Self::status) with parts that are about to start again.
+    /// Returns [`status`](Self::status) with the given connector and tasks marked as restarting.
     pub(super) fn restarting_status(
         &self,
         name: &str,
@@ -153,10 +153,10 @@ impl Herder {
         Ok(answer)
     }
 
-    /// Status of a task.
+    /// Returns the status of a task.
     ///
     /// # Errors
-    /// There is none.
+    /// Fails if the task has no status.
     pub fn task_status(&self, id: &TaskId) -> Answer<Json> {
         let tasks = self.context.statuses.tasks(&id.connector);
         let found = tasks.iter().find(|(number, _)| *number == id.task);
@@ -164,7 +164,7 @@ impl Herder {
         found.map(|(number, status)| task_status(*number, status)).ok_or_else(missing)
     }
 
-    /// Topics that a connector has used.
+    /// Returns the topics that a connector has used.
     pub fn topics(&self, name: &str) -> Json {
         let topics = self.context.statuses.topics(name).into_iter().map(Json::from).collect();
         Json::object([(name, Json::object([("topics", Json::Array(topics))]))])

@@ -1,4 +1,4 @@
-//! Changes of connectors: created, configured, paused, restarted, deleted.
+//! Creates, reconfigures, pauses, restarts and deletes connectors.
 
 use ottla_connect_api::config::Properties;
 use ottla_connect_api::json::Json;
@@ -10,24 +10,25 @@ use crate::validation::{
     self, Mistake, PATHS, Validation, hidden_mistake, is_withheld_from_task, keeps_file,
 };
 
-/// A configuration from a request; null values are refused where they mean nothing.
+/// A configuration from a request. Null values are rejected except in a patch.
 pub type GivenConfig = Vec<(String, Option<String>)>;
 
-/// The way on which a configuration has come.
+/// Where a configuration came from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Origin {
     Request,
-    /// A file that the worker was started with: who starts a worker has its files anyway.
+    /// A file passed at startup. It is trusted, because the user who starts a worker can already
+    /// access its files.
     File,
 }
 
-/// A connector was created, or has another configuration now.
+/// The result of creating or reconfiguring a connector.
 pub struct Written {
     pub is_new: bool,
     pub info: Json,
 }
 
-/// A configuration with the name of its connector.
+/// Adds the connector's name to a configuration, or rejects a conflicting name.
 fn named(name: &str, mut given: GivenConfig) -> Answer<GivenConfig> {
     match given.iter().rev().find(|(key, _)| key == "name") {
         Some((_, Some(named))) if named != name => Err(Refusal::bad_request(format!(
@@ -43,7 +44,7 @@ fn named(name: &str, mut given: GivenConfig) -> Answer<GivenConfig> {
 }
 
 impl Herder {
-    /// The connector that a configuration names.
+    /// Returns the plugin that `connector.class` selects.
     fn plugin(&self, config: &Properties) -> Answer<&ConnectorPlugin> {
         let Some(class) = config.get("connector.class").filter(|class| !class.trim().is_empty())
         else {
@@ -53,10 +54,10 @@ impl Herder {
         plugin.ok_or_else(|| Refusal::bad_request(self.context.plugins.unknown(class)))
     }
 
-    /// Checks a configuration. Null values are mistakes in it.
+    /// Validates a configuration. Null values are reported as validation errors.
     ///
     /// # Errors
-    /// It names no connector.
+    /// Fails if the configuration does not name a known connector class.
     pub fn validate(&self, given: &GivenConfig) -> Answer<Validation> {
         let name = given.iter().rev().find(|(key, _)| key == "name");
         let name = name.and_then(|(_, name)| name.as_deref()).unwrap_or_default();
@@ -92,10 +93,10 @@ impl Herder {
         Ok(validation)
     }
 
-    /// Creates a connector, or gives it another configuration where `may_exist`.
+    /// Creates a connector, or reconfigures an existing connector if `may_exist` is set.
     ///
     /// # Errors
-    /// The configuration is invalid, or the name is taken.
+    /// Fails if the configuration is invalid or the name is taken.
     pub async fn put(
         &self,
         name: &str,
@@ -106,10 +107,10 @@ impl Herder {
         self.put_config(Origin::Request, name, named(name, given)?, target, may_exist).await
     }
 
-    /// Creates the connector of a file that the worker was started with, or gives it the file's configuration.
+    /// Creates or reconfigures a connector from a file passed at startup.
     ///
     /// # Errors
-    /// The configuration is invalid.
+    /// Fails if the configuration is invalid.
     pub async fn put_file(&self, name: &str, given: GivenConfig) -> Answer<Written> {
         self.put_config(Origin::File, name, named(name, given)?, None, true).await
     }
@@ -123,11 +124,12 @@ impl Herder {
         may_exist: bool,
     ) -> Answer<Written> {
         self.validate_from(origin, name, &given)?.into_result().map_err(Refusal::bad_request)?;
-        // Nulls were mistakes.
+        // Validation has already rejected null values.
         let config: Properties =
             given.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
-        // Before the lock, under which others wait. A connector that fails here shows it in its status; of one that has only
-        // not answered in time, nothing changes.
+        // Do this before taking the lock, so that other requests are not blocked. A connector
+        // failure shows up in the connector's status, whereas a timeout fails the request and
+        // changes nothing.
         let tasks = match self.task_configs(&config).await {
             Err(error) if error.is_retriable() => return Err(error.into()),
             divided => divided.unwrap_or_default(),
@@ -156,10 +158,10 @@ impl Herder {
         Ok(Written { is_new, info: info? })
     }
 
-    /// Changes single keys of a connector; null removes one.
+    /// Updates individual settings of a connector. A null value removes the setting.
     ///
     /// # Errors
-    /// There is no such connector, or the outcome is invalid.
+    /// Fails if the connector does not exist or the resulting configuration is invalid.
     pub async fn patch(&self, name: &str, given: GivenConfig) -> Answer<Written> {
         let mut config = self.config_of(&self.configs(), name)?.clone();
         for (key, value) in given {
@@ -168,15 +170,15 @@ impl Herder {
                 None => config.remove(&key),
             };
         }
-        // A changed name is taken, as by Kafka: the connector keeps its own.
+        // As in Kafka, a different `name` is accepted but does not rename the connector.
         let config = config.into_iter().map(|(key, value)| (key, Some(value)));
         self.put_config(Origin::Request, name, config.collect(), None, true).await
     }
 
-    /// Takes the tasks of a connector from the worker that has it.
+    /// Stores the task configurations sent by the worker that owns the connector.
     ///
     /// # Errors
-    /// There is no such connector, or it is stopped.
+    /// Fails if the connector does not exist or is stopped.
     pub async fn put_tasks(&self, name: &str, tasks: Vec<Properties>) -> Answer<()> {
         let _change = self.changing.lock().await;
         let configs = self.configs();
@@ -192,7 +194,8 @@ impl Herder {
         self.write(records::tasks(name, &tasks)).await
     }
 
-    /// Refuses files that a connector would not get: without signatures between workers, any client sends tasks.
+    /// Rejects task configurations that name a file the connector may not access. If internal
+    /// requests are unsigned, any client can submit task configurations.
     fn check_files(&self, config: &Properties, tasks: &[Properties]) -> Answer<()> {
         let class = config.get("connector.class").map(|class| class.trim()).unwrap_or_default();
         let Some(plugin) = self.context.plugins.find(class) else { return Ok(()) };
@@ -204,16 +207,18 @@ impl Herder {
             |task: &Properties| is_withheld_from_task(worker, plugin, config, task, &resolve(task));
         match tasks.iter().any(is_withheld) {
             true => Err(Refusal::bad_request(format!(
-                "A task has another file than its connector, and {PATHS} in the worker's configuration does not name it"
+                "A task uses a different file than its connector, and {PATHS} in the worker's \
+                 configuration does not allow it"
             ))),
             false => Ok(()),
         }
     }
 
-    /// Deletes a connector. Its offsets stay: one of the same name continues there.
+    /// Deletes a connector. Its offsets are retained, so a new connector with the same name resumes
+    /// from them.
     ///
     /// # Errors
-    /// There is no such connector.
+    /// Fails if the connector does not exist.
     pub async fn delete(&self, name: &str) -> Answer<()> {
         let _change = self.changing.lock().await;
         self.config_of(&self.configs(), name)?;
@@ -242,7 +247,7 @@ impl Herder {
         let mut changes = vec![records::target(name, Some(target))];
         let tasks = match target {
             TargetState::Stopped => Some(Vec::new()),
-            // A connector that was stopped or born paused has none yet.
+            // A connector that was stopped, or was created paused, has no tasks yet.
             TargetState::Started => match self.task_configs(config).await {
                 Err(error) if error.is_retriable() => return Err(error.into()),
                 divided => divided.ok(),
@@ -255,15 +260,16 @@ impl Herder {
         self.write(changes).await
     }
 
-    /// Starts a connector again, with its tasks where asked for. Returns the status that shows what starts, or `None`
-    /// for the connector alone.
+    /// Restarts a connector and, if requested, its tasks. Returns a status that shows what is
+    /// restarting, or `None` for a plain connector restart.
     ///
     /// # Errors
-    /// There is no such connector.
+    /// Fails if the connector does not exist.
     pub async fn restart(&self, request: RestartRequest) -> Answer<Option<Json>> {
         let name = request.connector.clone();
         if self.configs().connector(&name).is_none() {
-            // Kafka's standalone worker stumbles over the connector alone.
+            // Kafka's standalone worker responds with 500 to a plain restart of an unknown
+            // connector.
             let is_alone = !request.include_tasks && !request.only_failed;
             let status = if self.is_standalone() && is_alone { 500 } else { 404 };
             return Err(Refusal::new(status, format!("Unknown connector: {name}")));
@@ -291,7 +297,7 @@ impl Herder {
         Ok(true)
     }
 
-    /// Parts that a request starts again: the connector, and which tasks.
+    /// Returns whether the request restarts the connector, and which tasks it restarts.
     fn concerned(&self, request: &RestartRequest) -> (bool, Vec<usize>) {
         let is_concerned = |state: State| !request.only_failed || state == State::Failed;
         let statuses = &self.context.statuses;
@@ -302,7 +308,7 @@ impl Herder {
         (connector, tasks.map(|(task, _)| task).collect())
     }
 
-    /// Starts what this worker has of a connector again.
+    /// Applies a restart request to the tasks on this worker.
     pub async fn restart_here(&self, request: &RestartRequest) {
         let (_, tasks) = self.concerned(request);
         let tasks: Vec<TaskId> =
@@ -311,10 +317,10 @@ impl Herder {
         self.refresh().await;
     }
 
-    /// Starts a task again, if this worker has it.
+    /// Restarts a task if it runs on this worker.
     ///
     /// # Errors
-    /// There is no such task.
+    /// Fails if the task does not exist.
     pub async fn restart_task(&self, id: &TaskId) -> Answer<()> {
         let configs = self.configs();
         if configs.connector(&id.connector).is_none() {

@@ -1,5 +1,13 @@
-//! Exactly-once sources (KIP-618): producers of tasks that a connector had before are fenced, once for each change of its
-//! tasks, before the new ones write. The config topic remembers how many tasks have to be fenced the next time.
+//! Zombie fencing for exactly-once sources (KIP-618).
+//!
+//! Each task has its own transactional ID, so a restarted task fences its predecessor. That is not
+//! enough after a reconfiguration, which can remove tasks or move source partitions between them.
+//! Before the new tasks write anything, the leader therefore fences the producers of all previous
+//! tasks.
+//!
+//! The leader then writes a task count record to the config topic. The record shows that fencing is
+//! complete for the current task configurations, and says how many producers to fence next time. If
+//! the leader fails before writing it, the fencing is repeated.
 
 use ottla_client::Admin;
 
@@ -8,16 +16,17 @@ use crate::plugins::ConnectorPlugin;
 use crate::store::{TaskId, records};
 
 impl Herder {
-    /// Fences the producers of a source's earlier tasks, where that is due. The leader does it for all workers.
+    /// Fences the producers of a source's previous tasks if necessary. The leader does this on
+    /// behalf of all workers.
     ///
     /// # Errors
-    /// There is no such source, or its producers can't be fenced.
+    /// Fails if the source does not exist or its producers cannot be fenced.
     pub async fn fence(&self, name: &str) -> Answer<()> {
         let _change = self.changing.lock().await;
         self.fence_alone(name).await
     }
 
-    /// [`fence`](Self::fence) for a caller that makes a change.
+    /// Like [`fence`](Self::fence), for a caller that already holds the `changing` lock.
     pub(super) async fn fence_alone(&self, name: &str) -> Answer<()> {
         self.read_configs().await?;
         let configs = self.configs();
@@ -31,7 +40,8 @@ impl Herder {
         }
         let count = configs.tasks(name).len();
         match configs.tasks_to_fence(name) {
-            // There were no transactions, or the one task fences its predecessor by itself.
+            // Either no transactional tasks ran before, or the single task fences its own
+            // predecessor.
             None => {}
             Some(1) if count == 1 => {}
             Some(before) => self.fence_tasks(&self.admin_of(config)?, name, before).await?,

@@ -1,11 +1,12 @@
-//! Connectors of a worker: what users ask for becomes records of configuration, and those decide which tasks run.
+//! The herder manages a worker's connectors. It turns user requests into config records, which in
+//! turn determine the tasks that run.
 //!
 //! # Layout
-//! - `connectors`: create, change, delete, pause, restart
-//! - `offsets`: read and change offsets
-//! - `fencing`: the end of a source's earlier producers
-//! - `states`: states of connectors, and how they divide their work
-//! - `answers`: JSON about connectors and tasks
+//! - `connectors`: create, reconfigure, delete, pause and restart
+//! - `offsets`: read, alter and reset offsets
+//! - `fencing`: zombie fencing for exactly-once sources
+//! - `states`: connector states and task configurations
+//! - `answers`: REST responses about connectors and tasks
 
 mod answers;
 mod connectors;
@@ -27,7 +28,7 @@ use crate::runtime::{Context, TaskSpec, Tasks};
 use crate::store::{Assigned, Change, ConfigRecord, Configs, TargetState, TaskId, Unit};
 use states::States;
 
-/// A request that was refused, with its HTTP status and Kafka's message.
+/// A REST error, with its HTTP status and Kafka's message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
     pub status: u16,
@@ -35,22 +36,22 @@ pub struct Refusal {
 }
 
 impl Refusal {
-    /// A refusal with this status.
+    /// Creates an error with the given HTTP status.
     pub fn new(status: u16, message: impl Into<String>) -> Self {
         Self { status, message: message.into() }
     }
 
-    /// There is no such thing.
+    /// Creates a 404 Not Found error.
     pub fn not_found(message: impl Into<String>) -> Self {
         Self::new(404, message)
     }
 
-    /// The request is a mistake.
+    /// Creates a 400 Bad Request error.
     pub fn bad_request(message: impl Into<String>) -> Self {
         Self::new(400, message)
     }
 
-    /// The worker could not do it.
+    /// Creates a 500 Internal Server Error.
     pub fn internal(message: impl Into<String>) -> Self {
         Self::new(500, message)
     }
@@ -67,28 +68,28 @@ pub type Answer<T> = Result<T, Refusal>;
 
 /// The config topic of a group. A standalone worker has none.
 pub trait ConfigLog: Send + Sync {
-    /// Writes records and waits until [`Herder::apply`] has taken them in.
+    /// Writes records and waits until they have been read back and applied (see [`Herder::apply`]).
     fn write(&self, records: Vec<ConfigRecord>) -> BoxFuture<'_, Result<(), ConnectError>>;
 
-    /// Waits until everything that is in the topic now was taken in.
+    /// Waits until every record currently in the topic has been applied.
     fn read_to_end(&self) -> BoxFuture<'_, Result<(), ConnectError>>;
 }
 
-/// Keeps connectors as users want them.
+/// Keeps the running connectors and tasks in line with their configurations.
 pub struct Herder {
     pub context: Arc<Context>,
     admin: Admin,
     configs: Arc<Mutex<Configs>>,
     log: Option<Box<dyn ConfigLog>>,
-    /// `None` in a standalone worker, which has all of them.
+    /// The units assigned to this worker; `None` in a standalone worker, which runs everything.
     assigned: Option<Arc<Mutex<Assigned>>>,
     tasks: tokio::sync::Mutex<Tasks>,
-    /// One change at a time: a check must hold until its record is written.
+    /// Serializes changes, so that a precondition still holds when its record is written.
     changing: tokio::sync::Mutex<()>,
 }
 
 impl Herder {
-    /// A worker without connectors; with a `log` it is part of a group.
+    /// Creates a herder with no running tasks. With a `log`, it runs in distributed mode.
     pub fn new(
         context: Arc<Context>,
         admin: Admin,
@@ -106,28 +107,29 @@ impl Herder {
         }
     }
 
-    /// The worker's own admin client.
+    /// Returns the worker's admin client.
     pub fn admin(&self) -> &Admin {
         &self.admin
     }
 
-    /// True in a worker without a group.
+    /// Returns whether the worker runs in standalone mode.
     pub fn is_standalone(&self) -> bool {
         self.log.is_none()
     }
 
-    /// The configurations as they are now.
+    /// Returns a snapshot of the configurations.
     pub fn configs(&self) -> Configs {
         self.configs.lock().clone()
     }
 
-    /// Takes a record in.
+    /// Applies a config record.
     pub fn apply(&self, record: &ConfigRecord) -> Option<Change> {
         let (key, value) = record;
         self.configs.lock().apply(key, value.as_ref())
     }
 
-    /// Makes a change durable. A standalone worker follows it at once, a group by its next rebalance.
+    /// Stores a change. It takes effect immediately in standalone mode, and by the next rebalance
+    /// in distributed mode.
     async fn write(&self, records: Vec<ConfigRecord>) -> Answer<()> {
         if let Some(log) = &self.log {
             return Ok(log.write(records).await?);
@@ -139,7 +141,7 @@ impl Herder {
         Ok(())
     }
 
-    /// Sets what the group has given to this worker, and starts and stops accordingly.
+    /// Replaces this worker's assignment, starting and stopping tasks accordingly.
     pub async fn assign(&self, new: Assigned) {
         if let Some(assigned) = &self.assigned {
             *assigned.lock() = new;
@@ -147,7 +149,7 @@ impl Herder {
         self.refresh().await;
     }
 
-    /// Starts, stops and pauses tasks until they are as the configurations say.
+    /// Starts, stops and pauses tasks to match the configurations.
     pub async fn refresh(&self) {
         let mut tasks = self.tasks.lock().await;
         let configs = self.configs();
@@ -176,8 +178,8 @@ impl Herder {
                 wanted.insert(id, spec);
             }
         }
-        // Statuses of tasks that a new configuration no longer has. The last one of a task that ran here may not be read
-        // back yet.
+        // Remove the statuses of tasks that no longer exist. The final status of a local task may
+        // not have been read back yet.
         for id in tasks.set(&wanted).await {
             let is_stopped = configs.target(&id.connector) == TargetState::Stopped;
             if is_stopped || id.task >= configs.tasks(&id.connector).len() {
@@ -196,12 +198,12 @@ impl Herder {
         states.show(configs.names().filter(|name| is_own(name))).await;
     }
 
-    /// Configurations of a connector's tasks, as the connector divides its work. Variables stay unresolved in them.
+    /// Asks a connector for its task configurations. Config provider variables remain unresolved.
     async fn task_configs(&self, config: &Properties) -> Result<Vec<Properties>, ConnectError> {
         states::task_configs(&self.context, config).await
     }
 
-    /// Tasks that a connector's configuration asks for, where those that were written are others.
+    /// Returns new task configurations if the stored task configurations are out of date.
     pub async fn outdated_tasks(&self, name: &str) -> Option<Vec<Properties>> {
         let configs = self.configs();
         if configs.target(name) != TargetState::Started {
@@ -211,17 +213,17 @@ impl Herder {
         (tasks != configs.tasks(name)).then_some(tasks)
     }
 
-    /// Connectors that the group has given to this worker.
+    /// Returns the connectors assigned to this worker.
     pub fn own_connectors(&self) -> Vec<String> {
         let assigned = self.assigned.as_ref().map(|assigned| assigned.lock().clone());
         let own = assigned.unwrap_or_default().into_iter().filter(|unit| unit.task.is_none());
         own.map(|unit| unit.connector).collect()
     }
 
-    /// Takes in what other workers have written.
+    /// Catches up on the config records that other workers have written.
     ///
     /// # Errors
-    /// The config topic can't be read.
+    /// Fails if the config topic cannot be read.
     pub async fn read_configs(&self) -> Result<(), ConnectError> {
         match &self.log {
             Some(log) => log.read_to_end().await,
@@ -229,7 +231,7 @@ impl Herder {
         }
     }
 
-    /// Stops all tasks, for the end of the worker.
+    /// Stops all tasks at shutdown.
     pub async fn stop(&self) {
         self.tasks.lock().await.stop_all().await;
     }

@@ -1,4 +1,5 @@
-//! Offsets of connectors: those of sources are the worker's, those of sinks a consumer group's.
+//! Reads and alters connector offsets. The worker stores source offsets; sink offsets belong to a
+//! consumer group.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,14 +17,14 @@ use crate::plugins::ConnectorPlugin;
 use crate::settings::ExactlyOnce;
 use crate::store::{ConnectorOffsets, OffsetPair, TargetState};
 
-/// A partition with its offset from a request; `None` where the member is null or missing.
+/// A partition and offset from a request. A missing field is represented as null.
 type GivenOffset = (Json, Json);
 
 impl Herder {
-    /// Offsets of a connector.
+    /// Returns a connector's offsets.
     ///
     /// # Errors
-    /// There is no such connector, or the cluster can't be reached.
+    /// Fails if the connector does not exist or the cluster is unreachable.
     pub async fn offsets(&self, name: &str) -> Answer<Json> {
         let configs = self.configs();
         let config = self.config_of(&configs, name)?;
@@ -52,7 +53,7 @@ impl Herder {
         plugin.ok_or_else(|| Refusal::internal(self.context.plugins.unknown(class)))
     }
 
-    /// An admin client with the connector's overrides.
+    /// Creates an admin client with the connector's overrides.
     pub(super) fn admin_of(&self, config: &Properties) -> Answer<Admin> {
         let config = self.context.resolve(config)?;
         let settings = client_settings::admin(&self.context.config, Some(&config))?;
@@ -86,10 +87,11 @@ impl Herder {
         Ok(pairs)
     }
 
-    /// Sets offsets of a stopped connector; `None` resets all of them. Returns what was done.
+    /// Alters the offsets of a stopped connector, or resets them all if `given` is `None`. Returns
+    /// a confirmation message.
     ///
     /// # Errors
-    /// The connector runs, or an offset is none of its own.
+    /// Fails if the connector is not stopped or an offset is invalid.
     pub async fn alter_offsets(&self, name: &str, given: Option<Vec<GivenOffset>>) -> Answer<Json> {
         if given.as_ref().is_some_and(Vec::is_empty) {
             return Err(Refusal::bad_request(
@@ -184,7 +186,7 @@ impl Herder {
     }
 }
 
-/// Asks a source whether it could begin at these offsets. It may take its time for that.
+/// Asks a source to validate offsets, on a blocking thread because the call may be slow.
 async fn check(
     source: &Arc<dyn SourceConnector>,
     pairs: &[OffsetPair],
@@ -197,7 +199,7 @@ async fn check(
     spawn_blocking(check).await.map_err(panicked)?
 }
 
-/// Refusal of a change while the sink's consumers are in their group, or for another reason of the coordinator's.
+/// Converts a coordinator error, such as the sink's group still having members, to a REST error.
 fn group_refusal(verb: &str, name: &str, refusal: &ApiError) -> Refusal {
     let failed = format!("Failed to {verb} consumer group offsets for connector {name}");
     tracing::warn!(connector = name, %refusal, "cannot change the offsets of a sink");
@@ -214,7 +216,7 @@ fn group_refusal(verb: &str, name: &str, refusal: &ApiError) -> Refusal {
     }
 }
 
-/// Offsets of a sink by partition; `None` removes one.
+/// Parses a sink's offsets by partition. `None` deletes the partition's offset.
 fn sink_offsets(given: Vec<GivenOffset>) -> Answer<BTreeMap<TopicPartition, Option<i64>>> {
     let refused = |message: &str| Refusal::bad_request(message);
     let text = |json: &Json| json.as_str().map_or_else(|| json.to_string(), str::to_owned);

@@ -1,5 +1,5 @@
-//! States of connectors, and the division of their work. A connector may take its time for that, as one that asks its program
-//! does: nothing else waits for it.
+//! Publishes connector states and generates task configurations. Generating them can be slow, for
+//! example if it runs an external program, so it must not block other work.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,19 +15,19 @@ use crate::runtime::Context;
 use crate::store::{Assigned, Configs, State, TargetState, Unit};
 use crate::validation::withheld;
 
-/// Time in which most connectors show their state.
+/// How long to wait for states to be published. This is enough for most connectors.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// Connectors with what decides on their states.
+/// The inputs from which connector states are derived.
 #[derive(Clone)]
 pub(super) struct States {
     pub context: Arc<Context>,
     pub configs: Arc<Mutex<Configs>>,
-    /// `None` in a standalone worker, which has all of them.
+    /// The units assigned to this worker; `None` in a standalone worker, which runs everything.
     pub assigned: Option<Arc<Mutex<Assigned>>>,
 }
 
-/// Configurations of a connector's tasks, as the connector divides its work. Variables stay unresolved in them.
+/// Asks a connector for its task configurations. Config provider variables remain unresolved.
 pub(super) async fn task_configs(
     context: &Context,
     config: &Properties,
@@ -59,14 +59,14 @@ pub(super) async fn task_configs(
 }
 
 impl States {
-    /// Shows the states of these connectors. One that takes long shows its state later.
+    /// Publishes the states of the given connectors, without waiting for slow connectors.
     pub async fn show(&self, names: impl Iterator<Item = &str>) {
         let show = |name: &str| {
             let (states, name) = (self.clone(), name.to_owned());
             tokio::spawn(async move { states.show_one(&name).await })
         };
         let showing: Vec<_> = names.map(show).collect();
-        // Those that are left go on by themselves.
+        // Updates that miss the timeout continue in the background.
         let _ = timeout(PATIENCE, join_all(showing)).await;
     }
 
@@ -75,7 +75,7 @@ impl States {
         self.assigned.as_ref().is_none_or(|own| own.lock().contains(&unit))
     }
 
-    /// Shows the state of a connector, where it has changed.
+    /// Publishes a connector's state if it has changed.
     async fn show_one(&self, name: &str) {
         let now = || {
             let configs = self.configs.lock();
@@ -90,7 +90,7 @@ impl States {
         let is_same =
             now().is_some_and(|(later, then, _)| (later, then) == (config.clone(), target));
         if !is_same || !self.is_own(name) {
-            // What has changed it shows it.
+            // The concurrent change will publish the new state.
             return;
         }
         let (state, trace) = match (target, divided) {
@@ -100,7 +100,7 @@ impl States {
             }
             (_, divided) => {
                 if let Err(error) = divided {
-                    tracing::warn!(connector = name, %error, "cannot request a rebalance: the tasks go on running");
+                    tracing::warn!(connector = name, %error, "cannot generate task configurations: the existing tasks keep running");
                 }
                 let is_paused = target == TargetState::Paused;
                 (if is_paused { State::Paused } else { State::Running }, None)
@@ -118,8 +118,8 @@ impl States {
         }
     }
 
-    /// Says what a connector needs that was created before the worker gave away single files only: it continues, and could
-    /// not be changed.
+    /// Warns about a connector that was created before the worker restricted file access. The
+    /// connector keeps running, but its file would no longer be accepted.
     fn warn_of_file(&self, name: &str, config: &Properties) {
         let class = config.get("connector.class").map(String::as_str).unwrap_or_default();
         let plugin = self.context.plugins.find(class).filter(|_| self.assigned.is_some());
@@ -128,7 +128,8 @@ impl States {
         if let Some(file) = withheld {
             tracing::warn!(
                 connector = name,
-                "the connector has a file that this worker would not give to a new one: {}",
+                "the connector uses a file that this worker would not allow for a new \
+                 connector: {}",
                 file.reason
             );
         }

@@ -1,4 +1,4 @@
-//! The answer of a program that is run for one question.
+//! Runs a connector program for a single request.
 
 use std::io::{Read as _, Write as _};
 use std::os::unix::process::CommandExt as _;
@@ -10,17 +10,18 @@ use std::time::Duration;
 use ottla_connect_api::ConnectError;
 use rustix::process::{Pid, Signal, kill_process_group};
 
-/// Time in which a program describes its connector, divides its work or checks an offset.
+/// The timeout for describing a connector, generating task configurations or validating an offset.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
-/// Longest answer.
+/// The maximum size of a response.
 const ANSWER_BYTES_MAX: u64 = 1024 * 1024;
 
-/// Text that a program answers to an argument and a line of input; empty for one that does not know the argument.
+/// Runs a program with one argument and one line of input, and returns its output. The output is
+/// empty if the program does not support the argument.
 ///
-/// Blocks its thread, for [`ANSWER_TIMEOUT`] at most.
+/// Blocks the thread for up to [`ANSWER_TIMEOUT`].
 ///
 /// # Errors
-/// The program does not start, or does not answer in time.
+/// Fails if the program cannot be started or does not respond in time.
 pub fn answer_of(program: &Path, argument: &str, input: &str) -> Result<String, ConnectError> {
     answer_within(ANSWER_TIMEOUT, program, argument, input)
 }
@@ -42,11 +43,12 @@ fn answer_within(
         .process_group(0)
         .spawn()
         .map_err(failed)?;
-    // Threads of their own, which end with the program: it may read nothing, and write nothing.
+    // Do the I/O on separate threads, because the program may never read or write. The threads exit
+    // with the program.
     if let Some(mut stdin) = child.stdin.take() {
         let line = format!("{input}\n");
         std::thread::spawn(move || {
-            // A program that does not want to know may have ended.
+            // A program that ignores its input may already have exited.
             let _ = stdin.write_all(line.as_bytes());
         });
     }
@@ -55,19 +57,19 @@ fn answer_within(
         std::thread::spawn(move || {
             let mut text = String::new();
             let read = output.take(ANSWER_BYTES_MAX).read_to_string(&mut text);
-            // Nobody waits for it any more after the time is over.
+            // The receiver is gone after a timeout.
             let _ = sender.send(read.map(|_| text));
         });
     }
     let text = receiver.recv_timeout(limit);
-    // It has said what it had to say, or never will; nor will those that it has started.
+    // The program has responded or timed out, so kill it along with its children.
     let _ = kill_process_group(Pid::from_child(&child), Signal::KILL);
     child.wait().map_err(failed)?;
     match text {
         Ok(read) => read.map(|text| text.trim().to_owned()).map_err(failed),
         Err(_) => Err(ConnectError::retriable(format!(
-            "the connector's program gave no answer to `{argument}` within {} s\n  hint: run `{shown} {argument}` to see \
-             what it waits for",
+            "the connector's program did not respond to `{argument}` within {} s\n  hint: run \
+             `{shown} {argument}` to see what it is waiting for",
             limit.as_secs_f32()
         ))),
     }
@@ -81,7 +83,7 @@ mod tests {
 
     use super::*;
 
-    /// Answer to more input than a pipe holds.
+    /// Runs a script with more input than fits in a pipe buffer.
     fn answer(script: &str) -> Result<String, ConnectError> {
         let folder = tempfile::tempdir().expect("a directory");
         let program = folder.path().join("program");

@@ -1,4 +1,4 @@
-//! A running program, and the lines to and from it.
+//! A line-based channel to a running connector program.
 
 use std::collections::VecDeque;
 use std::io::{BufRead as _, BufReader};
@@ -19,26 +19,27 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 use tokio::task::JoinHandle;
 
-/// Longest line of a program.
+/// The maximum length of a response line.
 const LINE_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// Lines of its standard error that a failure shows.
+/// The number of trailing stderr lines to include in an error.
 const LAST_LINES: usize = 10;
-/// Time for a program to end after its input has.
+/// How long a program has to exit after its input is closed.
 const END_TIMEOUT: Duration = Duration::from_secs(5);
 const END_PAUSE: Duration = Duration::from_millis(20);
-/// Time for the last lines of a program that has ended.
+/// How long to wait for the rest of stderr after a program exits.
 const LAST_WORDS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// One task's program. Requests and answers take turns; dropped futures lose nothing.
+/// The channel to one task's program. Requests and responses alternate, and all operations are
+/// cancel-safe.
 pub struct Channel {
     stream: Option<UnixStream>,
     child: Option<Child>,
     pub codec: Codec,
     /// Rest of the last request, still to be written.
     outgoing: BytesMut,
-    /// Bytes after the last answer.
+    /// Bytes received after the last complete response.
     incoming: BytesMut,
-    /// True while an answer is due.
+    /// Whether a response is pending.
     pub is_asked: bool,
     last_lines: Arc<Mutex<VecDeque<String>>>,
     /// Reads the program's standard error.
@@ -46,7 +47,7 @@ pub struct Channel {
     end: Option<End>,
 }
 
-/// End of a program that is gone.
+/// The progress of collecting a program's exit status.
 enum End {
     Awaited(JoinHandle<Option<ExitStatus>>),
     Seen(Option<ExitStatus>),
@@ -60,9 +61,9 @@ impl Channel {
     /// Starts a program.
     ///
     /// # Errors
-    /// It does not start.
+    /// Fails if the process cannot be spawned.
     pub fn open(program: &Path, class: &str) -> Result<Channel, ConnectError> {
-        // One socket is both its input and its output, and can be awaited, which pipes can't here.
+        // One socket serves as both stdin and stdout. Unlike a pipe, it supports async I/O here.
         let (own, theirs) = Pair::pair().map_err(failed)?;
         own.set_nonblocking(true).map_err(failed)?;
         let input = OwnedFd::from(theirs.try_clone().map_err(failed)?);
@@ -71,7 +72,7 @@ impl Channel {
             .stdin(Stdio::from(input))
             .stdout(Stdio::from(OwnedFd::from(theirs)))
             .stderr(Stdio::piped())
-            // Ctrl-C is for the worker, which ends its tasks in order.
+            // Ctrl-C must reach only the worker, which then shuts its tasks down cleanly.
             .process_group(0)
             .spawn()
             .map_err(|error| {
@@ -80,7 +81,7 @@ impl Channel {
         let last_lines = Arc::new(Mutex::new(VecDeque::new()));
         let reader = child.stderr.take().map(|errors| {
             let (kept, class) = (Arc::clone(&last_lines), class.to_owned());
-            // It ends with the program.
+            // The thread exits with the program.
             std::thread::spawn(move || {
                 for line in BufReader::new(errors).lines().map_while(Result::ok) {
                     tracing::info!(connector = class, "{line}");
@@ -105,19 +106,19 @@ impl Channel {
         })
     }
 
-    /// Sends a request, unless the last one has no answer yet, and waits for the answer.
+    /// Sends a request, unless the previous request is still pending, and waits for the response.
     ///
     /// # Errors
-    /// The program has ended, or says that it failed.
+    /// Fails if the program has exited or responds with an error.
     pub async fn ask(&mut self, request: &Request) -> Result<Answer, ConnectError> {
         let line = if self.is_asked { String::new() } else { self.codec.request(request)? };
         self.ask_line(&line).await.map(|(answer, _)| answer)
     }
 
-    /// The same for a request that was written already. Returns the line of the answer, too.
+    /// Like `ask`, but takes an encoded request and also returns the raw response line.
     ///
     /// # Errors
-    /// The program has ended, or says that it failed.
+    /// Fails if the program has exited or responds with an error.
     pub async fn ask_line(&mut self, request: &str) -> Result<(Answer, String), ConnectError> {
         if !self.is_asked {
             self.outgoing.extend_from_slice(request.as_bytes());
@@ -137,7 +138,7 @@ impl Channel {
         }
     }
 
-    /// Writes what is left, and reads a line.
+    /// Writes the rest of the request and reads one line.
     async fn exchange(&mut self) -> std::io::Result<Option<BytesMut>> {
         let Some(stream) = &mut self.stream else { return Ok(None) };
         while !self.outgoing.is_empty() {
@@ -164,7 +165,7 @@ impl Channel {
         }
     }
 
-    /// The failure of a program that is gone, with the last that it said.
+    /// Builds the error for a program that has exited, including the end of its stderr.
     async fn ended(&mut self, detail: &str) -> ConnectError {
         self.stream = None;
         let status =
@@ -177,7 +178,7 @@ impl Channel {
         }
     }
 
-    /// Exit status of the program, once its last words have come. A caller that gives up may ask again.
+    /// Waits for the program's exit status and remaining stderr output. Cancel-safe.
     async fn exit_status(&mut self) -> Option<ExitStatus> {
         if let Some(mut child) = self.child.take() {
             let reader = self.reader.take();
@@ -194,8 +195,8 @@ impl Channel {
     }
 }
 
-/// Waits until a program has ended and its last words have come: they may still be on their way, and a process that it
-/// left behind keeps them open.
+/// Waits for a program to exit and for its stderr to be drained. The second wait is bounded,
+/// because an orphaned child process can keep the pipe open.
 fn end_with_last_words(
     child: &mut Child,
     reader: Option<&std::thread::JoinHandle<()>>,
@@ -209,7 +210,7 @@ fn end_with_last_words(
     status
 }
 
-/// Waits until a program ends by itself, and ends it when that takes too long.
+/// Waits for a program to exit, and kills it after a timeout.
 fn end(child: &mut Child) -> Option<ExitStatus> {
     let begun = Instant::now();
     while begun.elapsed() < END_TIMEOUT {
@@ -222,16 +223,16 @@ fn end(child: &mut Child) -> Option<ExitStatus> {
         process = child.id(),
         "connector program did not exit after its input was closed, killing it"
     );
-    // With what it has started. It may have ended just now.
+    // Kill its children too. This fails harmlessly if the program has just exited.
     let _ = kill_process_group(Pid::from_child(child), Signal::KILL);
     child.wait().ok()
 }
 
-/// Threads that end programs.
+/// The threads that are waiting for programs to exit.
 static ENDING: Mutex<Vec<std::thread::JoinHandle<()>>> = Mutex::new(Vec::new());
 
-/// Waits until all programs have ended that were asked to. The worker's process must not end before: nobody else would
-/// kill those that hang.
+/// Waits until every program that was asked to stop has exited. The worker must not exit earlier,
+/// or hung programs would never be killed.
 pub fn wait_for_ends() {
     let ending = std::mem::take(&mut *ENDING.lock());
     for thread in ending {
@@ -243,7 +244,7 @@ pub fn wait_for_ends() {
 
 impl Drop for Channel {
     fn drop(&mut self) {
-        // The end of its input tells the program to end.
+        // Closing the program's input tells it to exit.
         self.stream = None;
         if let Some(mut child) = self.child.take() {
             let mut ending = ENDING.lock();

@@ -1,4 +1,4 @@
-//! Programs as sources and sinks.
+//! Adapts external programs to the source and sink traits.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -18,20 +18,20 @@ use ottla_connect_api::{
 
 use super::channel::Channel;
 
-/// A program with what it says about its connector.
+/// A connector program and its description.
 pub struct Program {
     path: PathBuf,
     description: Description,
     class: &'static str,
     version: &'static str,
-    /// True if it says that it reads no other keys than those in its description.
+    /// Whether the description claims to list every setting that the program reads.
     lists_all_keys: bool,
-    /// Calls that it answers beside those which all do.
+    /// The optional calls that the program supports.
     calls: Arc<BTreeSet<String>>,
 }
 
 impl Program {
-    /// The connector of a program. It is kept until the worker's process ends.
+    /// Creates the connector for a program. It lives until the worker process exits.
     pub fn new(
         path: PathBuf,
         description: Description,
@@ -43,7 +43,8 @@ impl Program {
         Program { path, description, class, version, lists_all_keys, calls: Arc::new(calls) }
     }
 
-    /// Configurations of tasks, by the program or, where it does not divide its work, the same for all.
+    /// Asks the program for task configurations. If it does not support that request, all tasks get
+    /// the connector's configuration.
     fn task_configs(
         &self,
         config: &Properties,
@@ -110,9 +111,9 @@ macro_rules! described {
     };
 }
 
-/// A program that brings records in.
+/// A source connector implemented by an external program.
 pub struct ProgramSource(pub Program);
-/// A program that takes records out.
+/// A sink connector implemented by an external program.
 pub struct ProgramSink(pub Program);
 
 described!(ProgramSource);
@@ -167,18 +168,18 @@ impl SinkConnector for ProgramSink {
 struct ProgramTask {
     channel: Channel,
     ended: Vec<Json>,
-    /// Records of the last request that the program has refused.
+    /// The records that the program rejected in the last request.
     refused: Vec<(usize, ConnectError)>,
-    /// Offsets that were not sent to the program yet, as an answer is due.
+    /// Committed offsets that have not been reported to the program because a response is pending.
     committed: Option<Vec<(Json, Json)>>,
-    /// False once the program did not want to know.
+    /// False once the program has opted out of commit notifications.
     hears_commits: bool,
-    /// True while the answer that is due acknowledges a notification.
+    /// Whether the pending response belongs to a notification.
     is_telling: bool,
     calls: Arc<BTreeSet<String>>,
-    /// Positions of records that were not sent to the program yet.
+    /// Record acknowledgments that have not been reported to the program yet.
     acknowledged: Vec<Acknowledged>,
-    /// Additions to the last records.
+    /// The offsets and transaction boundaries from the last poll.
     marks: Marks,
 }
 
@@ -197,7 +198,7 @@ impl ProgramTask {
         }
     }
 
-    /// Has the program answer a call. `None`: it does not know this one.
+    /// Makes an optional call. Returns `None` if the program does not support it.
     async fn call(&mut self, call: Call) -> Result<Option<String>, ConnectError> {
         if !self.calls.contains(call.name()) {
             return Ok(None);
@@ -206,10 +207,11 @@ impl ProgramTask {
         Ok(Some(line))
     }
 
-    /// Tells the program what is committed. May be dropped while it waits.
+    /// Notifies the program of acknowledged records and committed offsets. Cancel-safe.
     async fn tell(&mut self) {
         if self.is_telling && self.channel.is_asked {
-            // The last wait was dropped, and its answer is not one to a poll.
+            // The previous notification was canceled. Consume its response so that it is not
+            // mistaken for a poll response.
             let _ = self.channel.ask_line("").await;
         }
         self.is_telling = false;
@@ -219,7 +221,7 @@ impl ProgramTask {
         self.is_telling = true;
         if !self.acknowledged.is_empty() {
             let call = Call::Acknowledged(std::mem::take(&mut self.acknowledged));
-            // A program that has ended fails the next request.
+            // If the program has exited, the next request reports the error.
             let _ = self.call(call).await;
         }
         if let Some(offsets) = self.committed.take()
@@ -232,7 +234,7 @@ impl ProgramTask {
 }
 
 fn unexpected() -> ConnectError {
-    ConnectError::connect("the connector's program answered another request")
+    ConnectError::connect("the connector's program sent a response that does not match the request")
 }
 
 impl SourceTask for ProgramTask {

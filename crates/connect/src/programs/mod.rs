@@ -1,11 +1,11 @@
-//! Connectors that are programs of their own. Only those in `plugin.path` are started, so a configuration can name a
-//! connector and never a command. What a program does to itself stays with its task: the worker sees an answer, or the end
-//! of the program.
+//! Connectors that run as external programs. Only programs in `plugin.path` are started, so a
+//! configuration can select a connector but never an arbitrary command. A crash affects only the
+//! program's own task: the worker sees either a response or an exit.
 //!
 //! # Layout
-//! - `answer`: a program that is run for one question
-//! - `channel`: a running program, and the lines to and from it
-//! - `connector`: programs as sources and sinks
+//! - `answer`: runs a program for a single request
+//! - `channel`: the line-based channel to a running program
+//! - `connector`: adapters for the source and sink traits
 
 mod answer;
 mod channel;
@@ -23,11 +23,11 @@ use answer::answer_of;
 pub use channel::wait_for_ends;
 use connector::{Program, ProgramSink, ProgramSource};
 
-/// Beginning of the names of programs that are connectors.
+/// The file name prefix of connector programs.
 const PREFIX: &str = "ottla-connector-";
 
-/// Adds the connectors of the programs in these directories, separated by commas. A program that fails to describe its
-/// connector costs a warning.
+/// Registers the connector programs found in a comma-separated list of directories. A program that
+/// fails to describe itself is skipped with a warning.
 pub async fn add(mut plugins: Plugins, plugin_path: &str) -> Plugins {
     for directory in plugin_path.split(',').map(str::trim).filter(|path| !path.is_empty()) {
         for path in find(Path::new(directory)) {
@@ -63,7 +63,7 @@ pub async fn add(mut plugins: Plugins, plugin_path: &str) -> Plugins {
     plugins
 }
 
-/// Programs in a directory, and in those right below it.
+/// Finds programs in a directory and its immediate subdirectories.
 fn find(directory: &Path) -> Vec<PathBuf> {
     let entries = |directory: &Path| -> Vec<PathBuf> {
         let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
@@ -85,8 +85,8 @@ fn is_program(path: &Path) -> bool {
     name.starts_with(PREFIX) && path.metadata().is_ok_and(is_executable)
 }
 
-/// Description of a program's connector. It comes with true if it has all keys that the connector reads, and with the calls
-/// that it answers.
+/// A program's description, whether it lists all of its settings, and the optional calls that it
+/// supports.
 type Described = (Description, bool, BTreeSet<String>);
 
 fn describe(program: &Path) -> Result<Described, ConnectError> {

@@ -1,4 +1,4 @@
-//! Bodies of requests. Kafka answers 500 to a body that it can't read.
+//! Parses request bodies. As in Kafka, a malformed body results in status 500.
 
 use bytes::Bytes;
 use ottla_connect_api::config::Properties;
@@ -26,7 +26,7 @@ fn object(body: &Bytes, parser: Parser) -> Answer<Vec<(String, Json)>> {
     }
 }
 
-/// A configuration whose values may be numbers and booleans: they count as they were written.
+/// Parses a configuration. Numbers and booleans become strings, exactly as written.
 pub fn config(body: &Bytes) -> Answer<GivenConfig> {
     object(body, Json::parse_as_texts)?.into_iter().map(setting).collect()
 }
@@ -45,7 +45,7 @@ fn setting((key, value): (String, Json)) -> Answer<(String, Option<String>)> {
     Ok((key, text))
 }
 
-/// Reads a connector to create.
+/// Parses a request to create a connector.
 pub fn new_connector(body: &Bytes) -> Answer<NewConnector> {
     let mut new = NewConnector { name: String::new(), config: Vec::new(), target: None };
     let mut has_config = false;
@@ -87,7 +87,7 @@ pub fn new_connector(body: &Bytes) -> Answer<NewConnector> {
     Ok(new)
 }
 
-/// Configurations of tasks, from another worker.
+/// Parses task configurations sent by another worker.
 pub fn tasks(body: &Bytes) -> Answer<Vec<Properties>> {
     let Ok(Json::Array(tasks)) = Json::parse(body) else {
         return Err(Refusal::internal("Cannot deserialize value: the body is not a list of tasks"));
@@ -102,7 +102,7 @@ pub fn tasks(body: &Bytes) -> Answer<Vec<Properties>> {
     tasks.into_iter().map(task).collect()
 }
 
-/// Partitions with their offsets from `PATCH /connectors/X/offsets`.
+/// Parses the partitions and offsets in `PATCH /connectors/X/offsets`.
 pub fn offsets(body: &Bytes) -> Answer<Vec<(Json, Json)>> {
     let mut offsets = Vec::new();
     for (member, value) in object(body, Json::parse)? {

@@ -1,4 +1,4 @@
-//! Settings of the REST interface, by Kafka's names.
+//! The REST API's settings, which use Kafka's names.
 
 use std::sync::Arc;
 
@@ -14,19 +14,19 @@ use ottla_tls::ClientTls;
 
 use crate::settings::with_prefix;
 
-/// Address of a worker without `listeners`. Kafka listens on all interfaces; a connector can read any file, so that
-/// needs a decision.
+/// The default for `listeners`. Kafka listens on all interfaces, but because a connector can read
+/// any file, Ottla requires an explicit opt-in.
 const DEFAULT_LISTENER: &str = "127.0.0.1:8083";
 
-/// The one extension that is served: users with passwords.
+/// The only supported REST extension, HTTP basic authentication.
 const LOGIN_EXTENSION: &str =
     "org.apache.kafka.connect.rest.basic.auth.extension.BasicAuthSecurityRestExtension";
-/// Its context in the JAAS file.
+/// The extension's login context in the JAAS file.
 const LOGIN_CONTEXT: &str = "KafkaConnect";
 
 const LISTENERS: &str = "listeners";
 const ADMIN_LISTENERS: &str = "admin.listeners";
-/// Beginnings of the keys of TLS for each kind of listener. Those without any count for both.
+/// Prefixes of the TLS settings for each listener type. Unprefixed settings apply to both types.
 const HTTPS: &str = "listeners.https.";
 const ADMIN_HTTPS: &str = "admin.listeners.https.";
 
@@ -35,28 +35,29 @@ const ADMIN_HTTPS: &str = "admin.listeners.https.";
 pub struct RestConfig {
     pub listeners: Vec<Address>,
     pub http: HttpConfig,
-    /// `admin.listeners`, which alone take requests about loggers then. `None`: `listeners` take them too.
+    /// `admin.listeners`. If set, only these listeners serve the logger endpoints; otherwise
+    /// `listeners` serve them.
     pub admin_listeners: Option<Vec<Address>>,
     pub admin_http: HttpConfig,
-    /// Reaches other workers.
+    /// The client for requests to other workers.
     pub client: HttpClient,
-    /// Host and port that other workers and users reach this one by, where set.
+    /// The host and port to advertise to other workers and users, if configured.
     advertised_host: Option<String>,
     advertised_port: Option<u16>,
-    /// `rest.advertised.listener`: the listener for other workers is one with HTTPS.
+    /// Whether `rest.advertised.listener` selects HTTPS; `None` if it is not set.
     advertises_https: Option<bool>,
 }
 
-/// True for keys of TLS that belong to one kind of listener.
+/// Returns whether `key` is a listener-specific TLS setting.
 pub fn is_of_listener(key: &str) -> bool {
     key.starts_with(HTTPS) || key.starts_with(ADMIN_HTTPS)
 }
 
 impl RestConfig {
-    /// Reads the settings, and the files of certificates and users that they name.
+    /// Reads the settings and the certificate and password files that they refer to.
     ///
     /// # Errors
-    /// A value is invalid or not served, or a file can't be read.
+    /// Fails if a value is invalid or unsupported, or a file cannot be read.
     pub fn read(settings: &Values, properties: &Properties) -> Result<Self, ConnectError> {
         let invalid = |error: ConfigError| ConnectError::config(error.to_string());
         let listeners = listeners(settings)?;
@@ -86,7 +87,7 @@ impl RestConfig {
         Ok(Self {
             listeners,
             admin_listeners,
-            // Like Kafka's, it knows no other sites.
+            // As in Kafka, admin listeners do not support CORS.
             admin_http: HttpConfig {
                 https: admin_https,
                 login: http.login.clone(),
@@ -102,7 +103,7 @@ impl RestConfig {
         })
     }
 
-    /// Protocol and `host:port` by which others reach the worker, whose `listeners` are bound.
+    /// Returns the protocol and `host:port` to advertise, given the bound listeners.
     pub fn advertised(&self, bound: &[HttpListener]) -> (&'static str, String) {
         let all = || self.listeners.iter().zip(bound);
         let is_plain = |(address, _): &(&Address, &HttpListener)| !address.is_secure;
@@ -117,7 +118,7 @@ impl RestConfig {
     }
 }
 
-/// Keys of TLS after a prefix if there are any, else those without one.
+/// Returns the TLS settings under `prefix`, or the unprefixed settings if there are none.
 fn tls_of(properties: &Properties, prefix: &str) -> Properties {
     let own = with_prefix(properties, prefix);
     if !own.is_empty() {
@@ -135,7 +136,8 @@ fn login(settings: &Values) -> Result<Option<Arc<Login>>, ConnectError> {
     }
     if let Some(other) = extensions.find(|class| *class != LOGIN_EXTENSION) {
         return Err(ConnectError::config(format!(
-            "rest.extension.classes: {other} is not supported, there is no JVM\n  hint: {LOGIN_EXTENSION} is served"
+            "rest.extension.classes: {other} is not supported, there is no JVM\n  hint: \
+             {LOGIN_EXTENSION} is supported"
         )));
     }
     let login = Login::load(LOGIN_CONTEXT, settings.text("java.security.auth.login.config"));
@@ -144,7 +146,7 @@ fn login(settings: &Values) -> Result<Option<Arc<Login>>, ConnectError> {
         .map_err(|error| ConnectError::config(error.to_string()))
 }
 
-/// Addresses to listen on; `rest.host.name` and `rest.port` are those of older Kafkas.
+/// Returns the addresses to listen on, falling back to the legacy `rest.host.name` and `rest.port`.
 fn listeners(settings: &Values) -> Result<Vec<Address>, ConnectError> {
     let given = settings.list(LISTENERS);
     if !given.is_empty() {

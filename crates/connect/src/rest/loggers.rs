@@ -1,4 +1,4 @@
-//! `/admin/loggers`: levels of log lines while the worker runs.
+//! The `/admin/loggers` endpoints, which change log levels at runtime.
 
 use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -14,12 +14,12 @@ use crate::json_syntax;
 const LEVELS: [&str; 7] = ["FATAL", "ERROR", "WARN", "INFO", "DEBUG", "TRACE", "OFF"];
 const ROOT: &str = "root";
 
-/// Filter of the log lines of this process.
+/// Controls the log filter of this process.
 pub trait LogLevels: Send + Sync {
-    /// Every known logger with its level, `root` among them.
+    /// Returns every known logger and its level, including `root`.
     fn all(&self) -> BTreeMap<String, String>;
 
-    /// True when a logger of that name could write lines.
+    /// Returns whether a logger with this name could emit messages.
     fn exists(&self, logger: &str) -> bool;
 
     /// Sets the level of a logger.
@@ -33,7 +33,7 @@ pub struct Loggers {
 }
 
 impl Loggers {
-    /// Loggers that `levels` controls.
+    /// Creates the endpoints' state on top of `levels`.
     pub fn new(levels: Box<dyn LogLevels>) -> Self {
         Self { levels, modified: Mutex::default() }
     }
@@ -44,13 +44,13 @@ impl Loggers {
         Json::object([("level", Json::from(level)), ("last_modified", modified)])
     }
 
-    /// All loggers.
+    /// Lists all loggers.
     pub fn list(&self) -> Reply {
         let all = self.levels.all();
         Reply::ok(Json::object(all.iter().map(|(name, level)| (name, self.logger(name, level)))))
     }
 
-    /// One logger.
+    /// Returns the effective level of one logger.
     pub fn get(&self, name: &str) -> Answer<Reply> {
         let name = canonical(name);
         let all = self.levels.all();
@@ -62,12 +62,12 @@ impl Loggers {
         }
     }
 
-    /// Reads the level of a request.
+    /// Parses the level in a request body.
     pub fn level(body: &Bytes) -> Answer<String> {
         let json = json_syntax::parse(body, Json::parse).map_err(Refusal::internal)?;
         let level = match json.get("level") {
             Some(Json::String(level)) => level.clone(),
-            // As in Java, whatever is no text is read as one.
+            // As in Java, a non-string value is coerced to a string.
             Some(other) if *other != Json::Null => other.to_string(),
             _ => {
                 return Err(Refusal::bad_request(

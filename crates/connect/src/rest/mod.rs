@@ -1,11 +1,11 @@
-//! The REST interface of a worker.
+//! The worker's REST API.
 //!
 //! # Layout
-//! - `config`: listeners, certificates, users
-//! - `server`: reads requests as Kafka's server does
-//! - `routes`: one arm for each request
-//! - `bodies`: bodies of requests
-//! - `loggers`: levels of log lines
+//! - `config`: listeners, TLS and authentication
+//! - `server`: parses requests the way Kafka's server does
+//! - `routes`: dispatches requests to the endpoints
+//! - `bodies`: parses request bodies
+//! - `loggers`: log levels
 
 mod bodies;
 mod config;
@@ -25,33 +25,33 @@ use ottla_connect_api::json::Json;
 use crate::group::Signature;
 use crate::herder::Refusal;
 
-/// A request that was read.
+/// A parsed HTTP request.
 pub struct Request {
     pub method: String,
     /// Path and query as they were sent.
     pub target: String,
-    /// Decoded parts of the path.
+    /// The percent-decoded path segments.
     pub path: Vec<String>,
     pub query: Vec<(String, String)>,
     /// `http` or `https`, for links.
     pub protocol: &'static str,
     /// `Host`, for links.
     pub host: String,
-    /// `Authorization`, for the worker that the request is handed on to.
+    /// The `Authorization` header, which is passed on if the request is forwarded.
     pub authorization: Option<HeaderValue>,
-    /// Of another worker.
+    /// The signature, if another worker sent the request.
     pub signature: Option<Signature>,
     pub body: Bytes,
 }
 
 impl Request {
-    /// Values of a query parameter.
+    /// Returns all values of a query parameter.
     pub fn parameters(&self, name: &str) -> Vec<String> {
         let named = self.query.iter().filter(|(known, _)| known == name);
         named.map(|(_, value)| value.clone()).collect()
     }
 
-    /// True if a query parameter is `true`; Java takes everything else as false.
+    /// Returns whether a query parameter is `true`. As in Java, any other value is false.
     pub fn flag(&self, name: &str) -> bool {
         self.query.iter().any(|(known, value)| known == name && value.eq_ignore_ascii_case("true"))
     }
@@ -68,24 +68,24 @@ pub struct Reply {
 }
 
 impl Reply {
-    /// 200 with a body.
+    /// Creates a 200 response with a JSON body.
     pub fn ok(body: Json) -> Reply {
         Reply { status: 200, body: Some(body), ..Reply::default() }
     }
 
-    /// Health of a worker that has not started yet.
+    /// Creates the health response for a worker that is still starting.
     pub fn starting() -> Reply {
         let body = health("starting", "Worker is still starting up.");
         Reply { status: 503, ..Reply::ok(body) }
     }
 
-    /// A status without a body.
+    /// Creates a response with no body.
     pub fn empty(status: u16) -> Reply {
         Reply { status, ..Reply::default() }
     }
 }
 
-/// Body of an answer to `GET /health`.
+/// Builds the response body for `GET /health`.
 fn health(status: &str, message: &str) -> Json {
     Json::object([("status", Json::from(status)), ("message", message.into())])
 }

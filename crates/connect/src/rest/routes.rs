@@ -1,4 +1,4 @@
-//! One arm for each request.
+//! Dispatches REST requests, with one match arm per endpoint.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -16,7 +16,7 @@ use crate::plugins::VERSION;
 use crate::store::{RestartRequest, TargetState, TaskId};
 use crate::validation;
 
-/// Characters that a link must not hold as they are.
+/// Characters that must be percent-encoded in a `Location` URL.
 const IN_LINKS: &AsciiSet = &CONTROLS
     .add(b' ')
     .add(b'"')
@@ -29,7 +29,7 @@ const IN_LINKS: &AsciiSet = &CONTROLS
     .add(b'{')
     .add(b'}');
 
-/// Methods of a path; none for an unknown one.
+/// Returns the methods allowed for a path, or an empty list if the path is unknown.
 pub fn methods(path: &[&str]) -> &'static [&'static str] {
     match path {
         [] | ["health" | "metrics" | "connector-plugins"] | ["admin", "loggers"] => &["GET"],
@@ -51,7 +51,8 @@ pub fn methods(path: &[&str]) -> &'static [&'static str] {
     }
 }
 
-/// True for requests of other workers, which have signatures and no users.
+/// Returns whether this is an internal request between workers, which is authenticated by signature
+/// instead of user credentials.
 pub fn is_internal(method: &str, path: &[&str]) -> bool {
     matches!(
         (method, path),
@@ -59,7 +60,7 @@ pub fn is_internal(method: &str, path: &[&str]) -> bool {
     )
 }
 
-/// Everything that requests ask about.
+/// The state that the endpoints need.
 pub struct Api {
     pub herder: Arc<Herder>,
     pub loggers: Arc<Loggers>,
@@ -68,7 +69,7 @@ pub struct Api {
 }
 
 impl Api {
-    /// Answers a request.
+    /// Handles a request.
     pub async fn answer(&self, request: &Request) -> Reply {
         let mismatch = self.membership.as_ref().and_then(|membership| membership.mismatch());
         let answer = match (self.worker_for(request).await, mismatch) {
@@ -90,8 +91,8 @@ impl Api {
         &self.herder.context.config.rest.client
     }
 
-    /// Address of the worker that has to answer, if that is another one: the leader makes changes, and a task is started
-    /// again where it runs.
+    /// Returns the URL to forward a request to, or `None` to handle it locally. Changes go to the
+    /// leader, and a task restart goes to the worker that runs the task.
     async fn worker_for(&self, request: &Request) -> Option<String> {
         let membership = self.membership.as_ref()?;
         let path: Vec<&str> = request.path.iter().map(String::as_str).collect();
@@ -115,7 +116,7 @@ impl Api {
         let body = &request.body;
         let task = |name: &str, task: &str, missing: &str| match task.parse() {
             Ok(number) => Ok(TaskId::new(name, number)),
-            // There are numbers below 0.
+            // The route also matches negative task numbers.
             Err(_) => Err(Refusal::not_found(format!("{missing} {name}-{task}"))),
         };
         Ok(match (request.method.as_str(), path.as_slice()) {
@@ -223,7 +224,8 @@ impl Api {
         })
     }
 
-    /// The worker's metrics in Prometheus' text format. Kafka's worker has no such route.
+    /// Returns the worker's metrics in the Prometheus text format. Kafka's worker has no such
+    /// endpoint.
     fn metrics(&self) -> Reply {
         let panics = self.herder.context.task_panics.load(Ordering::Relaxed);
         let text = format!(
@@ -244,13 +246,13 @@ impl Api {
         ])))
     }
 
-    /// Checks that a request is another worker's.
+    /// Verifies that a request comes from another worker.
     fn check_worker(&self, request: &Request, what: &str) -> Answer<()> {
         let Some(cluster) = &self.herder.context.config.cluster else {
             let message = format!("Kafka Connect in standalone mode does not support {what}.");
             return Err(Refusal::internal(message));
         };
-        // The older protocols know no signatures.
+        // Older protocols do not sign requests.
         if cluster.protocol != "sessioned" {
             return Ok(());
         }
@@ -297,7 +299,8 @@ impl Api {
             )));
         }
         let validation = self.herder.validate(&given);
-        // Kafka shows the class of its own refusal here, and two for an unknown connector.
+        // Kafka prefixes this message with its exception class, or with two classes for an unknown
+        // connector.
         let wrapped = |refusal: Refusal| {
             let classes = match (refusal.status, included) {
                 (500, _) => "org.apache.kafka.common.config.ConfigException: ".to_owned(),

@@ -1,4 +1,4 @@
-//! HTTP: paths, types of bodies, and errors as Kafka's server has them.
+//! The HTTP server, which handles paths, content types and errors the way Kafka's server does.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -20,7 +20,7 @@ use super::{Reply, Request, RestConfig, routes};
 use crate::group::{SIGNATURE_HEADERS, Signature};
 use crate::herder::Refusal;
 
-/// Largest body: a configuration is text that a person wrote.
+/// The maximum request body size, which is ample for a handwritten configuration.
 const BODY_BYTES_MAX: usize = 4 * 1024 * 1024;
 const JSON: &str = "application/json";
 
@@ -28,16 +28,17 @@ const JSON: &str = "application/json";
 pub type Handler =
     Arc<dyn Fn(Request) -> Pin<Box<dyn Future<Output = Reply> + Send>> + Send + Sync>;
 
-/// Longest wait for requests under way at the end: idle connections of clients that keep them open would hold it.
+/// How long shutdown waits for in-flight requests. Without a limit, idle keep-alive connections
+/// would block it.
 const STOP_PATIENCE: Duration = Duration::from_secs(1);
-/// Body of an answer to a request that shows no known user.
+/// The response body for an unauthenticated request.
 const UNAUTHORIZED: &str = "User cannot access the resource.";
 
-/// Requests that a listener takes.
+/// The endpoints that a listener serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Part {
     All,
-    /// Levels of loggers have a listener of their own, or none.
+    /// Everything except the logger endpoints, which have a separate listener or are disabled.
     WithoutAdmin,
     Admin,
     /// Only requests between workers, after two path segments that select the worker.
@@ -61,7 +62,7 @@ impl Part {
 
 /// The listeners of a worker.
 pub struct RestServer {
-    /// `http` or `https`, of the address.
+    /// The advertised protocol, `http` or `https`.
     pub protocol: &'static str,
     /// `host:port` by which other workers and users reach the worker.
     pub address: String,
@@ -69,10 +70,10 @@ pub struct RestServer {
 }
 
 impl RestServer {
-    /// Binds all listeners, and serves.
+    /// Binds all listeners and starts serving.
     ///
     /// # Errors
-    /// An address is taken, or none of this machine.
+    /// Fails if an address is in use or does not belong to this machine.
     pub async fn start(config: &RestConfig, handler: Handler) -> Result<RestServer, ConnectError> {
         let public = bind(&config.listeners, &config.http).await?;
         let admin =
@@ -99,7 +100,7 @@ impl RestServer {
         Ok(RestServer { protocol, address, servers: listeners.into_iter().map(serve).collect() })
     }
 
-    /// Stops after the requests under way are answered.
+    /// Stops the server once in-flight requests have completed.
     pub async fn stop(self) {
         for server in self.servers {
             server.stop(STOP_PATIENCE).await;
@@ -133,7 +134,7 @@ fn serve(listener: HttpListener, http: &HttpConfig, part: Part, handler: Handler
     HttpServer::start(listener, move || Router::new().fallback(answer))
 }
 
-/// Answers a request that a page of another site may have sent.
+/// Rejects a request that may have been sent by a cross-origin web page.
 fn refused(foreign: Foreign<'_>) -> Response {
     let reason = match foreign {
         Foreign::Unnamed => "the request has no Host header".to_owned(),
@@ -160,7 +161,8 @@ async fn respond(
     let names: Vec<&str> = path.iter().map(String::as_str).collect();
     let methods = part.methods(&names);
     let method = parts.method.as_str();
-    // The number of a task is read behind the router, whose own errors have no type.
+    // Kafka parses the task number after routing, so this 404 has a content type, unlike routing
+    // errors.
     let is_task = matches!(names.as_slice(), ["connectors", _, "tasks", _, "status" | "restart"]);
     let router_error = |status: u16| {
         let reason = StatusCode::from_u16(status).ok().and_then(|status| status.canonical_reason());
@@ -192,7 +194,7 @@ async fn respond(
     if takes_body && !body.is_empty() && !is_json(text(header::CONTENT_TYPE)) {
         return router_error(415);
     }
-    // HTTP/2 has the name in the address.
+    // HTTP/2 carries the host in the URI.
     let host = text(header::HOST).or(parts.uri.authority().map(|authority| authority.as_str()));
     let request = Request {
         method: wanted.to_owned(),
@@ -205,13 +207,13 @@ async fn respond(
         signature: signature_of(&parts.headers),
         body,
     };
-    // A client that goes away must not stop a change half-way.
+    // A client disconnect must not cancel a change halfway through.
     let answered = tokio::spawn(handler(request)).await;
     let reply = answered.unwrap_or_else(|error| Refusal::internal(error.to_string()).into());
     to_response(reply, true)
 }
 
-/// Kafka's answer, which is plain text of any type.
+/// Builds Kafka's 401 response, whose body is plain text regardless of the content type.
 fn unauthorized(content_type: &'static str) -> Response {
     let mut response = Response::new(Body::from(UNAUTHORIZED));
     *response.status_mut() = StatusCode::UNAUTHORIZED;
@@ -219,7 +221,7 @@ fn unauthorized(content_type: &'static str) -> Response {
     response
 }
 
-/// Methods of a path, in the order that Kafka's server gives them.
+/// Builds an OPTIONS response, listing the methods in the same order as Kafka's server.
 fn options(methods: &[&str]) -> Response {
     let head = methods.contains(&"GET").then_some("HEAD");
     let mut methods: Vec<&str> = methods.iter().copied().chain(head).chain(["OPTIONS"]).collect();
@@ -238,7 +240,7 @@ fn signature_of(headers: &HeaderMap) -> Option<Signature> {
     Some(Signature { algorithm: algorithm?, value: value? })
 }
 
-/// Decoded parts of a path; `None` for one that is ambiguous.
+/// Decodes the segments of a path. Returns `None` if the path is malformed or ambiguous.
 fn path_of(path: &str) -> Option<Vec<String>> {
     let path = path.strip_prefix('/')?;
     if path.is_empty() {
@@ -246,7 +248,7 @@ fn path_of(path: &str) -> Option<Vec<String>> {
     }
     let path = path.strip_suffix('/').unwrap_or(path);
     let part = |part: &str| {
-        // Text after a semicolon is a parameter of the part.
+        // Text after a semicolon is a path parameter.
         let part = part.split(';').next().unwrap_or_default();
         let decoded = percent_decode_str(part).decode_utf8().ok()?;
         let is_broken = part.bytes().enumerate().any(|(at, byte)| {
@@ -280,7 +282,7 @@ fn accepts_json(headers: &HeaderMap) -> bool {
     accepted.peek().is_none() || accepted.any(accepts)
 }
 
-/// Errors of the router itself have no type, as in Kafka.
+/// Builds the HTTP response. As in Kafka, routing errors have no content type.
 fn to_response(reply: Reply, is_typed: bool) -> Response {
     let (text, kind) = match (reply.body, reply.text) {
         (Some(json), _) => (json.to_string(), JSON),

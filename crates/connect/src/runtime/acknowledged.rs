@@ -1,4 +1,8 @@
-//! Offsets of a source that may write twice: they are committed behind the records that brokers have acknowledged.
+//! Offset commits for at-least-once sources.
+//!
+//! Acknowledgments are processed in the order in which the source returned the records. An offset
+//! becomes committable only when its record and all earlier records have been acknowledged or
+//! deliberately skipped, so a crash can duplicate records but cannot lose them.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -13,20 +17,21 @@ use tokio::time::timeout;
 use super::source::refused;
 use crate::store::{ConnectorOffsets, OffsetPair, TaskId};
 
-/// Sent records whose acknowledgement was not taken yet: more would fill memory, and not the connections.
+/// The maximum number of unacknowledged records. More would use memory without improving
+/// throughput.
 const IN_FLIGHT_MAX: usize = 10_000;
 
-/// A record on its way, in the order of the source. Dropped records have no delivery.
+/// An in-flight record. `delivery` is `None` if the record was dropped.
 pub struct InFlight {
     pub delivery: Option<Delivery>,
     pub partition: Json,
     pub offset: Json,
 }
 
-/// Outcome of a record: `None` for one that was dropped before it was sent.
+/// The result of sending a record; `None` if it was dropped before being sent.
 pub type Outcome = Option<Result<RecordMetadata, Error>>;
 
-/// Records on their way, and what of them may be committed.
+/// Tracks in-flight records in source order, and the offsets that are ready to commit.
 pub struct Acknowledged {
     id: TaskId,
     tolerates_all: bool,
@@ -36,7 +41,7 @@ pub struct Acknowledged {
 }
 
 impl Acknowledged {
-    /// Nothing on its way yet.
+    /// Creates a tracker with no records in flight.
     pub fn new(id: TaskId, tolerates_all: bool) -> Self {
         Self { id, tolerates_all, in_flight: VecDeque::new(), offsets: Vec::new() }
     }
@@ -46,7 +51,7 @@ impl Acknowledged {
         self.in_flight.push_back(InFlight { delivery, partition, offset });
     }
 
-    /// Waits for the outcome of the first record on its way. May be dropped while it waits.
+    /// Waits for the result of the oldest in-flight record. Cancel-safe.
     pub async fn first_outcome(&mut self) -> Outcome {
         match self.in_flight.front_mut() {
             Some(InFlight { delivery: Some(delivery), .. }) => Some(delivery.await),
@@ -55,10 +60,10 @@ impl Acknowledged {
         }
     }
 
-    /// Takes note of the outcome of the first record on its way.
+    /// Processes the result of the oldest in-flight record.
     ///
     /// # Errors
-    /// It could not be written, and errors are not tolerated.
+    /// Fails if the record could not be written and errors are not tolerated.
     pub fn settle(
         &mut self,
         outcome: Outcome,
@@ -84,10 +89,11 @@ impl Acknowledged {
         Ok(())
     }
 
-    /// Takes acknowledgements, and waits for them while too many records are on their way.
+    /// Processes completed acknowledgments, and waits for more while too many records are in
+    /// flight.
     ///
     /// # Errors
-    /// A record could not be written, and errors are not tolerated.
+    /// Fails if a record could not be written and errors are not tolerated.
     pub async fn batch_sent(&mut self, task: &mut dyn SourceTask) -> Result<(), ConnectError> {
         loop {
             let must_wait = self.in_flight.len() > IN_FLIGHT_MAX;
@@ -104,10 +110,10 @@ impl Acknowledged {
         }
     }
 
-    /// Commits what was acknowledged, and waits for that at most `limit`.
+    /// Commits the acknowledged offsets, waiting at most `limit`.
     ///
     /// # Errors
-    /// A record could not be written, and errors are not tolerated.
+    /// Fails if a record could not be written and errors are not tolerated.
     pub async fn commit(
         &mut self,
         offsets: &ConnectorOffsets,
@@ -125,7 +131,7 @@ impl Acknowledged {
             Ok(Err(error)) => {
                 tracing::error!(task = %self.id, %error, "cannot write offsets: after a crash these records will be sent again");
             }
-            // They are on their way, in order: the next commit follows them.
+            // The write is still in flight, and the next commit is ordered after it.
             Err(_) => {
                 tracing::warn!(task = %self.id, "offsets not written within offset.flush.timeout.ms")
             }
@@ -146,20 +152,20 @@ pub async fn tell_committed(
     }
 }
 
-/// The place of a record that was written.
+/// Returns the Kafka position of a written record.
 pub fn place(written: RecordMetadata) -> RecordPlace {
     let TopicPartition { topic, partition } = written.partition;
     RecordPlace { topic, partition, offset: written.offset }
 }
 
-/// Offsets as the source has them committed.
+/// Expands offsets into the form that is committed.
 pub fn written_out(task: &dyn SourceTask, offsets: Vec<OffsetPair>) -> Vec<OffsetPair> {
     offsets.into_iter().map(|(partition, offset)| task.written_out(partition, offset)).collect()
 }
 
 /// Sets the offset of a partition.
 pub fn set(offsets: &mut Vec<OffsetPair>, partition: Json, offset: Json) {
-    // A task reads few partitions, and mostly the same as before.
+    // A linear search is enough: a task reads few partitions, usually the same as before.
     match offsets.iter_mut().rev().find(|(known, _)| *known == partition) {
         Some((_, known)) => *known = offset,
         None => offsets.push((partition, offset)),

@@ -1,4 +1,5 @@
-//! `errors.deadletterqueue.*`: records that a sink could not take, in a topic of their own.
+//! The dead-letter queue (`errors.deadletterqueue.*`), a topic for records that a sink could not
+//! process.
 
 use std::time::Duration;
 
@@ -15,10 +16,10 @@ use crate::settings::WorkerConfig;
 use crate::store::TaskId;
 
 const HEADER: &str = "__connect.errors.";
-/// Longest wait for the last records.
+/// How long to wait for in-flight records when closing.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The topic, and what is added to the records.
+/// Writes a task's failed records to the dead-letter queue.
 pub struct DeadLetters {
     producer: Producer,
     topic: String,
@@ -27,10 +28,11 @@ pub struct DeadLetters {
 }
 
 impl DeadLetters {
-    /// Creates the topic where it is missing. `None` without a topic in the configuration.
+    /// Creates the topic if it does not exist. Returns `None` if no dead-letter queue is
+    /// configured.
     ///
     /// # Errors
-    /// The cluster can't be reached or refuses the topic.
+    /// Fails if the cluster is unreachable or the topic cannot be created.
     pub async fn open(
         worker: &WorkerConfig,
         config: &Properties,
@@ -82,7 +84,8 @@ impl DeadLetters {
         }))
     }
 
-    /// The record for the dead letter topic: as it was, with headers that say where and why it failed.
+    /// Builds a dead-letter record: the original record plus, if enabled, headers that describe the
+    /// failure.
     pub fn letter(&self, record: &ConsumerRecord, failure: &Failure<'_>) -> ProducerRecord {
         let mut headers = record.headers.clone();
         if self.has_context {
@@ -113,10 +116,11 @@ impl DeadLetters {
         }
     }
 
-    /// Writes letters and waits until they are safe: the offsets of their records are committed after that.
+    /// Writes dead-letter records and waits for their acknowledgment, which must precede committing
+    /// the original offsets.
     ///
     /// # Errors
-    /// A letter could not be written.
+    /// Fails if a record could not be written.
     pub async fn write(&self, letters: Vec<ProducerRecord>) -> Result<(), ConnectError> {
         let failed = |error| {
             ConnectError::connect(format!(
@@ -134,10 +138,10 @@ impl DeadLetters {
         Ok(())
     }
 
-    /// Disconnects.
+    /// Closes the producer.
     pub async fn close(&self) {
         if let Err(error) = self.producer.close(CLOSE_TIMEOUT).await {
-            tracing::warn!(task = %self.task, %error, "cannot close the producer of dead letters cleanly");
+            tracing::warn!(task = %self.task, %error, "cannot close the dead-letter queue producer cleanly");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! `errors.*`: what follows when a record fails on its way.
+//! Error handling for failed records (`errors.*`): retries, tolerance and logging.
 
 use std::fmt;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::store::TaskId;
 
-/// Stage in which a record fails, by Kafka's names.
+/// The processing stage in which a record failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
     KeyConverter,
@@ -21,7 +21,7 @@ pub enum Stage {
 }
 
 impl Stage {
-    /// Kafka's name.
+    /// Returns Kafka's name for the stage.
     pub fn name(self) -> &'static str {
         match self {
             Stage::KeyConverter => "KEY_CONVERTER",
@@ -41,7 +41,8 @@ pub struct Failure<'a> {
     pub error: &'a ConnectError,
 }
 
-/// The record behind a failure, as log lines show it: one of a topic by its place, one of a source whole.
+/// The record that caused a failure. The log shows only the position of a consumed record, but the
+/// full contents of a source record.
 pub enum FailedRecord<'a> {
     Consumed(&'a ConsumerRecord),
     Source(Option<&'a SourceRecord>),
@@ -66,13 +67,13 @@ impl fmt::Display for FailedRecord<'_> {
     }
 }
 
-/// First pause before another attempt; it doubles.
+/// The initial retry backoff, which doubles after each attempt.
 const DELAY_MIN: Duration = Duration::from_millis(300);
 
-/// Settings after `errors.`.
+/// The `errors.*` settings.
 #[derive(Clone, Debug)]
 pub struct ErrorPolicy {
-    /// `None` retries for ever.
+    /// `None` retries indefinitely.
     retry_timeout: Option<Duration>,
     retry_delay_max: Duration,
     pub tolerates_all: bool,
@@ -101,7 +102,7 @@ impl ErrorPolicy {
         }
     }
 
-    /// Logs the failure of a record where `errors.log.enable` asks for it.
+    /// Logs a failed record if `errors.log.enable` is set.
     pub fn log(&self, task: &TaskId, failure: &Failure<'_>, record: FailedRecord<'_>) {
         if !self.logs {
             return;
@@ -115,16 +116,16 @@ impl ErrorPolicy {
         );
     }
 
-    /// A copy of a source's record for [`log`](Self::log), which would be changed by then.
+    /// Copies a source record before it is transformed, if [`log`](Self::log) would need it.
     pub fn keep(&self, record: &SourceRecord) -> Option<SourceRecord> {
         (self.logs && self.logs_records).then(|| record.clone())
     }
 
-    /// Runs an operation on a record, again while its failure is retriable and there is time. `Ok(None)`: it failed and
-    /// the record is skipped.
+    /// Runs an operation on a record, retrying retriable errors until the retry timeout. Returns
+    /// `Ok(None)` if the operation failed and the record is skipped.
     ///
     /// # Errors
-    /// It failed, and no error is tolerated.
+    /// Fails if the operation failed and errors are not tolerated.
     pub async fn attempt<T>(
         &self,
         stage: Stage,
@@ -132,7 +133,7 @@ impl ErrorPolicy {
         mut operation: impl FnMut() -> Result<T, ConnectError>,
         report: &mut impl FnMut(Failure<'_>),
     ) -> Result<Option<T>, ConnectError> {
-        // Nearly all succeed, and a clock costs as much as a small conversion.
+        // Almost all operations succeed, and reading the clock costs as much as a small conversion.
         let mut error = match operation() {
             Ok(done) => return Ok(Some(done)),
             Err(error) => error,
@@ -148,10 +149,10 @@ impl ErrorPolicy {
         self.tolerate(error).map(|()| None)
     }
 
-    /// Continues after an error where all are tolerated.
+    /// Swallows an error if `errors.tolerance` is `all`.
     ///
     /// # Errors
-    /// None is.
+    /// Fails if errors are not tolerated.
     pub fn tolerate(&self, error: ConnectError) -> Result<(), ConnectError> {
         match self.tolerates_all {
             true => Ok(()),
@@ -161,11 +162,11 @@ impl ErrorPolicy {
         }
     }
 
-    /// Waits for something from elsewhere, and asks again while its failure is retriable and there is time. `None`:
-    /// nothing is missing.
+    /// Runs an asynchronous fetch, retrying retriable errors until the retry timeout. `ask` returns
+    /// `None` if there is nothing to fetch.
     ///
     /// # Errors
-    /// The last failure.
+    /// Returns the last error.
     pub async fn repeat<'a>(
         &self,
         ask: impl Fn() -> Option<BoxFuture<'a, Result<(), ConnectError>>>,
@@ -183,7 +184,7 @@ impl ErrorPolicy {
     }
 }
 
-/// Time that is left for further attempts.
+/// The backoff and remaining time for retries.
 struct Patience<'a> {
     policy: &'a ErrorPolicy,
     begun: Instant,
@@ -195,7 +196,7 @@ impl<'a> Patience<'a> {
         Self { policy, begun: Instant::now(), delay: DELAY_MIN }
     }
 
-    /// Pauses before another attempt. Returns false if there is to be none.
+    /// Sleeps before the next attempt. Returns `false` if there should be no further attempt.
     async fn waits(&mut self, error: &ConnectError) -> bool {
         let pause = self.delay.min(self.policy.retry_delay_max);
         let timeout = self.policy.retry_timeout;

@@ -1,12 +1,12 @@
-//! Tasks of a worker. Each runs by itself: one that fails or panics leaves the others alone.
+//! Runs a worker's tasks. Tasks are isolated: a failure or panic in one does not affect the others.
 //!
 //! # Layout
-//! - `source`, `sink`: the loops of the two kinds of task
-//! - `acknowledged`, `transactions`: how a source's offsets are committed
-//! - `stages`: transforms and converters between connector and topic
-//! - `errors`, `dead_letters`, `places`: what follows when a record fails
-//! - `topics`: topics that the worker creates for a source
-//! - `plan`: which tasks to stop, start and pause
+//! - `source`, `sink`: the task loops
+//! - `acknowledged`, `transactions`: at-least-once and exactly-once commits of source offsets
+//! - `stages`: the transforms and converters between connector and topic
+//! - `errors`, `dead_letters`, `places`: handling of failed records
+//! - `topics`: topic creation for sources
+//! - `plan`: decides which tasks to stop, start and pause
 
 mod acknowledged;
 mod dead_letters;
@@ -37,7 +37,7 @@ use crate::plugins::{ConnectorPlugin, Plugins};
 use crate::settings::WorkerConfig;
 use crate::store::{Offsets, State, Status, Statuses, TaskId};
 
-/// Wanted activity of a task.
+/// The target state of a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Goal {
     Run,
@@ -45,12 +45,13 @@ pub enum Goal {
     Stop,
 }
 
-/// The part of a group of workers in exactly-once sources.
+/// The group operations that exactly-once sources depend on.
 pub trait Fencing: Send + Sync {
-    /// Ends the producers that tasks of earlier configurations of a connector may still have.
+    /// Fences any producers left over from the connector's previous task configurations.
     fn fence<'a>(&'a self, connector: &'a str) -> BoxFuture<'a, Result<(), ConnectError>>;
 
-    /// True while a task is this worker's and has the latest configuration. Otherwise it is about to be stopped.
+    /// Returns whether the task is still assigned to this worker and has the latest configuration.
+    /// If not, it is about to be stopped.
     fn is_current<'a>(
         &'a self,
         id: &'a TaskId,
@@ -65,7 +66,7 @@ pub struct Context {
     pub providers: ConfigProviders,
     pub offsets: Arc<Offsets>,
     pub statuses: Arc<Statuses>,
-    /// `http` or `https`, of the listeners for other workers.
+    /// The protocol that workers use to reach each other, `http` or `https`.
     pub protocol: &'static str,
     /// `host:port` by which the worker is known.
     pub worker_id: String,
@@ -73,7 +74,7 @@ pub struct Context {
     pub generation: AtomicI32,
     /// Number of tasks that have ended with a panic.
     pub task_panics: AtomicU64,
-    /// Set before the first task starts, in a worker of a group.
+    /// Set in distributed mode, before the first task starts.
     pub fencing: OnceLock<Box<dyn Fencing>>,
 }
 
@@ -81,22 +82,22 @@ pub struct Context {
 const ABORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Context {
-    /// A connector's configuration with what its variables stand for.
+    /// Resolves the config provider variables in a connector's configuration.
     pub fn resolve(&self, config: &Properties) -> Result<Properties, ConnectError> {
         self.providers.resolve(config).map_err(ConnectError::config)
     }
 
-    /// Address at which other workers reach this one.
+    /// Returns this worker's advertised URL.
     pub fn url(&self) -> String {
         self.url_of(&self.worker_id)
     }
 
-    /// Address of a worker of the same group.
+    /// Returns the URL of a worker in the same group.
     pub fn url_of(&self, worker_id: &str) -> String {
         format!("{}://{worker_id}/", self.protocol)
     }
 
-    /// A status that this worker sets.
+    /// Builds a status attributed to this worker.
     pub fn status(&self, class: &str, state: State, trace: Option<String>) -> Status {
         let plugin = self.plugins.find(class);
         Status {
@@ -110,23 +111,23 @@ impl Context {
 
     /// Remembers that a task has used a topic.
     fn track_topic(&self, id: &TaskId, topic: &str) {
-        // This is asked for each record.
+        // This runs for every record, so check before writing.
         if self.config.tracks_topics && !self.statuses.has_topic(id, topic) {
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
             self.statuses.add_topic(id, topic, now.as_millis() as i64);
         }
     }
 
-    /// Shows that a task runs or pauses.
+    /// Publishes a task's status as running or paused.
     fn set_task_goal(&self, id: &TaskId, class: &str, goal: Goal) {
         let state = if goal == Goal::Pause { State::Paused } else { State::Running };
         self.statuses.set_task(id, self.status(class, state, None));
     }
 }
 
-/// Waits until a task shall stop.
+/// Waits until the task is told to stop.
 async fn stopped(goals: &mut watch::Receiver<Goal>) {
-    // The sender is gone when the worker is.
+    // The sender is dropped only when the worker is dropped.
     let _ = goals.wait_for(|goal| *goal == Goal::Stop).await;
 }
 
@@ -134,24 +135,24 @@ struct RunningTask {
     spec: TaskSpec,
     goal: watch::Sender<Goal>,
     work: AbortHandle,
-    /// Ends after the last status is set.
+    /// Completes after the task's final status has been set.
     ended: JoinHandle<()>,
 }
 
-/// The tasks that this worker has, those that failed among them.
+/// The tasks on this worker, including failed tasks.
 pub struct Tasks {
     context: Arc<Context>,
     tasks: BTreeMap<TaskId, RunningTask>,
 }
 
 impl Tasks {
-    /// No tasks yet.
+    /// Creates an empty set of tasks.
     pub fn new(context: Arc<Context>) -> Self {
         Self { context, tasks: BTreeMap::new() }
     }
 
-    /// Makes this worker's tasks those of `wanted`. A task that failed is started again only when its configuration
-    /// has changed. Returns the tasks that were stopped.
+    /// Starts and stops tasks to match `wanted`, and returns the stopped tasks. A failed task is
+    /// restarted only if its configuration has changed.
     pub async fn set(&mut self, wanted: &BTreeMap<TaskId, TaskSpec>) -> Vec<TaskId> {
         let running = self.tasks.iter().map(|(id, task)| (id.clone(), task.spec.clone())).collect();
         let plan = plan(&running, wanted);
@@ -170,7 +171,8 @@ impl Tasks {
         plan.stop
     }
 
-    /// Stops tasks side by side, and aborts those that take longer than `task.shutdown.graceful.timeout.ms`.
+    /// Stops tasks concurrently, and aborts any that take longer than
+    /// `task.shutdown.graceful.timeout.ms`.
     pub async fn stop(&mut self, ids: &[TaskId]) {
         let stopping: Vec<(&TaskId, RunningTask)> =
             ids.iter().filter_map(|id| Some((id, self.tasks.remove(id)?))).collect();
@@ -184,10 +186,10 @@ impl Tasks {
             }
             tracing::warn!(task = %id, "task did not stop in time, aborting it");
             task.work.abort();
-            // It ends at its next await; what it holds is dropped then.
+            // The task stops at its next await point, which releases its resources.
             if timeout(ABORT_TIMEOUT, &mut task.ended).await.is_err() {
                 tracing::warn!(task = %id, "task blocks its thread and cannot be aborted: abandoning it");
-                // Its end must not overwrite the status of its successor.
+                // If the task ever finishes, it must not overwrite its successor's status.
                 task.ended.abort();
                 let class = task.spec.class();
                 let status = self.context.status(class, State::Unassigned, None);
@@ -254,16 +256,17 @@ async fn run(
     let unknown = || ConnectError::connect(context.plugins.unknown(spec.class()));
     let plugin = plugin.ok_or_else(unknown)?;
     let connector = plugin.connector();
-    // Variables may have changed, and a task's configuration may come from elsewhere than its connector's.
+    // Check again: variables may have changed, and a task configuration can be submitted separately
+    // from the connector's.
     own_clients::check(&context.plugins, &context.config, connector, &spec.task_config)?;
     let unread = unread::check(connector, &spec.config)?;
     if !unread.is_empty() {
         let keys = unread.join(", ");
         match connector.lists_all_keys() {
             Some(false) => {
-                tracing::warn!(task = %id, keys, "unknown settings of the connector")
+                tracing::warn!(task = %id, keys, "unknown connector settings")
             }
-            _ => tracing::warn!(task = %id, keys, "settings of the connector that have no effect"),
+            _ => tracing::warn!(task = %id, keys, "connector settings that have no effect"),
         }
     }
     match plugin {

@@ -1,16 +1,17 @@
-//! Places of the records on which a sink has failed, as the last lines of its trace. Pure.
+//! Appends the positions of the records on which a sink failed to its error trace.
 //!
-//! The console reads these lines, and links to the records.
+//! The console parses these lines and links to the records.
 
 use std::collections::BTreeMap;
 
 use ottla_connect_api::ConnectError;
 
-/// Partitions that a trace names at most.
+/// The maximum number of partitions listed in a trace.
 const PARTITIONS_MAX: usize = 50;
 
-/// Adds a line for each partition of these records, given as topic, partition and offset in the order of their offsets.
-/// The lines follow the last cause as frames do in Java, so all others stay as they are.
+/// Appends one line per partition. `records` holds topic, partition and offset, in offset order.
+/// The lines follow the innermost cause like Java stack frames, so the rest of the trace is
+/// unchanged.
 pub fn at_records<'a>(
     mut error: ConnectError,
     records: impl IntoIterator<Item = (&'a str, i32, i64)>,
@@ -31,8 +32,8 @@ pub fn at_records<'a>(
     error
 }
 
-/// Adds a line with the stage in which a record has failed, for the trace does not say whether a converter had the key, the
-/// value or a header. The lines of [`at_records`] follow it.
+/// Appends the stage in which a record failed, because the trace does not say whether a converter
+/// was processing the key, the value or a header. The lines of [`at_records`] come after this line.
 pub fn in_stage(mut error: ConnectError, stage: &str, class: &str) -> ConnectError {
     append_to_last_cause(&mut error, &format!("\n\tat stage {stage}, class {class}"));
     error

@@ -1,4 +1,4 @@
-//! Decides what to do with tasks: pure.
+//! Decides which tasks to stop, start, pause and resume. Performs no I/O.
 
 use std::collections::BTreeMap;
 
@@ -13,13 +13,13 @@ pub struct TaskSpec {
     /// The connector's configuration: converters, transforms, errors.
     pub config: Properties,
     pub task_config: Properties,
-    /// Number of times that the connector's tasks were configured: they start again together.
+    /// How many times the connector's tasks have been configured. A change restarts all of them.
     pub generation: u64,
     pub is_paused: bool,
 }
 
 impl TaskSpec {
-    /// Class of the connector.
+    /// Returns the connector's class.
     pub fn class(&self) -> &str {
         self.config.get("connector.class").map(String::as_str).unwrap_or_default()
     }
@@ -30,7 +30,7 @@ impl TaskSpec {
     }
 }
 
-/// Steps from the present tasks to the wanted ones.
+/// The steps that turn the running tasks into the desired tasks.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct TaskPlan {
     pub stop: Vec<TaskId>,

@@ -1,4 +1,5 @@
-//! A running sink task: consumes, converts, transforms and delivers, and commits offsets of what the sink has taken.
+//! The sink task loop: consumes, converts, transforms and delivers records, then commits the
+//! offsets that the sink reports as committable.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,18 +26,18 @@ use crate::client_settings;
 use crate::store::TaskId;
 
 const POLL_TIMEOUT: Duration = Duration::from_secs(1);
-/// Pause after a sink said that it may succeed later.
+/// The backoff after a retriable error from the sink.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// Pause between two calls of a task by time.
+/// The interval between calls to `SinkTask::tick`.
 const TICK: Duration = Duration::from_secs(1);
 
 /// State that the consumer's listener shares with the task.
 #[derive(Default)]
 struct Delivery {
-    /// Offsets that may be committed, and are not yet.
+    /// Offsets that are ready to be committed.
     offsets: BTreeMap<TopicPartition, i64>,
-    /// Partitions that were taken away since the last look, even if they have come back.
+    /// Partitions revoked since the last check, including any that were assigned again.
     taken: BTreeSet<TopicPartition>,
 }
 
@@ -67,7 +68,7 @@ impl RebalanceListener for CommitOnRevoke {
     }
 }
 
-/// Everything that a sink's task works with.
+/// The state of a running sink task.
 struct SinkRun {
     context: Arc<Context>,
     id: TaskId,
@@ -76,15 +77,16 @@ struct SinkRun {
     dead_letters: Option<DeadLetters>,
     consumer: Consumer,
     delivered: Delivered,
-    /// Records for the sink, while it does not take them.
+    /// Records that the sink has not accepted yet.
     batch: Vec<ConnectRecord>,
-    /// Consumed records after those in `batch`.
+    /// The original consumed record for each record in `batch`.
     origins: Vec<ConsumerRecord>,
     /// Offsets after `batch` and after skipped records.
     reached: BTreeMap<TopicPartition, i64>,
     /// Partitions that the sink knows of.
     assigned: BTreeSet<TopicPartition>,
-    /// Offsets after all records that the sink has taken, and those of them that it has said may be committed.
+    /// `taken` holds the offsets after all records that the sink has accepted; `settled` holds the
+    /// offsets that it has reported as committable.
     taken: SinkOffsets,
     settled: SinkOffsets,
     topics: SeenTopics,
@@ -92,7 +94,7 @@ struct SinkRun {
     ticked_at: Instant,
 }
 
-/// Topics of the task's partitions, by the metadata in which they were last looked at.
+/// The IDs of the assigned topics, as of the last metadata that was checked.
 #[derive(Default)]
 struct SeenTopics {
     image: Arc<MetadataImage>,
@@ -101,7 +103,7 @@ struct SeenTopics {
 }
 
 impl SeenTopics {
-    /// Partitions whose topic was deleted and created again since the last look.
+    /// Returns the partitions whose topic has been deleted and recreated since the last check.
     fn begun_again(
         &mut self,
         image: Arc<MetadataImage>,
@@ -125,10 +127,10 @@ impl SeenTopics {
     }
 }
 
-/// Runs a task until it shall stop.
+/// Runs a sink task until it is told to stop.
 ///
 /// # Errors
-/// The task has failed.
+/// Returns the error that failed the task.
 pub async fn run(
     context: Arc<Context>,
     id: TaskId,
@@ -224,7 +226,8 @@ impl SinkRun {
             }
             loop {
                 self.set_paused(goal == Goal::Pause || !self.batch.is_empty())?;
-                // While the sink does not take its records, the task stays in its group without reading more.
+                // While the sink is not accepting records, poll with paused partitions to stay in
+                // the group.
                 let pause = if self.batch.is_empty() { POLL_TIMEOUT } else { RETRY_PAUSE };
                 let polled = tokio::select! {
                     biased;
@@ -255,14 +258,14 @@ impl SinkRun {
         changed.map_err(client_error)
     }
 
-    /// Goes to the beginning of topics that were deleted and created again: their offsets begin anew.
+    /// Seeks to the beginning of recreated topics, whose offsets start over.
     fn follow_new_topics(&mut self) -> Result<(), ConnectError> {
         let image = self.consumer.cluster().metadata();
         let begun = self.topics.begun_again(image, self.consumer.assignment());
         if begun.is_empty() {
             return Ok(());
         }
-        tracing::warn!(task = %self.id, partitions = ?begun, "topic was deleted and created again: it is read from its beginning");
+        tracing::warn!(task = %self.id, partitions = ?begun, "topic was deleted and created again: reading it from the beginning");
         for key in begun.iter().map(known_to_sink) {
             self.taken.remove(&key);
             self.settled.remove(&key);
@@ -298,7 +301,7 @@ impl SinkRun {
         task.assigned(&given, &lost).await.map_err(unrecoverable)
     }
 
-    /// Calls the task by time.
+    /// Calls `SinkTask::tick` if it is due.
     async fn tick(&mut self, task: &mut dyn SinkTask) -> Result<(), ConnectError> {
         if self.ticked_at.elapsed() < TICK {
             return Ok(());
@@ -333,7 +336,7 @@ impl SinkRun {
     /// Converts and transforms what was polled.
     async fn take(&mut self, polled: Vec<ConsumerRecord>) -> Result<(), ConnectError> {
         let mut letters = Vec::new();
-        // Records of a partition come one behind the other.
+        // Records from the same partition are consecutive.
         let mut last: Option<(TopicPartition, i64)> = None;
         for record in polled {
             let (task, policy, dead_letters) = (&self.id, &self.policy, &self.dead_letters);
@@ -410,7 +413,8 @@ impl SinkRun {
         self.settle(task).await
     }
 
-    /// Makes dead letters of records that the sink has refused.
+    /// Sends the records that the sink rejected to the dead-letter queue, or fails if errors are
+    /// not tolerated.
     async fn bury(&mut self, refused: Vec<(usize, ConnectError)>) -> Result<(), ConnectError> {
         const CLASS: &str = "org.apache.kafka.connect.sink.SinkTask";
         let mut letters = Vec::new();

@@ -1,4 +1,4 @@
-//! A running source task: polls, transforms, converts and sends, and has the offsets of its records committed.
+//! The source task loop: polls, transforms, converts and sends records, and commits their offsets.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,12 +21,12 @@ use crate::client_settings;
 use crate::settings::ExactlyOnce;
 use crate::store::{ConnectorOffsets, TaskId};
 
-/// Pause after a source said that it may succeed later.
+/// The backoff after a retriable error from the source.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Time after which waiting for a topic or its brokers is logged.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Everything that a source's task works with.
+/// The state of a running source task.
 struct SourceRun {
     context: Arc<Context>,
     id: TaskId,
@@ -36,15 +36,15 @@ struct SourceRun {
     producer: Producer,
     offsets: ConnectorOffsets,
     commits: Commits,
-    /// Topic of the record that the producer takes. A text of its own for each would cost more than the look at it.
+    /// The topic of the record being sent. The buffer is reused to avoid an allocation per record.
     sending_to: String,
 }
 
 /// How offsets are committed.
 enum Commits {
-    /// Behind the records: after a crash some records come twice.
+    /// After the records are acknowledged. A crash can duplicate records.
     Acknowledged(Acknowledged),
-    /// With the records.
+    /// In the same transaction as the records.
     Transactions(Transactions),
 }
 
@@ -58,16 +58,16 @@ impl Commits {
     }
 }
 
-/// Something that ends the wait for a source's records for a moment.
+/// An event that interrupts the wait for source records.
 enum Event {
     CommitIsDue,
     Settled(Outcome),
 }
 
-/// Runs a task until it shall stop.
+/// Runs a source task until it is told to stop.
 ///
 /// # Errors
-/// The task has failed.
+/// Returns the error that failed the task.
 pub async fn run(
     context: Arc<Context>,
     id: TaskId,
@@ -89,10 +89,10 @@ pub async fn run(
     outcome.and(ended)
 }
 
-/// Skips a record that can't be written, where errors are tolerated.
+/// Skips a record that cannot be written, if errors are tolerated.
 ///
 /// # Errors
-/// They are not, or the error concerns more than this record.
+/// Fails if errors are not tolerated or the error is not specific to this record.
 pub fn refused(id: &TaskId, tolerates_all: bool, error: Error) -> Result<(), ConnectError> {
     if tolerates_all && !error.is_retriable() {
         tracing::warn!(task = %id, %error, "record skipped: it cannot be written");
@@ -107,7 +107,8 @@ fn unrecoverable(message: &str, error: &Error) -> ConnectError {
 }
 
 impl SourceRun {
-    /// `None` when the task was stopped meanwhile.
+    /// Creates the producer and loads the offsets. Returns `None` if the task was stopped in the
+    /// meantime.
     async fn begin(
         context: &Arc<Context>,
         id: &TaskId,
@@ -154,7 +155,7 @@ impl SourceRun {
         let offsets = match opened {
             Ok(Some(offsets)) => offsets,
             unopened => {
-                // All who read offsets would wait for a transaction that is left open.
+                // A transaction left open would block every reader of the offsets topic.
                 let limit = if is_exact { worker.offset_flush_timeout } else { Duration::ZERO };
                 let _ = producer.close(limit).await;
                 return unopened.map(|_| None);
@@ -228,10 +229,11 @@ impl SourceRun {
         goals: &mut watch::Receiver<Goal>,
     ) -> Result<Option<Result<Vec<SourceRecord>, ConnectError>>, ConnectError> {
         loop {
-            // A poll that is dropped while it waits loses nothing.
+            // Source polls are cancel-safe.
             let event = tokio::select! {
                 biased;
-                // An error says that the worker is gone, and the next look at the goal ends the task.
+                // An error means that the worker is gone, and the next check of the goal ends the
+                // task.
                 _ = goals.changed() => return Ok(None),
                 _ = ticks.tick() => Event::CommitIsDue,
                 polled = task.poll() => return Ok(Some(polled)),
@@ -248,7 +250,7 @@ impl SourceRun {
         }
     }
 
-    /// Sends a batch. Returns false when the task was stopped on the way.
+    /// Sends a batch. Returns `false` if the task was stopped before the batch was sent.
     async fn send_batch(
         &mut self,
         task: &mut dyn SourceTask,
@@ -264,7 +266,7 @@ impl SourceRun {
             Commits::Transactions(_) => Vec::new(),
             Commits::Acknowledged(_) => {
                 let mut stop = goals.clone();
-                // Sending waits for brokers that are away, and a stop must not.
+                // A send can block on unavailable brokers, which must not delay a stop.
                 return tokio::select! {
                     sent = self.send(task, records, &[], without_records) => sent.map(|()| true),
                     () = stopped(&mut stop) => Ok(false),
@@ -354,7 +356,8 @@ impl SourceRun {
         Ok(())
     }
 
-    /// Remembers an offset until the records before it are committed; null removes the partition's.
+    /// Queues an offset to be committed with or after the preceding records. Null deletes the
+    /// partition's offset.
     fn reached(&mut self, delivery: Option<Delivery>, partition: Json, offset: Json) {
         match &mut self.commits {
             Commits::Acknowledged(acknowledged) => acknowledged.add(delivery, partition, offset),
@@ -382,8 +385,8 @@ impl SourceRun {
         }
     }
 
-    /// Waits for brokers and topics that are away, and says so. A topic that was deleted is created again where the
-    /// worker creates the connector's topics.
+    /// Sends a record, logging warnings while the brokers or the topic are unavailable. If topic
+    /// creation is enabled, a deleted topic is recreated.
     async fn send_patiently(&mut self, record: ProducerRecord) -> Result<Delivery, Error> {
         self.sending_to.clone_from(&record.topic);
         let topic = &self.sending_to;
@@ -396,7 +399,7 @@ impl SourceRun {
             if let Ok(sent) = timeout(PATIENCE, &mut sending).await {
                 return sent;
             }
-            tracing::warn!(task = %self.id, topic, "records are waiting: the topic does not exist, or its brokers do not answer");
+            tracing::warn!(task = %self.id, topic, "records are waiting: the topic does not exist, or its brokers are not responding");
             if let Some(topics) = &mut self.topics
                 && let Err(error) = topics.ensure_again(topic).await
             {
@@ -405,7 +408,7 @@ impl SourceRun {
         }
     }
 
-    /// Commits between two batches, where that is due.
+    /// Commits between batches, if a commit is due.
     async fn commit(&mut self, task: &mut dyn SourceTask) -> Result<(), ConnectError> {
         let limit = self.context.config.offset_flush_timeout;
         match &mut self.commits {
@@ -418,7 +421,7 @@ impl SourceRun {
         }
     }
 
-    /// Commits before the task rests.
+    /// Commits before the task pauses.
     async fn rest(&mut self, task: &mut dyn SourceTask) -> Result<(), ConnectError> {
         match &mut self.commits {
             Commits::Acknowledged(_) => self.commit(task).await,
@@ -433,10 +436,10 @@ impl SourceRun {
     ) -> Result<(), ConnectError> {
         let limit = self.context.config.offset_flush_timeout;
         let committed = match &mut self.commits {
-            // What was acknowledged counts, even where the task has failed.
+            // Commit the acknowledged offsets even if the task has failed.
             Commits::Acknowledged(acknowledged) => {
                 if timeout(limit, self.producer.flush()).await.is_err() {
-                    tracing::warn!(task = %self.id, "records not acknowledged in time: they will be sent again after the next start");
+                    tracing::warn!(task = %self.id, "records not acknowledged in time: they will be sent again after a restart");
                 }
                 acknowledged.commit(&self.offsets, limit, task).await
             }
@@ -445,7 +448,7 @@ impl SourceRun {
             }
             Commits::Transactions(_) => Ok(()),
         };
-        // Time to abort what is open; whatever else is left is given up.
+        // Allow time to abort an open transaction, but do not wait for anything else.
         let limit =
             if matches!(self.commits, Commits::Transactions(_)) { limit } else { Duration::ZERO };
         self.close(limit).await;
@@ -453,14 +456,15 @@ impl SourceRun {
     }
 
     async fn close(&mut self, limit: Duration) {
-        // What is left on its way is given up.
+        // Records that are still in flight are abandoned.
         let _ = self.producer.close(limit).await;
         self.offsets.close().await;
     }
 }
 
-/// A producer whose predecessors can write no more (KIP-618): those of this task, and those of all tasks that the
-/// connector had before its last configuration. `None` when the task was stopped before it had one.
+/// Creates a transactional producer after fencing its predecessors (KIP-618): earlier instances of
+/// this task, and all tasks from the connector's previous configuration. Returns `None` if the task
+/// was stopped first.
 async fn fenced_producer(
     context: &Context,
     id: &TaskId,
@@ -469,7 +473,7 @@ async fn fenced_producer(
     stop: &mut watch::Receiver<Goal>,
 ) -> Result<Option<Producer>, ConnectError> {
     let fencing = context.fencing.get().ok_or_else(|| {
-        ConnectError::connect("exactly-once sources need a worker that is in a group")
+        ConnectError::connect("exactly-once sources require a worker in distributed mode")
     })?;
     tokio::select! {
         fenced = fencing.fence(&id.connector) => fenced?,
@@ -477,7 +481,7 @@ async fn fenced_producer(
     }
     let failed = |error: Error| unrecoverable("Failed to initialize the task's producer", &error);
     let producer = Producer::new(settings).map_err(failed)?;
-    // A stop waits for the answer: a request that is left on its way could fence the successor's producer.
+    // Do not cancel this on stop: a request left in flight could fence the successor's producer.
     producer.init_transactions().await.map_err(failed)?;
     if !fencing.is_current(id, spec.generation).await? {
         stopped(stop).await;

@@ -1,4 +1,4 @@
-//! Stages of a record between connector and topic: transforms with their predicates, and converters.
+//! The pipeline between a connector and a topic: transforms, their predicates, and converters.
 
 use bytes::Bytes;
 use ottla_client::{ConsumerRecord, RecordHeader};
@@ -45,11 +45,11 @@ impl NamedConverter {
 struct Step {
     class: String,
     transform: Box<dyn Transform>,
-    /// With the outcome that lets the transform apply.
+    /// The predicate, and the result for which the transform applies.
     condition: Option<(Predicate, bool)>,
 }
 
-/// All stages of a connector's records.
+/// A connector's transforms and converters.
 pub struct Stages {
     steps: Vec<Step>,
     key: NamedConverter,
@@ -57,21 +57,22 @@ pub struct Stages {
     headers: NamedConverter,
 }
 
-/// Key, value and headers for a topic.
+/// The serialized key, value and headers of a record.
 pub struct Converted {
     pub key: Option<Bytes>,
     pub value: Option<Bytes>,
     pub headers: Vec<RecordHeader>,
 }
 
-/// Outcome of a record: its failure was reported, and the policy says to go on.
+/// The result of a stage. `Ok(None)` means that the record is skipped, for example after a
+/// tolerated error.
 pub type Skipped<T> = Result<Option<T>, ConnectError>;
 
 impl Stages {
-    /// Creates what the connector's configuration names, and for the rest what the worker's does.
+    /// Creates the plugins that the connector configures, falling back to the worker's converters.
     ///
     /// # Errors
-    /// A plugin can't be created.
+    /// Fails if a plugin cannot be created.
     pub fn new(context: &Context, config: &Properties) -> Result<Stages, ConnectError> {
         Ok(Stages {
             steps: steps(config)?,
@@ -208,7 +209,7 @@ fn converter(
     side: &str,
 ) -> Result<NamedConverter, ConnectError> {
     let name = format!("{side}.converter");
-    // A converter of its own has options of its own; the worker's has the worker's.
+    // A converter takes its settings from the configuration that selects it, never from both.
     let source = if config.contains_key(&name) { config } else { &context.config.properties };
     let class = source.get(&name).map_or("SimpleHeaderConverter", String::as_str);
     let plugin = context.plugins.converter(class);

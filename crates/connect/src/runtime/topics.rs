@@ -1,4 +1,4 @@
-//! `topic.creation.*`: topics of a source that the worker creates, with the settings of the first group that matches.
+//! Creates a source's topics (`topic.creation.*`), using the settings of the first matching group.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use crate::settings::{WorkerConfig, with_prefix};
 
 const DEFAULT: &str = "default";
 
-/// Topics with settings of their own.
+/// A topic creation group: name patterns, and the settings for matching topics.
 struct Group {
     include: Vec<Regex>,
     exclude: Vec<Regex>,
@@ -31,10 +31,10 @@ pub struct TopicCreation {
 }
 
 impl TopicCreation {
-    /// `None` where the configuration leaves it to the broker.
+    /// Returns `None` if topic creation is left to the broker.
     ///
     /// # Errors
-    /// A setting is invalid.
+    /// Fails if a setting is invalid.
     pub fn new(
         worker: &WorkerConfig,
         config: &Properties,
@@ -53,10 +53,10 @@ impl TopicCreation {
         Ok(Some(TopicCreation { groups, admin: Admin::new(cluster), known: BTreeSet::new() }))
     }
 
-    /// Looks for a topic that was there, and creates it where it was deleted.
+    /// Checks a previously seen topic again, and recreates it if it was deleted.
     ///
     /// # Errors
-    /// The cluster can't be reached or refuses the topic.
+    /// Fails if the cluster is unreachable or the topic cannot be created.
     pub async fn ensure_again(&mut self, topic: &str) -> Result<(), ConnectError> {
         self.known.clear();
         self.ensure(topic).await

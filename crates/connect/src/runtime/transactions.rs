@@ -1,4 +1,8 @@
-//! Offsets of an exactly-once source (KIP-618): they are committed in the transaction of their records.
+//! Offset commits for exactly-once sources (KIP-618).
+//!
+//! Source offsets are written to the offsets topic in the same transaction as the records. After a
+//! crash, either both are visible or neither is, so the task resumes right after its last committed
+//! record.
 
 use std::time::Duration;
 
@@ -13,7 +17,8 @@ use tokio::time::Instant;
 use super::acknowledged::{InFlight, place, set, tell_committed, written_out};
 use crate::store::{ConnectorOffsets, OffsetPair, TaskId};
 
-/// Records of a transaction that ends before its interval is over: they are kept in memory until then.
+/// The record count at which a transaction is committed before its interval ends, because each
+/// record is tracked in memory until the commit.
 const RECORDS_MAX: usize = 50_000;
 
 /// `transaction.boundary`.
@@ -22,7 +27,7 @@ pub enum Boundary {
     /// After every batch.
     Poll,
     Interval(Duration),
-    /// Where the connector says.
+    /// At the boundaries that the connector defines.
     Connector,
 }
 
@@ -52,22 +57,22 @@ pub struct Transactions {
     sent: Vec<InFlight>,
     offsets: Vec<OffsetPair>,
     committed_at: Instant,
-    /// Time for the source to take note of a commit.
+    /// The timeout for notifying the source of a commit.
     patience: Duration,
 }
 
 impl Transactions {
-    /// Over a producer whose transactions were initialized.
+    /// Wraps a producer on which `init_transactions` has already been called.
     pub fn new(id: TaskId, producer: Producer, boundary: Boundary, patience: Duration) -> Self {
         let (sent, offsets) = (Vec::new(), Vec::new());
         let committed_at = Instant::now();
         Self { id, producer, boundary, is_open: false, sent, offsets, committed_at, patience }
     }
 
-    /// Opens a transaction for the next record, where there is none.
+    /// Begins a transaction unless one is already open.
     ///
     /// # Errors
-    /// The producer can't write any more.
+    /// Fails if the producer can no longer write.
     pub fn begin(&mut self) -> Result<(), ConnectError> {
         if !self.is_open {
             self.producer.begin_transaction().map_err(|error| self.failed(&error))?;
@@ -76,16 +81,16 @@ impl Transactions {
         Ok(())
     }
 
-    /// Remembers the place after a record that was sent or dropped.
+    /// Records the source offset of a record that was sent or dropped.
     pub fn add(&mut self, delivery: Option<Delivery>, partition: Json, offset: Json) {
         set(&mut self.offsets, partition.clone(), offset.clone());
         self.sent.push(InFlight { delivery, partition, offset });
     }
 
-    /// Ends a batch, and the transaction where it is due.
+    /// Finishes a batch, and commits the transaction if a boundary has been reached.
     ///
     /// # Errors
-    /// The transaction was not committed.
+    /// Fails if the commit fails.
     pub async fn batch_sent(
         &mut self,
         offsets: &ConnectorOffsets,
@@ -117,10 +122,11 @@ impl Transactions {
         }
     }
 
-    /// Drops the records of the transaction. Their offsets count: they do not come again.
+    /// Aborts the transaction's records. Their offsets are still committed, so they are not read
+    /// again.
     ///
     /// # Errors
-    /// The producer can't write any more.
+    /// Fails if the producer can no longer write.
     pub async fn abort(&mut self) -> Result<(), ConnectError> {
         if std::mem::take(&mut self.is_open) {
             let aborted = self.producer.abort_transaction().await;
@@ -130,10 +136,10 @@ impl Transactions {
         Ok(())
     }
 
-    /// Commits records and offsets.
+    /// Commits the records and their offsets atomically.
     ///
     /// # Errors
-    /// Neither was committed.
+    /// Fails if the commit fails.
     pub async fn commit(
         &mut self,
         offsets: &ConnectorOffsets,
@@ -146,7 +152,7 @@ impl Transactions {
         self.begin()?;
         let reached = written_out(task, self.offsets.clone());
         for record in offsets.records(&reached).map_err(|error| self.failed(&error))? {
-            // The commit fails when one of these does.
+            // There is no need to await the delivery: if it fails, the commit fails.
             drop(self.producer.send(record).await.map_err(|error| self.failed(&error))?);
         }
         self.producer.commit_transaction().await.map_err(|error| self.failed(&error))?;
@@ -162,11 +168,12 @@ impl Transactions {
         Ok(())
     }
 
-    /// Commits before the task rests. A transaction whose end the connector has not chosen is dropped instead, and its
-    /// records come again.
+    /// Commits before the task pauses or stops. With connector-defined boundaries nothing is
+    /// committed; if the task stops, the open transaction is aborted and its records are read
+    /// again.
     ///
     /// # Errors
-    /// Neither records nor offsets were committed.
+    /// Fails if the commit fails.
     pub async fn end(
         &mut self,
         offsets: &ConnectorOffsets,

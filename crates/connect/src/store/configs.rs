@@ -1,5 +1,5 @@
-//! Connectors with their configurations, targets and tasks. Changes are records with the keys and values of Kafka's
-//! config topic; [`Configs::apply`] is the only way in. No IO.
+//! Connector configurations, target states and task configurations. The state changes only through
+//! [`Configs::apply`], which takes records in the format of Kafka's config topic. Performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use ottla_connect_api::json::Json;
 
 use super::TaskId;
 
-/// Key and value of the config topic; `None` is a tombstone.
+/// A config topic record as key and value. A `None` value is a tombstone.
 pub type ConfigRecord = (String, Option<Json>);
 
 /// State that a user wants a connector to have.
@@ -22,7 +22,7 @@ pub enum TargetState {
     Stopped,
 }
 
-/// A request to start connector and tasks again.
+/// A request to restart a connector and its tasks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RestartRequest {
     pub connector: String,
@@ -33,7 +33,7 @@ pub struct RestartRequest {
 /// Effect of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// A connector is new or has another configuration.
+    /// A connector was created or reconfigured.
     Connector(String),
     Removed(String),
     /// The tasks of a connector have changed.
@@ -52,13 +52,13 @@ pub struct Configs {
     connectors: BTreeMap<String, Properties>,
     targets: BTreeMap<String, TargetState>,
     tasks: BTreeMap<String, Vec<Properties>>,
-    /// Task configurations that no commit has followed yet.
+    /// Task configurations that are waiting for their commit record.
     pending: BTreeMap<TaskId, Properties>,
-    /// Commits of tasks that were read so far.
+    /// The number of task commit records read so far, by connector.
     generations: BTreeMap<String, u64>,
-    /// Number of tasks that the producers of a source were last counted for.
+    /// The latest task count record of each source, for zombie fencing.
     counted: BTreeMap<String, usize>,
-    /// Sources whose tasks are newer than that count.
+    /// Connectors whose task configurations are newer than their task count record.
     uncounted: BTreeSet<String>,
     session_key: Option<SessionKey>,
 }
@@ -72,7 +72,7 @@ pub struct SessionKey {
     pub created_at: i64,
 }
 
-/// Without the key itself, which must not get into log lines.
+/// Omits the key material, which must never be logged.
 impl std::fmt::Debug for SessionKey {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(out, "SessionKey({}, created at {})", self.algorithm, self.created_at)
@@ -80,27 +80,28 @@ impl std::fmt::Debug for SessionKey {
 }
 
 impl Configs {
-    /// Names of all connectors.
+    /// Iterates over the names of all connectors.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.connectors.keys().map(String::as_str)
     }
 
-    /// Configuration of a connector.
+    /// Returns a connector's configuration.
     pub fn connector(&self, name: &str) -> Option<&Properties> {
         self.connectors.get(name)
     }
 
-    /// State that a connector shall have.
+    /// Returns a connector's target state.
     pub fn target(&self, name: &str) -> TargetState {
         self.targets.get(name).copied().unwrap_or_default()
     }
 
-    /// Configurations of a connector's tasks.
+    /// Returns a connector's task configurations.
     pub fn tasks(&self, name: &str) -> &[Properties] {
         self.tasks.get(name).map_or(&[], Vec::as_slice)
     }
 
-    /// Grows with every commit of a connector's tasks, also where their configurations stay the same.
+    /// Returns a counter that increases with every task commit, even if the configurations are
+    /// unchanged.
     pub fn generation(&self, name: &str) -> u64 {
         self.generations.get(name).copied().unwrap_or_default()
     }
@@ -110,17 +111,18 @@ impl Configs {
         self.uncounted.contains(name)
     }
 
-    /// Number of tasks whose producers have to be fenced; `None` if there were none with transactions.
+    /// Returns how many task producers must be fenced, or `None` if no transactional tasks have
+    /// run.
     pub fn tasks_to_fence(&self, name: &str) -> Option<usize> {
         self.counted.get(name).copied()
     }
 
-    /// The key for requests between workers.
+    /// Returns the key for signing requests between workers.
     pub fn session_key(&self) -> Option<&SessionKey> {
         self.session_key.as_ref()
     }
 
-    /// Takes a record in. Returns `None` where nothing has to follow.
+    /// Applies a record. Returns `None` if the worker does not need to react.
     pub fn apply(&mut self, key: &str, value: Option<&Json>) -> Option<Change> {
         if let Some(name) = key.strip_prefix("connector-") {
             return self.apply_connector(name, value);
@@ -181,7 +183,7 @@ impl Configs {
     }
 
     fn apply_target(&mut self, name: &str, value: Option<&Json>) -> Option<Change> {
-        // Kafka before 3.5 knows no stopped connectors and reads the first member alone.
+        // Kafka before 3.5 has no stopped state and reads only the `state` field.
         let state = value.and_then(|value| value.get("state.v2").or_else(|| value.get("state")));
         let target = match state.and_then(Json::as_str) {
             Some("PAUSED") => TargetState::Paused,
@@ -194,7 +196,7 @@ impl Configs {
         self.connectors.contains_key(name).then(|| Change::Target(name.to_owned()))
     }
 
-    /// The tasks before the commit count, if all of them are there: compaction may have removed some.
+    /// Activates the pending task configurations, unless compaction has removed some of them.
     fn apply_commit(&mut self, name: &str, value: &Json) -> Option<Change> {
         let count = usize::try_from(value.get("tasks")?.as_i64()?).ok()?;
         let committed = (0..count).map(|task| self.pending.remove(&TaskId::new(name, task)));
@@ -222,24 +224,24 @@ fn properties_of(value: &Json) -> Option<Properties> {
     Some(members.iter().filter_map(text).collect())
 }
 
-/// Records that make changes.
+/// Builders for config records.
 pub mod records {
     use base64::Engine as _;
 
     use super::{BASE64, ConfigRecord, Json, Properties, RestartRequest, SessionKey, TargetState};
 
-    /// A configuration as a JSON object.
+    /// Converts a configuration to a JSON object.
     pub fn properties(properties: &Properties) -> Json {
         Json::object(properties.iter().map(|(name, value)| (name, value.as_str().into())))
     }
 
-    /// A connector's configuration; `None` removes it.
+    /// Builds a connector configuration record, or a tombstone for `None`.
     pub fn connector(name: &str, config: Option<&Properties>) -> ConfigRecord {
         let value = config.map(|config| Json::object([("properties", properties(config))]));
         (format!("connector-{name}"), value)
     }
 
-    /// A connector's target; `None` removes it.
+    /// Builds a target state record, or a tombstone for `None`.
     pub fn target(name: &str, target: Option<TargetState>) -> ConfigRecord {
         let value = target.map(|target| {
             let (old, new) = match target {
@@ -252,7 +254,7 @@ pub mod records {
         (format!("target-state-{name}"), value)
     }
 
-    /// All tasks of a connector, and their commit.
+    /// Builds a connector's task configuration records, followed by the commit record.
     pub fn tasks(name: &str, tasks: &[Properties]) -> Vec<ConfigRecord> {
         let task = |(number, config): (usize, &Properties)| {
             let value = Json::object([("properties", properties(config))]);
@@ -263,13 +265,14 @@ pub mod records {
         tasks.iter().enumerate().map(task).chain([commit]).collect()
     }
 
-    /// Number of tasks whose producers have to be fenced before the next tasks start.
+    /// Builds a task count record, which says how many producers to fence before the next
+    /// generation of tasks starts.
     pub fn task_count(name: &str, count: usize) -> ConfigRecord {
         let value = Json::object([("task-count", Json::Integer(count as i64))]);
         (format!("tasks-fencing-{name}"), Some(value))
     }
 
-    /// The key for requests between workers.
+    /// Builds a session key record.
     pub fn session_key(key: &SessionKey) -> ConfigRecord {
         let value = Json::object([
             ("key", Json::from(BASE64.encode(&key.key))),
@@ -279,7 +282,7 @@ pub mod records {
         ("session-key".to_owned(), Some(value))
     }
 
-    /// A restart of connector and tasks.
+    /// Builds a restart request record.
     pub fn restart(request: &RestartRequest) -> ConfigRecord {
         let value = Json::object([
             ("include-tasks", request.include_tasks.into()),
@@ -288,7 +291,7 @@ pub mod records {
         (format!("restart-connector-{}", request.connector), Some(value))
     }
 
-    /// The level of a logger, for all workers.
+    /// Builds a record that sets a log level on all workers.
     pub fn logger(name: &str, level: &str) -> ConfigRecord {
         (format!("logger-cluster-{name}"), Some(Json::object([("level", Json::from(level))])))
     }

@@ -1,20 +1,20 @@
-//! The offset file of a standalone worker: a serialized `java.util.HashMap` of byte arrays, as Kafka's worker writes it,
-//! so that either continues where the other stopped.
+//! The offset file of a standalone worker: a serialized `java.util.HashMap` of byte arrays. The
+//! format matches Kafka's, so either worker can resume from the other's file.
 
 use ottla_java::order::{TABLE_MIN, table_len};
 
 /// Stream header, the map's class with its fields `loadFactor` and `threshold`, and the load factor 0.75.
 const HEAD: &[u8] = b"\xac\xed\x00\x05sr\x00\x11java.util.HashMap\x05\x07\xda\xc1\xc3\x16\x60\xd1\x03\x00\x02F\x00\x0aloadFactorI\x00\x09thresholdxp\x3f\x40\x00\x00";
-/// A byte array with its class, before its length.
+/// The header of the first byte array, including the class descriptor. The length follows.
 const FIRST_ARRAY: &[u8] = b"ur\x00\x02[B\xac\xf3\x17\xf8\x06\x08\x54\xe0\x02\x00\x00xp";
-/// A byte array whose class was described before.
+/// The header of later byte arrays, which refers back to the class descriptor.
 const ARRAY: &[u8] = b"uq\x00\x7e\x00\x02";
-/// Begins eight bytes of the map's own data.
+/// The header of the eight-byte block that holds the map's capacity and size.
 const BLOCK: &[u8] = b"w\x08";
 const END: &[u8] = b"x";
 const NULL: &[u8] = b"p";
 
-/// Key and value; a null value is a removed one.
+/// A key and value. A `None` value marks a deleted entry.
 pub type Entry = (Vec<u8>, Option<Vec<u8>>);
 
 /// Serializes a map.

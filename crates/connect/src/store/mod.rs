@@ -1,10 +1,11 @@
-//! State of a worker, and of all workers of a group: configurations, statuses and offsets.
+//! Storage for the configurations, statuses and offsets of a worker or group.
 //!
 //! # Layout
-//! - `configs`: connectors, their targets and tasks, as records of the config topic tell them
-//! - `statuses`: what connectors and tasks do
-//! - `offsets`: positions of all sources; `source_offsets`: those of one, with a topic of its own
-//! - `topic_log`: a topic that workers keep state in
+//! - `configs`: connectors, target states and tasks, built from config records
+//! - `statuses`: the current states of connectors and tasks
+//! - `offsets`: the worker's shared store of source offsets
+//! - `source_offsets`: one source's offsets, optionally in a dedicated topic
+//! - `topic_log`: a compacted topic that holds worker state
 //! - `java_map`: the offset file of a standalone worker
 
 mod configs;
@@ -26,7 +27,7 @@ pub use topic_log::{LogRecord, TopicLog, create as create_topic};
 use std::collections::BTreeSet;
 use std::fmt;
 
-/// A task of a connector.
+/// Identifies a task of a connector.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct TaskId {
     pub connector: String,
@@ -34,13 +35,13 @@ pub struct TaskId {
 }
 
 impl TaskId {
-    /// The task with this number.
+    /// Creates a task ID.
     pub fn new(connector: &str, task: usize) -> Self {
         Self { connector: connector.to_owned(), task }
     }
 }
 
-/// A connector or one of its tasks, as a group gives them to workers.
+/// The unit of assignment: a connector or one of its tasks.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Unit {
     pub connector: String,

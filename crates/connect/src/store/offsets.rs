@@ -1,4 +1,4 @@
-//! Offsets of sources by connector and partition, in memory and in a file or topic.
+//! Source offsets by connector and partition, cached in memory and stored in a file or topic.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -15,18 +15,18 @@ use super::topic_log::TopicLog;
 /// A partition with its offset; null removes it.
 pub type OffsetPair = (Json, Json);
 
-/// Keeps offsets over a restart.
+/// Durable storage for offsets.
 pub trait OffsetLog: Send + Sync {
-    /// Writes keys with their values, and waits until they are safe. They are not known before: an offset that was shown
-    /// outlasts a crash.
+    /// Writes entries and waits until they are durable. They become visible only after the write,
+    /// so an offset that has been reported survives a crash.
     fn write(&self, entries: Vec<Entry>) -> BoxFuture<'_, Result<(), ConnectError>>;
 
-    /// Waits until all that others have written is known.
+    /// Waits until everything that other workers have written has been read.
     fn read_to_end(&self) -> BoxFuture<'_, Result<(), ConnectError>> {
         Box::pin(std::future::ready(Ok(())))
     }
 
-    /// The topic that has them; `None` for a file.
+    /// Returns the backing topic, or `None` for a file.
     fn topic_log(&self) -> Option<&TopicLog> {
         None
     }
@@ -39,19 +39,19 @@ type Known = BTreeMap<String, BTreeMap<String, OffsetPair>>;
 pub struct KnownOffsets(Arc<Mutex<Known>>);
 
 impl KnownOffsets {
-    /// Offset of a partition.
+    /// Returns the offset of a source partition.
     pub fn get(&self, connector: &str, partition: &Json) -> Option<Json> {
         let known = self.0.lock();
         known.get(connector)?.get(&canonical(partition)).map(|(_, offset)| offset.clone())
     }
 
-    /// Offsets of a connector.
+    /// Returns all offsets of a connector.
     pub fn of_connector(&self, connector: &str) -> Vec<OffsetPair> {
         let known = self.0.lock();
         known.get(connector).map(|pairs| pairs.values().cloned().collect()).unwrap_or_default()
     }
 
-    /// Takes a record of the offset topic in.
+    /// Applies a record from the offsets topic.
     pub fn apply_record(&self, key: &[u8], value: Option<&[u8]>) {
         apply_entry(&mut self.0.lock(), key, value);
     }
@@ -63,7 +63,7 @@ pub struct Offsets {
     log: Box<dyn OffsetLog>,
 }
 
-/// The same text for objects whose members differ in order alone.
+/// Returns a canonical string that does not depend on the order of object members.
 fn canonical(json: &Json) -> String {
     match json {
         Json::Object(members) => {
@@ -87,7 +87,7 @@ fn apply(known: &mut Known, connector: &str, partition: Json, offset: Json) {
     };
 }
 
-/// Takes a stored entry in; the key is `["connector",{partition}]`.
+/// Applies a stored entry, whose key is `["connector",{partition}]`.
 fn apply_entry(known: &mut Known, key: &[u8], value: Option<&[u8]>) {
     let Ok(Json::Array(key)) = Json::parse(key) else { return };
     let [Json::String(connector), partition] = key.as_slice() else { return };
@@ -95,7 +95,7 @@ fn apply_entry(known: &mut Known, key: &[u8], value: Option<&[u8]>) {
     apply(known, connector, partition.clone(), offset);
 }
 
-/// Key and value of a partition's offset in a file or topic.
+/// Encodes a partition's offset as a stored key and value.
 pub fn entry(connector: &str, partition: &Json, offset: &Json) -> Entry {
     let key = Json::Array(vec![connector.into(), partition.clone()]).to_string();
     let value = (!offset.is_null()).then(|| offset.to_string().into_bytes());
@@ -103,10 +103,10 @@ pub fn entry(connector: &str, partition: &Json, offset: &Json) -> Entry {
 }
 
 impl Offsets {
-    /// Offsets in a file, as a standalone worker keeps them.
+    /// Opens the file-backed store of a standalone worker.
     ///
     /// # Errors
-    /// The file is there and can't be read.
+    /// Fails if the file exists but cannot be read.
     pub fn in_file(path: PathBuf) -> Result<Offsets, ConnectError> {
         let failed = |detail: String| {
             ConnectError::connect(format!("cannot read {}: {detail}", path.display()))
@@ -131,7 +131,7 @@ impl Offsets {
         Ok(Offsets { known, log: Box::new(Arc::new(file)) })
     }
 
-    /// Offsets in a topic, whose records `known` takes in.
+    /// Creates a topic-backed store. The topic's reader must apply its records to `known`.
     pub fn in_topic(known: KnownOffsets, log: Box<dyn OffsetLog>) -> Offsets {
         Offsets { known, log }
     }
@@ -144,20 +144,20 @@ impl Offsets {
         self.log.read_to_end().await
     }
 
-    /// The topic that has them; `None` for a file.
+    /// Returns the backing topic, or `None` for a file.
     pub fn topic_log(&self) -> Option<&TopicLog> {
         self.log.topic_log()
     }
 
-    /// Offsets by connector and partition.
+    /// Returns the cached offsets.
     pub fn known(&self) -> &KnownOffsets {
         &self.known
     }
 
-    /// Sets offsets of a connector, and waits until they are safe.
+    /// Commits a connector's offsets and waits until they are durable.
     ///
     /// # Errors
-    /// They could not be written. Those of a file count until the worker ends all the same.
+    /// Fails if the write fails. A file-backed store still keeps the new offsets in memory.
     pub async fn commit(
         &self,
         connector: &str,
@@ -169,13 +169,14 @@ impl Offsets {
     }
 }
 
-/// Writes the whole file each time, as Kafka does, but beside the old one.
+/// Rewrites the entire file on each commit, as Kafka does, but replaces the old file atomically.
 struct OffsetFile {
     path: PathBuf,
     known: KnownOffsets,
-    /// Entries for the next file, in the order of their commits. They are written even if no commit waits for them any more.
+    /// Entries for the next write, in commit order. They are written even if their commit has timed
+    /// out.
     waiting: Mutex<Vec<Entry>>,
-    /// Held from reading the known offsets to changing them, so that no file replaces a newer one.
+    /// Held for the whole read-modify-write, so that an older file never replaces a newer file.
     turn: Mutex<()>,
 }
 

@@ -1,5 +1,5 @@
-//! Offsets of one source: those that the worker keeps for all, and those in a topic of its own, which
-//! `offsets.storage.topic` names.
+//! The offsets of one source. They are read from the connector's dedicated topic
+//! (`offsets.storage.topic`), if it has one, and otherwise from the worker's shared store.
 
 use std::sync::Arc;
 
@@ -12,14 +12,14 @@ use super::offsets::{KnownOffsets, OffsetPair, Offsets, entry};
 use super::topic_log::{LogRecord, TopicLog, record_for};
 use crate::settings::{InternalTopic, WorkerConfig};
 
-/// Key of a connector's configuration.
+/// The connector setting that names a dedicated offsets topic.
 const OWN_TOPIC: &str = "offsets.storage.topic";
 
-/// Offsets of a source, for its tasks and for users.
+/// A source's offsets, as seen by its tasks and the REST API.
 pub struct ConnectorOffsets {
     connector: String,
     shared: Arc<Offsets>,
-    /// Topic that the worker keeps the offsets of all sources in; none in a standalone worker.
+    /// The worker's shared offsets topic; `None` in standalone mode.
     shared_topic: Option<String>,
     own: Option<OwnTopic>,
 }
@@ -31,10 +31,10 @@ struct OwnTopic {
 }
 
 impl ConnectorOffsets {
-    /// Reads what is committed. Creates the connector's own topic where it is missing.
+    /// Reads the committed offsets, creating the dedicated topic if necessary.
     ///
     /// # Errors
-    /// A topic can't be read.
+    /// Fails if a topic cannot be read.
     pub async fn open(
         worker: &WorkerConfig,
         shared: &Arc<Offsets>,
@@ -60,14 +60,16 @@ impl ConnectorOffsets {
         })
     }
 
-    /// Waits until all offsets are known that were committed before, by transactions too.
+    /// Waits until all previously committed offsets have been read, including transactional
+    /// commits.
     ///
-    /// The end of a partition does not tell: a broker that was cut off answers with an older one while it does not know that it
-    /// leads no more. So the task's producer commits a record without a value to each partition, which only a leader can take,
-    /// and what stands before these records is all there is.
+    /// Reading to the reported end offset is not enough, because an isolated broker that has not
+    /// noticed that it lost leadership reports a stale end offset. The task's producer therefore
+    /// commits a tombstone to every partition, which only the real leader can accept. Every earlier
+    /// commit precedes these tombstones.
     ///
     /// # Errors
-    /// The topic can't be written or read.
+    /// Fails if the topic cannot be written or read.
     pub async fn catch_up(&self, producer: &Producer) -> Result<(), ConnectError> {
         let Some(log) = self.topic_log() else { return Ok(()) };
         let failed = |error: Error| log.unread(&error);
@@ -85,7 +87,7 @@ impl ConnectorOffsets {
         log.reach(written).await
     }
 
-    /// Topic that offsets count in; empty in a standalone worker.
+    /// Returns the primary offsets topic, or an empty string in standalone mode.
     pub fn topic(&self) -> &str {
         match &self.own {
             Some(own) => &own.name,
@@ -93,10 +95,10 @@ impl ConnectorOffsets {
         }
     }
 
-    /// Records that set offsets, for a transaction.
+    /// Builds the offset records to send in a transaction.
     ///
     /// # Errors
-    /// The topic was deleted and created again.
+    /// Fails if the topic has been deleted and recreated.
     pub fn records(&self, pairs: &[OffsetPair]) -> Result<Vec<ProducerRecord>, Error> {
         if let Some(log) = self.topic_log() {
             log.follower.check_id()?;
@@ -116,15 +118,15 @@ impl ConnectorOffsets {
         pairs.iter().map(entry).collect()
     }
 
-    /// Sets offsets, and waits until they are safe; null removes one.
+    /// Commits offsets and waits until they are durable. A null offset deletes the entry.
     ///
     /// # Errors
-    /// They could not be written.
+    /// Fails if the offsets cannot be written.
     pub async fn commit(&self, pairs: Vec<OffsetPair>) -> Result<(), ConnectError> {
         let Some(own) = &self.own else { return self.shared.commit(&self.connector, pairs).await };
         let (removed, kept): (Vec<OffsetPair>, Vec<OffsetPair>) =
             pairs.iter().cloned().partition(|(_, offset)| offset.is_null());
-        // A removed offset must not come back from the worker's topic.
+        // Delete from the shared topic first, or reads would fall back to the old offset there.
         if !removed.is_empty() {
             self.shared.commit(&self.connector, removed).await?;
         }
@@ -134,8 +136,8 @@ impl ConnectorOffsets {
         Ok(())
     }
 
-    /// Keeps offsets that are safe in the connector's topic in the worker's as well, so that the connector continues there
-    /// when its configuration names the topic no longer.
+    /// Copies offsets from the dedicated topic to the shared topic, so that the connector resumes
+    /// correctly if `offsets.storage.topic` is removed.
     pub async fn copy(&self, pairs: Vec<OffsetPair>) {
         if self.own.is_none() || pairs.is_empty() {
             return;
@@ -149,7 +151,7 @@ impl ConnectorOffsets {
         }
     }
 
-    /// Ends the connector's own reader and writer.
+    /// Closes the dedicated topic's consumer and producer.
     pub async fn close(&self) {
         if let Some(own) = &self.own {
             own.log.close().await;

@@ -29,7 +29,7 @@ const STATES: [(State, &str); 6] = [
 ];
 
 impl State {
-    /// Name as answers have it.
+    /// Returns the name used in responses.
     pub fn name(self) -> &'static str {
         STATES.iter().find(|(state, _)| *state == self).map_or("", |(_, name)| name)
     }
@@ -85,10 +85,11 @@ struct Known {
 /// Record of the status topic.
 pub type StatusRecord = (String, Option<Json>);
 
-/// Records that wait for the status topic.
+/// The maximum number of records queued for the status topic.
 pub const STATUSES_MAX: usize = 10_000;
 
-/// All statuses. In a distributed worker they are written to the status topic, and count when they are read back.
+/// All statuses. In distributed mode, an update is written to the status topic and takes effect
+/// when it is read back.
 #[derive(Default)]
 pub struct Statuses {
     known: Mutex<Known>,
@@ -97,7 +98,7 @@ pub struct Statuses {
 }
 
 impl Statuses {
-    /// Statuses that also go to a topic.
+    /// Creates a store that writes to the status topic.
     pub fn with_log(log: mpsc::Sender<StatusRecord>) -> Self {
         Self { known: Mutex::default(), log: Some(log) }
     }
@@ -110,12 +111,12 @@ impl Statuses {
         }
     }
 
-    /// Status of a connector.
+    /// Returns a connector's status.
     pub fn connector(&self, name: &str) -> Option<Status> {
         self.known.lock().connectors.get(name).cloned()
     }
 
-    /// Statuses of a connector's tasks.
+    /// Returns the statuses of a connector's tasks.
     pub fn tasks(&self, connector: &str) -> Vec<(usize, Status)> {
         let known = self.known.lock();
         let tasks = known.tasks.iter().filter(|(id, _)| id.connector == connector);
@@ -138,7 +139,7 @@ impl Statuses {
         }
     }
 
-    /// Sets the last status of a task, unless another worker runs it by now.
+    /// Sets a task's final status, unless another worker has already taken the task over.
     pub fn end_task(&self, id: &TaskId, status: Status) {
         let is_taken = self.known.lock().tasks.get(id).is_some_and(|known| {
             known.worker_id != status.worker_id && known.generation > status.generation
@@ -148,13 +149,13 @@ impl Statuses {
         }
     }
 
-    /// Forgets a task that this worker had, also when its last status was not read back yet.
+    /// Removes the status of a local task, even if its final status has not been read back yet.
     pub fn remove_task(&self, id: &TaskId) {
         self.known.lock().tasks.remove(id);
         self.write(format!("status-task-{id}"), None);
     }
 
-    /// Forgets the tasks from number `count` on.
+    /// Removes the statuses of tasks numbered `count` or higher.
     pub fn remove_tasks(&self, connector: &str, count: usize) {
         let mut known = self.known.lock();
         known.tasks.retain(|id, _| {
@@ -166,7 +167,7 @@ impl Statuses {
         });
     }
 
-    /// Forgets a connector with its tasks and topics.
+    /// Removes a connector's status, task statuses and active topics.
     pub fn remove_connector(&self, name: &str) {
         self.remove_tasks(name, 0);
         self.reset_topics(name);
@@ -175,7 +176,7 @@ impl Statuses {
         }
     }
 
-    /// Topics that a connector has used.
+    /// Returns the topics that a connector has used.
     pub fn topics(&self, connector: &str) -> Vec<String> {
         let known = self.known.lock();
         known
@@ -205,14 +206,14 @@ impl Statuses {
         self.write(key, Some(Json::object([("topic", value)])));
     }
 
-    /// Forgets the topics of a connector.
+    /// Clears a connector's active topics.
     pub fn reset_topics(&self, connector: &str) {
         for topic in self.known.lock().topics.remove(connector).unwrap_or_default() {
             self.write(format!("status-topic-{topic}:connector-{connector}"), None);
         }
     }
 
-    /// Takes a record of the status topic in.
+    /// Applies a record from the status topic.
     pub fn apply(&self, key: &str, value: Option<&Json>) {
         let status = value.and_then(Status::from_json);
         let mut known = self.known.lock();

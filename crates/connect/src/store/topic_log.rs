@@ -1,4 +1,4 @@
-//! A compacted topic that all workers of a group read from its beginning, and write to.
+//! A compacted topic that every worker in a group writes to and reads from the beginning.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -18,16 +18,16 @@ use crate::settings::{CREATES_INTERNAL_TOPICS, ExactlyOnce, InternalTopic, Worke
 
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Takes records in, in the order of their partition.
+/// A callback that receives records in offset order within each partition.
 pub type Reader = Box<dyn Fn(&ConsumerRecord) + Send>;
 
 /// The topic, its reader and its writer.
 pub struct TopicLog {
     pub(super) follower: Follower,
     producer: Producer,
-    /// Offset behind the last record; markers of transactions don't count.
+    /// The offset after the last record, ignoring transaction markers.
     next_offset: Arc<AtomicI64>,
-    /// Records that the reader sees.
+    /// The reader's isolation level.
     isolation: IsolationLevel,
 }
 
@@ -35,11 +35,11 @@ pub struct TopicLog {
 pub type LogRecord = (Bytes, Option<Bytes>);
 
 impl TopicLog {
-    /// Creates the topic where it is missing, and reads what is committed. `key` is the setting that names the topic, of a
-    /// worker or of `connector`.
+    /// Creates the topic if necessary and reads its committed records. `key` is the worker or
+    /// connector setting that names the topic.
     ///
     /// # Errors
-    /// The cluster can't be reached, or the topic is not compacted.
+    /// Fails if the cluster is unreachable or the topic is not compacted.
     pub async fn open(
         worker: &WorkerConfig,
         connector: Option<&Properties>,
@@ -92,7 +92,7 @@ impl TopicLog {
         });
         let follower = Follower::start(found, apply).await.map_err(failed)?;
         let producer = client_settings::producer(worker, "", connector)?;
-        // A deleted topic would come back without compaction.
+        // Auto-creation would recreate a deleted topic without compaction.
         let producer =
             Producer::new(ProducerConfig { create_topics: false, ..producer }).map_err(failed)?;
         let log = TopicLog { follower, producer, next_offset, isolation };
@@ -100,11 +100,11 @@ impl TopicLog {
         Ok(log)
     }
 
-    /// Waits until everything that is in the topic now was read. Transactions that are open now are waited for: those of
-    /// a dead writer end when its successor fences it.
+    /// Reads to the current end of the topic. This waits for open transactions; a dead producer's
+    /// transaction ends when its successor fences it.
     ///
     /// # Errors
-    /// The cluster can't be reached.
+    /// Fails if the cluster is unreachable.
     pub async fn read_to_end(&self) -> Result<(), ConnectError> {
         self.read_up_to(IsolationLevel::ReadUncommitted).await
     }
@@ -122,41 +122,42 @@ impl TopicLog {
         read.map_err(|error| self.unread(&error))
     }
 
-    /// Waits until the reader is behind these positions.
+    /// Waits until the reader has reached the given positions.
     ///
     /// # Errors
-    /// The topic is not read any more.
+    /// Fails if the reader has stopped.
     pub async fn reach(&self, wanted: Positions) -> Result<(), ConnectError> {
         self.follower.reach(wanted).await.map_err(|error| self.unread(&error))
     }
 
-    /// Failure to read what is there.
+    /// Builds the error for a failure to read to the end.
     pub fn unread(&self, error: &Error) -> ConnectError {
         ConnectError::connect(format!("cannot read topic {} to its end: {error}", self.topic()))
     }
 
-    /// Name of the topic.
+    /// Returns the topic name.
     pub fn topic(&self) -> &str {
         &self.follower.topic.name
     }
 
-    /// Offset behind the last record that was read, in a topic of one partition; -1 before the first.
+    /// Returns the offset after the last record read from a single-partition topic, or -1 if none
+    /// has been read.
     pub fn next_offset(&self) -> i64 {
         self.next_offset.load(Ordering::Acquire)
     }
 
-    /// Writes records and waits until the brokers have them. Returns the positions behind them.
+    /// Writes records, waits for their acknowledgment, and returns the positions after them.
     ///
     /// # Errors
-    /// One of them could not be written.
+    /// Fails if any record cannot be written.
     pub async fn write(&self, records: Vec<LogRecord>) -> Result<Positions, ConnectError> {
         self.write_with(&self.producer, records).await
     }
 
-    /// [`write`](Self::write) with another producer.
+    /// Like [`write`](Self::write), but uses the given producer.
     ///
     /// # Errors
-    /// One of them could not be written.
+    /// Fails if any record cannot be written.
     pub async fn write_with(
         &self,
         producer: &Producer,
@@ -169,16 +170,16 @@ impl TopicLog {
         })
     }
 
-    /// Sends what is left, and ends.
+    /// Flushes pending records and stops the reader.
     pub async fn close(&self) {
         if let Err(error) = self.producer.close(CLOSE_TIMEOUT).await {
-            tracing::warn!(topic = self.topic(), %error, "producer not closed in order");
+            tracing::warn!(topic = self.topic(), %error, "cannot close the producer cleanly");
         }
         self.follower.stop();
     }
 }
 
-/// A record for a topic, in the partition of its key.
+/// Builds a producer record that is partitioned by key.
 pub fn record_for(topic: &str, (key, value): LogRecord) -> ProducerRecord {
     ProducerRecord {
         topic: topic.to_owned(),
@@ -225,7 +226,7 @@ pub async fn create(admin: &Admin, topic: &InternalTopic, key: &str) -> Result<b
     Ok(is_new)
 }
 
-/// Refuses a topic that is missing, where the worker must not create it.
+/// Checks that a topic exists, for a worker that may not create it.
 async fn check_present(
     admin: &Admin,
     topic: &InternalTopic,
@@ -246,7 +247,7 @@ async fn check_present(
 async fn check_compacted(admin: &Admin, name: &str, key: &str) -> Result<(), ConnectError> {
     let policy = match ottla_service::configs(admin, name, &["cleanup.policy"]).await {
         Ok(mut configs) => configs.remove("cleanup.policy"),
-        // A worker may be allowed to use the topic, and not to see its configuration.
+        // A worker may be authorized to use the topic but not to describe its configuration.
         Err(error) if error.code().is_some() => None,
         Err(error) => return Err(ConnectError::connect(error.to_string())),
     };

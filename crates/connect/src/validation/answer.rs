@@ -1,4 +1,4 @@
-//! Definitions and results as JSON.
+//! Converts setting definitions and validation results to JSON.
 
 use ottla_connect_api::config::{ConfigKey, DefaultValue, HIDDEN, Importance, Validated, Width};
 use ottla_connect_api::json::Json;
@@ -6,7 +6,7 @@ use ottla_settings::Kind;
 
 use super::{Listed, Validation};
 
-/// Answer to `GET /connector-plugins/P/config`.
+/// Builds the response to `GET /connector-plugins/P/config`.
 pub fn definitions(keys: &[ConfigKey]) -> Json {
     Json::Array(keys.iter().map(definition).collect())
 }
@@ -45,7 +45,7 @@ fn definition(key: &ConfigKey) -> Json {
 }
 
 fn value(validated: &Validated) -> Json {
-    // The version of a plugin that does not exist.
+    // Hide the version setting of a plugin that does not exist.
     let is_visible = !validated.key.name.ends_with(".plugin.version")
         || validated.key.default != DefaultValue::Null;
     let texts =
@@ -74,7 +74,7 @@ fn listed(listed: &Listed) -> Json {
 }
 
 impl Validation {
-    /// Answer to `PUT /connector-plugins/P/config/validate`.
+    /// Builds the response to `PUT /connector-plugins/P/config/validate`.
     pub fn to_json(&self) -> Json {
         let key = |validated: &Validated| {
             Json::object([("definition", definition(&validated.key)), ("value", value(validated))])

@@ -1,5 +1,6 @@
-//! Files of the worker that connectors read or write. All who reach the worker's REST interface create connectors, so off
-//! loopback only files that the worker's own configuration names are given away.
+//! Restricts the local files that connectors can access. Anyone who can reach the REST API can
+//! create a connector, so a worker with a non-loopback listener allows only the paths listed in its
+//! own configuration.
 
 use std::ffi::OsString;
 use std::io::ErrorKind;
@@ -12,17 +13,17 @@ use ottla_http_server::is_loopback;
 use crate::plugins::ConnectorPlugin;
 use crate::settings::WorkerConfig;
 
-/// Key with files and folders that connectors may name.
+/// The worker setting that lists the files and directories that connectors may access.
 pub const PATHS: &str = "ottla.file.connectors.paths";
 
-/// A key of a connector with a file that it may not have, and the reason.
+/// A connector setting that names a disallowed file, and the error message.
 pub struct Withheld {
     pub key: &'static str,
     pub reason: String,
 }
 
-/// The file that a configuration names against the worker's will, if it does. `resolved` is the `written` configuration with
-/// its variables looked up.
+/// Checks whether a configuration names a disallowed file. `resolved` is `written` with its
+/// variables resolved.
 pub fn withheld(
     worker: &WorkerConfig,
     plugin: &ConnectorPlugin,
@@ -35,7 +36,8 @@ pub fn withheld(
         return None;
     }
     if has_variable(worker, written, key) {
-        let reason = "Other machines reach this worker, so it takes no variable here: another file could follow";
+        let reason = "This worker is reachable from other machines, so variables are not allowed here: they \
+             could later resolve to a different file";
         return Some(Withheld { key, reason: invalid(key, &written[key], reason) });
     }
     let allowed = worker.properties.get(PATHS).map(String::as_str).unwrap_or_default();
@@ -49,19 +51,20 @@ pub fn withheld(
         return None;
     }
     let reason = format!(
-        "Other machines reach this worker, so {PATHS} in its configuration must name the file or its folder"
+        "This worker is reachable from other machines, so {PATHS} in its configuration must \
+         name the file or its directory"
     );
     Some(Withheld { key, reason: invalid(key, file, &reason) })
 }
 
-/// True for a value that config providers look up anew at each start of a task.
+/// Returns whether the value contains a variable, which is resolved again whenever a task starts.
 fn has_variable(worker: &WorkerConfig, written: &Properties, key: &str) -> bool {
     let providers = worker.properties.get("config.providers");
     providers.is_some_and(|names| !names.trim().is_empty())
         && written.get(key).is_some_and(|value| value.contains("${"))
 }
 
-/// True if a configuration names the file that its connector has already.
+/// Returns whether a new configuration keeps the connector's class and file.
 pub fn keeps_file(plugin: &ConnectorPlugin, before: &Properties, written: &Properties) -> bool {
     let connector = plugin.connector();
     let has_class = |config: &Properties| {
@@ -72,7 +75,8 @@ pub fn keeps_file(plugin: &ConnectorPlugin, before: &Properties, written: &Prope
     has_class(before) && has_class(written) && connector.file_key().is_some_and(has_file)
 }
 
-/// True if a task names a file against the worker's will, and not that of its connector, which was checked before.
+/// Returns whether a task names a disallowed file. The connector's own file has already been
+/// checked and is always accepted.
 pub fn is_withheld_from_task(
     worker: &WorkerConfig,
     plugin: &ConnectorPlugin,
@@ -85,7 +89,8 @@ pub fn is_withheld_from_task(
     has_other_file && withheld(worker, plugin, task, resolved_task).is_some()
 }
 
-/// A path with all links resolved, as far as it exists. None if the rest could lead elsewhere.
+/// Resolves symbolic links in the existing part of a path. Returns `None` if the remainder could
+/// lead somewhere else.
 fn real(path: &Path) -> Option<PathBuf> {
     let path = std::path::absolute(path).ok()?;
     let is_pattern = |part: &Component<'_>| part.as_os_str().to_string_lossy().contains(['*', '?']);
@@ -100,7 +105,7 @@ fn real(path: &Path) -> Option<PathBuf> {
     loop {
         match std::fs::canonicalize(&existing) {
             Ok(real) => return Some(rest.iter().fold(real, |path, part| path.join(part))),
-            // A link to nothing would be followed once there is something.
+            // Reject a dangling link, which would be followed once its target exists.
             Err(error)
                 if error.kind() == ErrorKind::NotFound && existing.symlink_metadata().is_err() =>
             {
@@ -187,7 +192,7 @@ mod tests {
     #[test]
     fn tasks_have_no_files_but_those_of_their_connector() {
         let plugin = ConnectorPlugin::Sink(Arc::new(FileSink));
-        // The connector is older than the rule.
+        // The connector predates the restriction.
         let connector = with_file("/old");
         for (listeners, file, expected) in [
             ("http://:8083", "/old", false),
@@ -205,7 +210,7 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let shared = folder.path().display().to_string();
         let plugin = ConnectorPlugin::Sink(Arc::new(FileSink));
-        // Connectors that write to the shared folder could change what the variable stands for.
+        // A connector that writes to the shared directory could change the variable's value.
         let written = with_file(&format!("${{file:{shared}/x.properties:path}}"));
         let resolved = with_file(&format!("{shared}/out.txt"));
         let worker_at = |listeners: &str| worker(listeners, &shared);

@@ -1,4 +1,4 @@
-//! Keys that every connector has.
+//! The settings common to all connectors.
 
 use std::borrow::Cow;
 
@@ -13,7 +13,7 @@ use crate::plugins::VERSION;
 const COMMON: &str = "Common";
 const ERRORS: &str = "Error Handling";
 
-/// Groups of a source's form, in order.
+/// The setting groups of a source, in display order.
 pub const SOURCE_GROUPS: [&str; 7] = [
     COMMON,
     "Transforms",
@@ -23,7 +23,7 @@ pub const SOURCE_GROUPS: [&str; 7] = [
     "Exactly Once Support",
     "offsets.topic",
 ];
-/// Groups of a sink's form, in order.
+/// The setting groups of a sink, in display order.
 pub const SINK_GROUPS: [&str; 4] = [COMMON, "Transforms", "Predicates", ERRORS];
 
 fn key(
@@ -35,13 +35,13 @@ fn key(
     ConfigKey::new(name, kind, documentation).importance(importance)
 }
 
-/// A key for the version of a plugin; there is one version of each.
+/// Defines a plugin version setting. Each plugin has exactly one version.
 pub fn version(name: impl Into<Cow<'static, str>>, default: bool) -> ConfigKey {
     let key = key(
         "",
         ConfigType::String,
         Importance::Low,
-        "Version of the plugin; there is one of each.",
+        "Version of the plugin. Each plugin has exactly one version.",
     );
     let default = if default { DefaultValue::Text(VERSION.into()) } else { DefaultValue::Null };
     let recommended =
@@ -49,7 +49,7 @@ pub fn version(name: impl Into<Cow<'static, str>>, default: bool) -> ConfigKey {
     ConfigKey { name: name.into(), default, recommended, ..key }
 }
 
-/// `worker` has the converters that hold where a connector names none; without it they have no default.
+/// Defines a converter setting. The default comes from `worker`, or is null if `worker` is `None`.
 fn converter(
     name: &'static str,
     documentation: &'static str,
@@ -85,7 +85,7 @@ fn aliases(name: &str, value: &ConfigValue) -> Result<(), String> {
     }
 }
 
-/// A name that has at least one character and fits into a path and a log line.
+/// Accepts a non-empty name without control characters, which would break URLs and log lines.
 fn connector_name(name: &str, value: &ConfigValue) -> Result<(), String> {
     let ConfigValue::Text(text) = value else { return Ok(()) };
     let controls = text.chars().filter(|character| character.is_control());
@@ -101,7 +101,7 @@ fn connector_name(name: &str, value: &ConfigValue) -> Result<(), String> {
     Err(invalid(name, text, &reason))
 }
 
-/// Keys that sources and sinks share.
+/// Returns the settings common to sources and sinks.
 fn shared(worker: Option<&Properties>) -> Vec<ConfigKey> {
     use ConfigType::{Boolean, Int, List, Long as LongType, String};
     use Importance::{High, Low, Medium as Some};
@@ -114,7 +114,7 @@ fn shared(worker: Option<&Properties>) -> Vec<ConfigKey> {
         key("name", String, High, "Name of the connector, unique in the cluster.")
             .check(connector_name)
             .shown(COMMON, 1, Medium, "Connector name"),
-        key("connector.class", String, High, "Class of the connector, whole or in short.").shown(
+        key("connector.class", String, High, "Class name or alias of the connector.").shown(
             COMMON,
             2,
             Long,
@@ -126,7 +126,7 @@ fn shared(worker: Option<&Properties>) -> Vec<ConfigKey> {
             width: Medium,
             ..version("connector.plugin.version", 3, "Connector version")
         },
-        key("tasks.max", Int, High, "Most tasks of this connector.")
+        key("tasks.max", Int, High, "Maximum number of tasks for this connector.")
             .or("1")
             .check(checks::at_least_one)
             .shown(COMMON, 4, Short, "Tasks max"),
@@ -134,17 +134,17 @@ fn shared(worker: Option<&Properties>) -> Vec<ConfigKey> {
             "tasks.max.enforce",
             Boolean,
             Low,
-            "Fail a connector that makes more tasks than tasks.max.",
+            "Fail a connector that generates more tasks than tasks.max.",
         )
         .or("true")
         .shown(COMMON, 5, Short, "Enforce tasks max"),
-        converter("key.converter", "Converter of keys.", 6, "Key converter class", worker),
+        converter("key.converter", "Converter for record keys.", 6, "Key converter class", worker),
         version("key.converter.plugin.version", 7, "Key converter version"),
-        converter("value.converter", "Converter of values.", 8, "Value converter class", worker),
+        converter("value.converter", "Converter for record values.", 8, "Value converter class", worker),
         version("value.converter.plugin.version", 9, "Value converter version"),
         converter(
             "header.converter",
-            "Converter of headers.",
+            "Converter for record headers.",
             10,
             "Header converter class",
             worker,
@@ -167,7 +167,7 @@ fn shared(worker: Option<&Properties>) -> Vec<ConfigKey> {
             "config.action.reload",
             String,
             Low,
-            "What follows when a config provider's value changes: none or restart.",
+            "Action to take when a config provider's value changes: none or restart.",
         )
         .or("restart")
         .check(|name, value| checks::one_of(name, value, &["none", "restart"]))
@@ -176,18 +176,19 @@ fn shared(worker: Option<&Properties>) -> Vec<ConfigKey> {
             "errors.retry.timeout",
             LongType,
             Some,
-            "Longest time to retry a failed operation in ms; -1 for ever, 0 not at all.",
+            "How long to retry a failed operation, in milliseconds. Use -1 to retry \
+             indefinitely or 0 to disable retries.",
         )
         .or("0")
         .shown(ERRORS, 1, Medium, "Retry Timeout for Errors"),
-        key("errors.retry.delay.max.ms", LongType, Some, "Longest pause between two attempts.")
+        key("errors.retry.delay.max.ms", LongType, Some, "Maximum delay between retries, in milliseconds.")
             .or("60000")
             .shown(ERRORS, 2, Medium, "Maximum Delay Between Retries for Errors"),
         key(
             "errors.tolerance",
             String,
             Some,
-            "none: an error fails the task. all: its record is skipped.",
+            "none: an error fails the task. all: the failed record is skipped.",
         )
         .or("none")
         .check(|name, value| checks::one_of(name, value, &["none", "all"]))
@@ -199,14 +200,15 @@ fn shared(worker: Option<&Properties>) -> Vec<ConfigKey> {
             "errors.log.include.messages",
             Boolean,
             Some,
-            "Name topic, partition and offset of the record in that log line.",
+            "Include the failed record in the error log: its topic, partition and offset for a \
+             sink, or its contents for a source.",
         )
         .or("false")
         .shown(ERRORS, 5, Short, "Log Error Details"),
     ]
 }
 
-/// Keys of any source.
+/// Returns the settings common to all sources.
 pub fn of_source(worker: Option<&Properties>) -> Vec<ConfigKey> {
     const ONCE: &str = "Exactly Once Support";
     let mut keys = shared(worker);
@@ -215,7 +217,7 @@ pub fn of_source(worker: Option<&Properties>) -> Vec<ConfigKey> {
             "topic.creation.groups",
             ConfigType::List,
             Importance::Low,
-            "Groups of topics that are created with settings of their own.",
+            "Names of the topic creation groups, each with its own topic settings.",
         )
         .or("")
         .check(aliases)
@@ -224,7 +226,8 @@ pub fn of_source(worker: Option<&Properties>) -> Vec<ConfigKey> {
             "exactly.once.support",
             ConfigType::String,
             Importance::Medium,
-            "required refuses the connector where records could be written twice.",
+            "If set to required, the connector is rejected unless it can provide exactly-once \
+             semantics.",
         )
         .or("requested")
         .check(|name, value| checks::one_of_any_case(name, value, &["REQUIRED", "REQUESTED"]))
@@ -233,7 +236,7 @@ pub fn of_source(worker: Option<&Properties>) -> Vec<ConfigKey> {
             "transaction.boundary",
             ConfigType::String,
             Importance::Medium,
-            "End of a transaction: poll, interval or connector.",
+            "When to commit a transaction: poll, interval or connector.",
         )
         .or("poll")
         .check(|name, value| {
@@ -261,7 +264,7 @@ pub fn of_source(worker: Option<&Properties>) -> Vec<ConfigKey> {
     keys
 }
 
-/// Keys of any sink.
+/// Returns the settings common to all sinks.
 pub fn of_sink(worker: Option<&Properties>) -> Vec<ConfigKey> {
     let mut keys = shared(worker);
     keys.extend([
@@ -273,7 +276,7 @@ pub fn of_sink(worker: Option<&Properties>) -> Vec<ConfigKey> {
             "topics.regex",
             ConfigType::String,
             Importance::High,
-            "Expression for the names of topics to read.",
+            "Regular expression that matches the topics to read.",
         )
         .or("")
         .check(checks::regex)
@@ -282,7 +285,7 @@ pub fn of_sink(worker: Option<&Properties>) -> Vec<ConfigKey> {
             "errors.deadletterqueue.topic.name",
             ConfigType::String,
             Importance::Medium,
-            "Topic for records that failed; empty for none.",
+            "Dead-letter queue topic for failed records. Leave empty to disable.",
         )
         .or("")
         .shown(ERRORS, 6, Medium, "Dead Letter Queue Topic Name"),
@@ -290,7 +293,7 @@ pub fn of_sink(worker: Option<&Properties>) -> Vec<ConfigKey> {
             "errors.deadletterqueue.topic.replication.factor",
             ConfigType::Short,
             Importance::Medium,
-            "Replicas of that topic, if it has to be created.",
+            "Replication factor used to create the dead-letter queue topic.",
         )
         .or("3")
         .shown(ERRORS, 7, Medium, "Dead Letter Queue Topic Replication Factor"),
@@ -306,7 +309,8 @@ pub fn of_sink(worker: Option<&Properties>) -> Vec<ConfigKey> {
     keys
 }
 
-/// Definition of a connector as `GET /connector-plugins/P/config` returns it: its own keys win over the shared ones.
+/// Merges definitions for `GET /connector-plugins/P/config`. The connector's own settings take
+/// precedence over the common settings.
 pub fn merged(own: Vec<ConfigKey>, shared: Vec<ConfigKey>) -> Vec<ConfigKey> {
     let is_own = |key: &ConfigKey| own.iter().any(|one| one.name == key.name);
     let shared: Vec<ConfigKey> = shared.into_iter().filter(|key| !is_own(key)).collect();

@@ -1,11 +1,11 @@
-//! Checks of a connector's configuration, with Kafka's answers.
+//! Validates connector configurations, with the same results and messages as Kafka.
 //!
 //! # Layout
-//! - `keys`: the keys that every connector has
-//! - `overrides`: keys of a connector's clients
-//! - `files`: files of the worker that connectors name
-//! - `versions`: versions of plugins
-//! - `answer`: JSON of definitions and results
+//! - `keys`: the settings common to all connectors
+//! - `overrides`: client setting overrides
+//! - `files`: restrictions on local file access
+//! - `versions`: plugin version ranges
+//! - `answer`: JSON for definitions and results
 
 mod answer;
 mod files;
@@ -29,20 +29,20 @@ use crate::settings::{ExactlyOnce, WorkerConfig};
 pub use answer::definitions;
 pub use files::{PATHS, is_withheld_from_task, keeps_file, withheld};
 
-/// Result for all keys of a connector.
+/// The validation results for all of a connector's settings.
 pub struct Validation {
-    /// The class as the configuration has it.
+    /// The connector class, as written in the configuration.
     pub class: String,
     pub groups: Vec<String>,
-    /// Keys of the connector, and where it names converters of their own.
+    /// The results for the connector's settings, and for any converters that it configures.
     keys: Vec<Validated>,
     converter_keys: Vec<Validated>,
-    /// Keys without a definition that have mistakes; Kafka lists them first.
+    /// Undefined settings that have errors. Kafka lists these first.
     unknown: Vec<Listed>,
     overrides: Vec<Listed>,
 }
 
-/// A key that the connector does not define itself.
+/// The result for a setting that the connector does not define.
 pub struct Listed {
     pub definition: Json,
     pub name: String,
@@ -50,27 +50,27 @@ pub struct Listed {
     pub errors: Vec<String>,
 }
 
-/// A setting of a connector's clients that ends the check of its configuration.
+/// An invalid client override, which aborts validation.
 #[derive(Debug)]
 pub struct Mistake {
-    /// The whole key.
+    /// The full setting name, including its prefix.
     pub name: String,
     pub reason: String,
 }
 
-/// Kafka's sentence about a mistake in a value that a config provider has put in.
+/// Returns Kafka's error message for an invalid value that came from a config provider.
 pub fn hidden_mistake(name: &str) -> String {
     format!(
         "Invalid value for configuration '{name}': the value resolved from the config provider reference failed validation"
     )
 }
 
-/// The whole class of a converter that is named in short.
+/// Expands a converter alias to its fully qualified class name.
 fn class_of(name: &str) -> String {
     convert::find(name).map_or_else(|| name.to_owned(), |plugin| plugin.class.to_owned())
 }
 
-/// Definitions of a connector's keys, its own first.
+/// Returns a connector's setting definitions, with the connector-specific settings first.
 pub fn definition(plugin: &ConnectorPlugin) -> Vec<ConfigKey> {
     let shared = match plugin {
         ConnectorPlugin::Source(_) => keys::of_source(None),
@@ -79,7 +79,7 @@ pub fn definition(plugin: &ConnectorPlugin) -> Vec<ConfigKey> {
     keys::merged(plugin.connector().config().keys, shared)
 }
 
-/// Definitions that connectors share: those of all, of sources alone, and of sinks alone.
+/// Returns the common definitions in three sections: all connectors, sources only, and sinks only.
 pub fn shared_keys() -> Vec<(&'static str, Vec<ConfigKey>)> {
     let is_in = |keys: &[ConfigKey], key: &ConfigKey| keys.iter().any(|one| one.name == key.name);
     let (sources, sinks) = (keys::of_source(None), keys::of_sink(None));
@@ -88,15 +88,15 @@ pub fn shared_keys() -> Vec<(&'static str, Vec<ConfigKey>)> {
     vec![("Connectors", shared), ("Sources", own_sources), ("Sinks", own_sinks)]
 }
 
-/// Kafka's sentence about a connector that has none of the wanted versions.
+/// Returns Kafka's error message if the connector's version is outside the requested range.
 pub fn version_refusal(plugin: &ConnectorPlugin, wanted: &str) -> Option<String> {
     versions::refusal(plugin.connector().class(), plugin.connector().version(), wanted)
 }
 
-/// Checks a connector's configuration.
+/// Validates a connector's configuration.
 ///
 /// # Errors
-/// A setting of the connector's clients has another type.
+/// Fails if a client override has the wrong type.
 pub fn validate(
     plugins: &Plugins,
     worker: &WorkerConfig,
@@ -156,12 +156,12 @@ pub fn validate(
 }
 
 impl Validation {
-    /// Number of mistakes.
+    /// Returns the number of errors.
     pub fn error_count(&self) -> usize {
         self.errors().count()
     }
 
-    /// All mistakes, in Kafka's order.
+    /// Iterates over all errors, in Kafka's order.
     fn errors(&self) -> impl Iterator<Item = &String> {
         let unknown = self.unknown.iter().flat_map(|one| &one.errors);
         let keys = self.keys.iter().flat_map(|key| &key.errors);
@@ -170,7 +170,7 @@ impl Validation {
         unknown.chain(keys).chain(overrides).chain(converters)
     }
 
-    /// Judges keys whose value is null. A connector's own may be.
+    /// Validates settings with null values. Only connector-specific settings may be null.
     pub fn add_nulls(&mut self, plugin: &ConnectorPlugin, names: &[String]) {
         let error = "Null value can not be supplied as the configuration value.".to_owned();
         let own = plugin.connector().config().keys;
@@ -190,8 +190,8 @@ impl Validation {
         }
     }
 
-    /// Refuses a file that the worker does not give away. `resolved` is the `written` configuration with its variables
-    /// looked up.
+    /// Adds an error if the configuration names a disallowed file. `resolved` is `written` with its
+    /// variables resolved.
     pub fn withhold(
         &mut self,
         worker: &WorkerConfig,
@@ -205,7 +205,8 @@ impl Validation {
         }
     }
 
-    /// Hides values that config providers have put in: answers show what the user wrote.
+    /// Hides values that came from config providers, so that responses show only what the user
+    /// wrote.
     pub fn hide_resolved(&mut self, given: &Properties, resolved: &Properties) {
         let hide = |name: &str, errors: &mut Vec<String>| {
             let written = given.get(name).filter(|written| resolved.get(name) != Some(*written))?;
@@ -227,10 +228,10 @@ impl Validation {
         }
     }
 
-    /// Kafka's message about all mistakes.
+    /// Converts the validation to a `Result`.
     ///
     /// # Errors
-    /// There is at least one.
+    /// Returns Kafka's summary message if there are any errors.
     pub fn into_result(self) -> Result<(), String> {
         let count = self.error_count();
         if count == 0 {
@@ -244,7 +245,7 @@ impl Validation {
         ))
     }
 
-    /// Adds the keys of each transform or predicate.
+    /// Validates the settings of each transform or predicate.
     fn add_steps(&mut self, plugins: &Plugins, config: &Properties, kind: &StepKind) {
         let aliases = self.keys.iter().find(|key| key.key.name == kind.list).map(|key| &key.value);
         let Some(ConfigValue::List(aliases)) = aliases else { return };
@@ -299,7 +300,8 @@ impl Validation {
         }
     }
 
-    /// Adds the keys of a converter that the connector names, and the mistake of a class that is none.
+    /// Validates the settings of a converter that the connector configures, or reports that the
+    /// class is not a converter.
     fn add_converter(&mut self, plugins: &Plugins, config: &Properties, side: &str) {
         let name = format!("{side}.converter");
         let Some(class) = config.get(&name) else { return };
@@ -354,7 +356,7 @@ impl Validation {
         }
     }
 
-    /// A connector of another version hides all other mistakes.
+    /// Checks the connector version. A mismatch replaces all other errors.
     fn check_version(&mut self, plugin: &ConnectorPlugin, config: &Properties) {
         const VERSION: &str = "connector.plugin.version";
         let wanted = config.get(VERSION).map(String::as_str).unwrap_or_default();
@@ -376,7 +378,7 @@ impl Validation {
         self.keys.iter().any(|key| key.key.name == name && key.errors.is_empty())
     }
 
-    /// Checks what a group of workers asks of a source: Kafka's standalone worker has no such checks.
+    /// Checks a source's exactly-once settings. As in Kafka, this applies only in distributed mode.
     fn check_source(
         &mut self,
         exactly_once: ExactlyOnce,
@@ -451,7 +453,8 @@ struct StepKind {
     title: &'static str,
     noun: &'static str,
     classes: fn() -> Vec<String>,
-    /// Definition of a class, or the mistake beyond "could not be found".
+    /// Looks up a class's definition. The error holds a message if there is more to say than "could
+    /// not be found".
     find: fn(&str) -> FoundConfig,
 }
 
@@ -480,7 +483,7 @@ const PREDICATE_STEPS: StepKind = StepKind {
     },
 };
 
-/// Mistake of a plugin in the place of another kind.
+/// Returns an error message if `name` is a plugin of a different type.
 fn other_kind(name: &str, kind: &str) -> Option<String> {
     is_plugin(name).then(|| format!("Class class {name} does not implement the {kind} interface"))
 }
@@ -491,7 +494,7 @@ fn is_plugin(name: &str) -> bool {
         || !matches!(transform::find(name), Found::Nothing)
 }
 
-/// Mistake of a transform that negates a predicate without naming one.
+/// Returns an error message if a transform sets `negate` without a predicate.
 fn negation_error(config: &Properties, prefix: &str) -> Option<String> {
     let (negate, predicate) = (format!("{prefix}negate"), format!("{prefix}predicate"));
     (config.contains_key(&negate) && !config.contains_key(&predicate)).then(|| {
@@ -501,21 +504,21 @@ fn negation_error(config: &Properties, prefix: &str) -> Option<String> {
     })
 }
 
-/// Keys that connect a transform with a predicate.
+/// Returns the settings that attach a predicate to a transform.
 fn condition_keys() -> [ConfigKey; 2] {
     [
         ConfigKey::new(
             "predicate",
             ConfigType::String,
-            "Alias of the predicate that decides about each record.",
+            "Alias of the predicate that selects the records to transform.",
         )
         .or_null(),
-        ConfigKey::new("negate", ConfigType::Boolean, "Apply where the predicate does not hold.")
+        ConfigKey::new("negate", ConfigType::Boolean, "Whether to negate the predicate.")
             .or("false"),
     ]
 }
 
-/// Adds the mistake of a class that is no plugin at all.
+/// Adds an error for each class setting that does not name any plugin.
 fn check_classes(plugins: &Plugins, keys: &mut [Validated]) {
     for validated in keys.iter_mut().filter(|validated| validated.key.kind == ConfigType::Class) {
         let ConfigValue::Text(name) = &validated.value else { continue };
@@ -527,7 +530,8 @@ fn check_classes(plugins: &Plugins, keys: &mut [Validated]) {
     }
 }
 
-/// A sink reads either a list of topics or those that match, and never its own dead letters.
+/// Checks that a sink sets exactly one of `topics` and `topics.regex`, and does not consume its own
+/// dead-letter queue.
 fn check_topics(keys: &mut [Validated]) {
     let text = |name: &str| {
         let value = keys.iter().find(|key| key.key.name == name).map(|key| &key.value);
@@ -576,7 +580,7 @@ fn check_topics(keys: &mut [Validated]) {
     }
 }
 
-/// Definitions of a transform, predicate or converter.
+/// Returns the setting definitions of a transform, predicate or converter.
 pub fn definition_of_step(plugins: &Plugins, name: &str) -> Option<Vec<ConfigKey>> {
     let config = match transform::find(name) {
         Found::Transform(plugin) => Some(plugin.config),

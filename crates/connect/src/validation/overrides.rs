@@ -1,4 +1,5 @@
-//! `producer.override.*` and its kin: keys of a connector's clients, with Kafka's definitions of them.
+//! Validates `producer.override.*`, `consumer.override.*` and `admin.override.*` against Kafka's
+//! client setting definitions.
 
 use ottla_client::config::keys::{ADMIN, CONSUMER, PRODUCER, of_client};
 use ottla_connect_api::config::Properties;
@@ -10,7 +11,7 @@ use super::{Listed, Mistake};
 use crate::plugins::ConnectorPlugin;
 use crate::settings::{ExactlyOnce, WorkerConfig, with_prefix};
 
-/// Keys that Kafka's producers and consumers demand.
+/// The settings that Kafka's producers and consumers require.
 const REQUIRED: [&str; 5] = [
     "bootstrap.servers",
     "key.deserializer",
@@ -19,7 +20,7 @@ const REQUIRED: [&str; 5] = [
     "value.serializer",
 ];
 
-/// The value as answers show it. Ranges do not count, as in Kafka.
+/// Parses a value and formats it for the response. As in Kafka, ranges are not checked.
 fn read(key: &Key, text: &str) -> Result<String, String> {
     let refused = |reason| {
         let value = Some(text.trim().to_owned());
@@ -45,10 +46,11 @@ fn definition(prefix: &str, importance: &'static str, key: &Key) -> Json {
     ])
 }
 
-/// Overrides for the clients that a connector uses, with the mistakes of those that the worker's policy refuses.
+/// Lists the overrides for the clients that a connector uses, with an error for each override that
+/// the worker's policy forbids.
 ///
 /// # Errors
-/// A value has another type: Kafka answers 500 then.
+/// Fails if a value has the wrong type, for which Kafka responds with status 500.
 pub fn overrides(
     worker: &WorkerConfig,
     plugin: &ConnectorPlugin,

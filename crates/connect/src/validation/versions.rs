@@ -1,8 +1,8 @@
-//! Versions that a configuration asks a plugin to have (KIP-891), as Maven writes them: `4.4.0`, `[4.0,5.0)` or `latest`.
+//! Plugin version requirements (KIP-891) in Maven syntax: `4.4.0`, `[4.0,5.0)` or `latest`.
 
 use std::cmp::Ordering;
 
-/// Kafka's sentence about a plugin whose version is none that was asked for.
+/// Returns Kafka's error message if `version` does not satisfy the requirement.
 pub fn refusal(class: &str, version: &str, wanted: &str) -> Option<String> {
     let wanted = wanted.trim();
     if wanted.is_empty() || wanted == "latest" {

@@ -1,10 +1,10 @@
-//! Pure. Columns of a table, with as much of their types as decides how a value is written.
+//! Pure. Table columns, with their types parsed as far as needed to write values.
 
 use std::ops::RangeInclusive;
 
 use ottla_connect_api::json::Json;
 
-/// Most types around a type that are looked into.
+/// The maximum nesting depth at which types are parsed.
 const DEPTH_MAX: usize = 32;
 
 /// A column that inserts may fill.
@@ -12,22 +12,23 @@ const DEPTH_MAX: usize = 32;
 pub struct Column {
     pub name: String,
     pub kind: Kind,
-    /// True if it has neither null nor a default, so that the server would make up a value.
+    /// Whether the column is not nullable and has no default, so the server would invent a value if
+    /// it were omitted.
     pub is_required: bool,
 }
 
-/// Type of a column, or of a part of one.
+/// The type of a column or nested element.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Kind {
     Integer(RangeInclusive<i128>),
     Text,
-    /// With the days since 1970 that it holds.
+    /// A date, with its valid range in days since 1970.
     Date(RangeInclusive<i64>),
     DateTime,
-    /// With the digits of its fraction.
+    /// A timestamp, with its number of fractional digits.
     DateTime64(u32),
     Array(Box<Kind>),
-    /// With the type of its values.
+    /// A map, with its value type.
     Map(Box<Kind>),
     Tuple(Vec<(String, Kind)>),
     Other,
@@ -77,7 +78,7 @@ impl Kind {
         }
     }
 
-    /// Type of the member with this name.
+    /// Returns the type of the named map entry or tuple element.
     pub fn member(&self, name: &str) -> &Kind {
         match self {
             Kind::Map(values) => values,
@@ -90,7 +91,7 @@ impl Kind {
     }
 }
 
-/// Name and type of an element of a tuple.
+/// Parses the name and type of a tuple element.
 fn element(text: &str, depth: usize) -> Option<(String, Kind)> {
     let (name, kind) = match text.trim().strip_prefix('`') {
         Some(quoted) => quoted.split_once('`')?,

@@ -1,4 +1,4 @@
-//! Pure. Settings of the sink, with the names and defaults of ClickHouse's own.
+//! Pure. The sink's settings, with the names and defaults of ClickHouse's official connector.
 
 use std::collections::BTreeMap;
 
@@ -9,66 +9,72 @@ use ottla_connect_api::config::{
 
 use crate::keys::{flag, given, is, mistake, number, refused, required, text};
 
-/// Key that no table lists: answers about a configuration would show a password in it.
+/// Left out of the definition on purpose, because validation responses would expose any password in
+/// it.
 pub const CONNECTION_PROPERTIES: &str = "jdbcConnectionProperties";
 
 pub fn definition() -> ConfigDef {
     ConfigDef::new([
         required("hostname", "Host of the server."),
-        number("port", "Port of its HTTP interface: usually 8443 with TLS, 8123 without.")
+        number("port", "Port of the HTTP interface: usually 8443 with TLS, 8123 without.")
             .or("8443"),
         ConfigKey::new(
             "ssl",
             ConfigType::Boolean,
-            "Encrypt the connection; without this key, on the ports 8443 and 443.",
+            "Whether to use TLS. By default, TLS is used on ports 8443 and 443.",
         )
         .or_null(),
-        text("username", "User of the server.").or("default"),
+        text("username", "User to authenticate as.").or("default"),
         text("password", "Password of the user.").or(""),
-        text("database", "Database with the tables.").or("default").check(checks::non_empty),
+        text("database", "Database that contains the tables.").or("default").check(checks::non_empty),
         text(
             "topic2TableMap",
-            "Tables that have other names than their topics: TOPIC=TABLE,TOPIC=TABLE.",
+            "Table names that differ from their topic names: TOPIC=TABLE,TOPIC=TABLE.",
         ),
         flag(
             "enableDbTopicSplit",
-            "Read the name of a topic with one dbTopicSplitChar as database and table.",
+            "Split a topic name that contains dbTopicSplitChar exactly once into database and \
+             table.",
         ),
-        text("dbTopicSplitChar", "Text between database and table in the name of a topic."),
+        text("dbTopicSplitChar", "Separator between the database and table in a topic name."),
         flag(
             "suppressTableExistenceException",
-            "Skip the records for a table that does not exist, in place of waiting for it.",
+            "Skip records for a table that does not exist, instead of waiting for it to be \
+             created.",
         ),
         text(
             "clickhouseSettings",
-            "Settings of the server for each insert: NAME=VALUE,NAME=VALUE.",
+            "ClickHouse settings to apply to each insert: NAME=VALUE,NAME=VALUE.",
         ),
-        text("insertFormat", "Format of values that are texts: json, csv or tsv.")
+        text("insertFormat", "Format of string values: json, csv or tsv.")
             .or("json")
             .check(|name, value| {
                 checks::one_of_any_case(name, value, &["json", "csv", "tsv", "none"])
             }),
         flag(
             "bypassSchemaValidation",
-            "Write a struct that has no value for a column without null and without a default.",
+            "Write a struct even if it lacks a value for a non-nullable column that has no \
+             default.",
         ),
         flag(
             "ignorePartitionsWhenBatching",
             "Write the records of all partitions of a topic in one insert.",
         ),
-        number("timeoutSeconds", "Longest wait for the answer to a query.")
+        number("timeoutSeconds", "Query timeout, in seconds.")
             .or("30")
             .check(checks::at_least_one),
-        number("clickhouseClientInsertTimeoutMs", "Longest wait for the answer to an insert.")
+        number("clickhouseClientInsertTimeoutMs", "Insert timeout, in milliseconds.")
             .or("240000")
             .check(checks::at_least_one),
         refused!(
             "exactlyOnce",
-            "no state is kept in KeeperMap, so records since the last commit come twice after a crash"
+            "no state is kept in KeeperMap, so records since the last commit are duplicated \
+             after a crash"
         ),
         refused!(
             "auto.evolve",
-            "columns are not added; those that you add are used from the next batch on"
+            "columns are not added automatically; columns that you add are used starting with \
+             the next batch"
         ),
         refused!(
             "debeziumCDCEnabled",
@@ -76,10 +82,11 @@ pub fn definition() -> ConfigDef {
         ),
         refused!(
             "dateTimeFormats",
-            "the server reads the usual forms of times, and the transform TimestampConverter the others"
+            "the server parses common time formats; use the TimestampConverter transform for \
+             others"
         ),
-        refused!("proxyHost", "proxies are not served"),
-        refused!("ssl_socket_sni", "the name for TLS is hostname"),
+        refused!("proxyHost", "proxies are not supported"),
+        refused!("ssl_socket_sni", "the TLS server name is always taken from hostname"),
     ])
 }
 
@@ -91,17 +98,17 @@ pub struct SinkConfig {
     pub settings: Settings,
     pub is_encrypted: bool,
     pub verifies_server: bool,
-    /// File with trusted certificates in PEM.
+    /// The path of a PEM file with trusted certificates.
     pub root_certificates: Option<String>,
     pub server_settings: BTreeMap<String, String>,
     tables: BTreeMap<String, String>,
 }
 
 impl SinkConfig {
-    /// Reads the settings.
+    /// Parses the settings.
     ///
     /// # Errors
-    /// One is invalid or not served.
+    /// Fails if a setting is invalid or unsupported.
     pub fn new(properties: &Properties) -> Result<SinkConfig, ConnectError> {
         let settings = definition().parse(properties)?;
         let has_secure_port = matches!(settings.number("port"), Some(443 | 8443));
@@ -136,7 +143,7 @@ impl SinkConfig {
                 _ => {
                     return Err(mistake(
                         CONNECTION_PROPERTIES,
-                        "Only ssl, sslmode and sslrootcert are served",
+                        "Only ssl, sslmode and sslrootcert are supported",
                     ));
                 }
             }
@@ -147,7 +154,7 @@ impl SinkConfig {
         }
     }
 
-    /// The table for a topic.
+    /// Returns the table for a topic.
     pub fn table(&self, topic: &str) -> Table {
         let separator = given(&self.settings, "dbTopicSplitChar");
         let separator = separator.filter(|_| self.settings.flag("enableDbTopicSplit"));
@@ -158,7 +165,7 @@ impl SinkConfig {
         (database.to_owned(), self.tables.get(name).map_or(name, String::as_str).replace('`', ""))
     }
 
-    /// The server's name for the format of values that are texts.
+    /// Returns the ClickHouse format name for string values.
     pub fn text_format(&self) -> &'static str {
         let mut formats = ["CSV", "TSV"].into_iter();
         formats

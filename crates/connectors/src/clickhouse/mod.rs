@@ -1,10 +1,11 @@
-//! `ClickHouseSink`: records as rows of existing tables, over HTTP, with the settings of ClickHouse's own sink.
+//! `ClickHouseSink`, which inserts records into existing tables over HTTP. It accepts the settings
+//! of ClickHouse's official connector.
 //!
 //! # Layout
-//! - `sink`: the connector, and its task, which halves an insert until the rows that the server refuses stand alone
-//! - `config`: pure: settings
-//! - `server`: statements over HTTP, and the meaning of their errors
-//! - `columns`, `rows`: pure: types of columns; the row for a record
+//! - `sink`: the connector and its task, which bisects a failed insert to isolate the rejected rows
+//! - `config`: settings; no I/O
+//! - `server`: runs statements over HTTP and classifies errors
+//! - `columns`, `rows`: column types and row encoding; no I/O
 
 mod columns;
 mod config;

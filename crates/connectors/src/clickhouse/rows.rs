@@ -1,7 +1,8 @@
-//! Pure. The row for a record, in the format `JSONEachRow`.
+//! Pure. Encodes a record as a row in the `JSONEachRow` format.
 //!
-//! The server wraps numbers around and cuts times off at the ends of their types without an error, so ranges are checked
-//! here. Its versions disagree about a number for `DateTime64`, so a value with a schema goes there as a text.
+//! The server silently wraps integers and clamps times that are out of range, so ranges are checked
+//! here. Server versions interpret a number for `DateTime64` differently, so a value with a schema
+//! is sent as a string.
 
 use std::ops::RangeInclusive;
 
@@ -13,16 +14,17 @@ use ottla_connect_api::json::Json;
 use super::columns::{Column, Kind};
 
 pub const JSON: &str = "JSONEachRow";
-/// Seconds since 1970 that `DateTime64` holds: the years 1900 to 2299.
+/// The range of `DateTime64` in seconds since 1970: the years 1900 to 2299.
 const WIDE_SECONDS: RangeInclusive<i64> = -2_208_988_800..=10_413_791_999;
 
 /// Field of a struct or entry of a map.
 type Member<'a> = (String, Option<&'a Schema>, &'a Value);
 
-/// The row for a struct or a map. With `validates` a struct must have a value for each column that needs one.
+/// Encodes a struct or map as a row. If `validates` is set, a struct must have a value for every
+/// required column.
 ///
 /// # Errors
-/// The value does not fit the columns.
+/// Fails if the value does not fit the columns.
 pub fn row(
     columns: &[Column],
     data: &SchemaAndValue,
@@ -30,7 +32,7 @@ pub fn row(
 ) -> Result<Vec<u8>, ConnectError> {
     let members = members(data.schema.as_deref(), &data.value);
     let members =
-        members.ok_or_else(|| ConnectError::data("the value is no struct, map or text"))?;
+        members.ok_or_else(|| ConnectError::data("the value must be a struct, map or string"))?;
     if validates && matches!(data.value, Value::Struct(_)) {
         let has = |name: &str| members.iter().any(|member| member.0 == name && !member.2.is_null());
         if let Some(column) = columns.iter().find(|column| column.is_required && !has(&column.name))
@@ -48,7 +50,7 @@ pub fn row(
     Ok(out)
 }
 
-/// Fields of a value that no column takes.
+/// Returns the fields of a value that have no matching column.
 pub fn unknown_fields(columns: &[Column], value: &Value) -> Vec<String> {
     let names = members(None, value).into_iter().flatten().map(|member| member.0);
     names.filter(|name| columns.iter().all(|column| column.name != *name)).collect()
@@ -71,7 +73,7 @@ fn members<'a>(schema: Option<&'a Schema>, value: &'a Value) -> Option<Vec<Membe
     }
 }
 
-/// The error is the name of a member that is out of range.
+/// Writes a JSON object. The error is the name of a member that is out of range.
 fn write_object<'k>(
     out: &mut Vec<u8>,
     members: &[Member<'_>],
@@ -88,7 +90,7 @@ fn write_object<'k>(
     Ok(())
 }
 
-/// `None` for a value that is out of range.
+/// Writes a value. Returns `None` if it is out of range.
 fn write_value(
     out: &mut Vec<u8>,
     kind: &Kind,
@@ -138,7 +140,7 @@ fn write_value(
     Some(())
 }
 
-/// A number for a column of times counts the column's own units.
+/// Converts an integer. For a date or time column, it is interpreted in the column's unit.
 fn integer(kind: &Kind, schema: Option<&Schema>, number: i64) -> Option<Json> {
     match kind {
         Kind::Integer(range) => range.contains(&number.into()).then_some(Json::Integer(number)),
@@ -151,7 +153,7 @@ fn integer(kind: &Kind, schema: Option<&Schema>, number: i64) -> Option<Json> {
     }
 }
 
-/// A value of the logical types `Date`, `Time` and `Timestamp`.
+/// Converts a value of the logical type `Date`, `Time` or `Timestamp`.
 fn moment(kind: &Kind, schema: Option<&Schema>, ms: i64) -> Option<Json> {
     let is_day = schema.is_some_and(|schema| schema.is(logical::DATE));
     let units = match kind {
@@ -163,7 +165,7 @@ fn moment(kind: &Kind, schema: Option<&Schema>, ms: i64) -> Option<Json> {
     integer(kind, schema, units)
 }
 
-/// ISO 8601 in UTC for a number of ticks, each a second's fraction with so many digits.
+/// Formats a timestamp as ISO 8601 in UTC. `ticks` counts seconds with `digits` decimal places.
 fn instant(ticks: i64, digits: u32) -> Option<Json> {
     let (seconds, fraction) =
         (ticks.div_euclid(10i64.pow(digits)), ticks.rem_euclid(10i64.pow(digits)));
@@ -173,7 +175,7 @@ fn instant(ticks: i64, digits: u32) -> Option<Json> {
     Some(format!("{day}T{time}.{fraction:0width$}Z").into())
 }
 
-/// The server takes any bytes in a string, also those that are no UTF-8.
+/// Writes a JSON string. The server accepts arbitrary bytes in it, even invalid UTF-8.
 fn write_string(out: &mut Vec<u8>, bytes: &[u8]) {
     out.push(b'"');
     for &byte in bytes {
@@ -192,7 +194,8 @@ mod tests {
 
     use super::*;
 
-    /// Type of a column, schema and JSON of a value, its text in the row, and the value that ClickHouse 26.11 made of that.
+    /// Each case has a column type, a schema, a JSON value, the encoded value, and the value that
+    /// ClickHouse 26.11 stored.
     const CASES: &str = include_str!("../../tests/clickhouse/rows.txt");
 
     fn written(kind: &str, schema: &str, payload: &str) -> Result<String, ConnectError> {

@@ -1,4 +1,5 @@
-//! Statements over HTTP, and the meaning of their errors. The status says little: bad rows get 400 or 500.
+//! Runs statements over HTTP and classifies their errors. The HTTP status is of little use, because
+//! bad rows can cause either 400 or 500.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,7 +16,8 @@ use super::config::{SinkConfig, Table};
 use crate::keys::duration;
 use crate::outbound::{Failure, client_tls};
 
-/// Codes of errors that pass: time-outs, limits of memory, disk and parts, replicas and Keeper out of reach, read-only tables.
+/// Transient error codes: timeouts; memory, disk and part limits; unreachable replicas or Keeper;
+/// and read-only tables.
 const PASSING: [u32; 22] = [
     3, 107, 159, 164, 202, 203, 209, 210, 225, 236, 241, 242, 243, 252, 279, 285, 286, 319, 394,
     425, 473, 999,
@@ -27,13 +29,14 @@ const OF_ROWS: [u32; 28] = [
     6, 25, 26, 27, 32, 33, 38, 41, 53, 69, 70, 72, 117, 128, 130, 131, 153, 190, 321, 349, 376,
     395, 407, 467, 469, 675, 676, 691,
 ];
-/// Words in errors about rows whose codes have other causes too.
+/// Phrases that identify a row error when the error code is ambiguous.
 const ABOUT_ROWS: [&str; 2] = ["(at row ", "the value of key "];
-/// Words for an insert that fails whole and succeeds in parts. It has the code of too many parts, which passes.
+/// Identifies an insert that succeeds only if it is split. It shares its code with the transient
+/// "too many parts" error.
 const TOO_WIDE: &str = "Too many partitions for single INSERT";
 
 const TOKEN: &str = "insert_deduplication_token";
-/// Settings of each insert, where the server has them.
+/// Default settings for each insert, applied if the server supports them.
 const USUAL_SETTINGS: [(&str, &str); 5] = [
     ("input_format_skip_unknown_fields", "1"),
     ("date_time_input_format", "best_effort"),
@@ -60,24 +63,24 @@ impl From<Refusal> for Failure {
     }
 }
 
-/// Client of a server.
+/// A ClickHouse HTTP client.
 pub struct Server {
     client: HttpClient,
     url: String,
     login: HeaderValue,
     query_timeout: Duration,
     insert_timeout: Duration,
-    /// Settings of the user, which go before the usual ones.
+    /// The user's settings, which override the defaults.
     settings: BTreeMap<String, String>,
-    /// Usual settings that the server has; `None` before it is asked.
+    /// The default settings that the server supports; `None` until it has been queried.
     known: Option<Vec<(&'static str, &'static str)>>,
 }
 
 impl Server {
-    /// A client that has not connected yet.
+    /// Creates a client without connecting.
     ///
     /// # Errors
-    /// The trusted certificates can't be read.
+    /// Fails if the trusted certificates cannot be read.
     pub fn new(config: &SinkConfig) -> Result<Server, ConnectError> {
         let settings = &config.settings;
         let (user, password) = (settings.string("username"), settings.secret("password"));
@@ -93,19 +96,19 @@ impl Server {
         })
     }
 
-    /// Columns of a table as they are now.
+    /// Fetches a table's current columns.
     ///
     /// # Errors
-    /// The server does not describe it.
+    /// Fails if `DESCRIBE TABLE` fails.
     pub async fn columns(&self, table: &Table) -> Result<Vec<Column>, Refusal> {
         let rows = self.query(&format!("DESCRIBE TABLE {}", quoted(table))).await?;
         Ok(rows.iter().filter_map(Column::described).collect())
     }
 
-    /// Inserts rows. A table that deduplicates takes them once for each `token`.
+    /// Inserts rows. A table with deduplication accepts each `token` only once.
     ///
     /// # Errors
-    /// The server has not confirmed them.
+    /// Fails if the server does not confirm the insert.
     pub async fn insert(
         &mut self,
         table: &Table,
@@ -172,7 +175,7 @@ fn refusal(server: &str, answer: &Response<Bytes>) -> Refusal {
         (Failure::of_answer(server, answer), String::from_utf8_lossy(answer.body()));
     let code =
         text.split_once("Code: ").and_then(|(_, rest)| rest.split([',', '.']).next()?.parse().ok());
-    // An answer without a code is a proxy's.
+    // A response without an error code comes from a proxy.
     let Some(code) = code else { return Refusal::Other(failure) };
     let (message, passes) = (failure.error.message, PASSING.contains(&code));
     // A server that runs out of memory or time names the row that it was reading.

@@ -1,6 +1,7 @@
-//! The connector, and its task.
+//! The ClickHouse sink connector and its task.
 //!
-//! A batch becomes a queue of inserts once. After a failure only the rest of the queue is sent, with the same tokens.
+//! Each batch is converted to a queue of inserts once. A retry sends only the rest of the queue,
+//! with the same deduplication tokens.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -20,7 +21,7 @@ use super::server::{Refusal, Server};
 use crate::outbound::{Backoff, Failure};
 
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
-/// Most fields without a column that the log names.
+/// The maximum number of unmatched fields to log.
 const NAMED_FIELDS_MAX: usize = 100;
 
 /// ClickHouse's `ClickHouseSinkConnector`.
@@ -81,7 +82,7 @@ impl SinkConnector for ClickHouseSink {
 struct Insert {
     table: Table,
     format: &'static str,
-    /// Each with the index of its record in the batch; never none.
+    /// The rows, each with its record's index in the batch. Never empty.
     rows: Vec<(usize, Vec<u8>)>,
 }
 
@@ -92,7 +93,7 @@ struct ClickHouseTask {
     /// Empty between batches.
     queue: VecDeque<Insert>,
     refused: Vec<(usize, ConnectError)>,
-    /// Topics and fields without a column that the log has named.
+    /// The unmatched fields that have been logged, as topic and field name.
     named_fields: BTreeSet<(String, String)>,
 }
 
@@ -119,7 +120,8 @@ impl SinkTask for ClickHouseTask {
         _: &'a [SinkPartition],
         taken: &'a [SinkPartition],
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
-        // Without the records of these partitions the next batch is another one.
+        // The retried batch will lack the revoked partitions' records, so the queue must be
+        // rebuilt.
         if !taken.is_empty() {
             self.queue.clear();
         }
@@ -157,7 +159,8 @@ impl ClickHouseTask {
         Ok(())
     }
 
-    /// Columns for each topic whose records are not skipped. They are asked for with each batch, as tables change.
+    /// Fetches the columns for each topic that is not skipped. This runs for every batch because
+    /// tables can change.
     async fn columns<'r>(
         &self,
         records: &'r [ConnectRecord],
@@ -218,7 +221,8 @@ impl ClickHouseTask {
     }
 }
 
-/// Place and hash of the rows. By offsets alone, the records of a topic that was made anew would count as repetitions.
+/// Builds a deduplication token from the rows' position and hash. With offsets only, records from a
+/// recreated topic would be dropped as duplicates.
 fn token(records: &[ConnectRecord], insert: &Insert, body: &[u8]) -> String {
     let first = &records[insert.rows[0].0];
     let (partition, offset) = (first.partition.unwrap_or(0), first.offset.unwrap_or(0));

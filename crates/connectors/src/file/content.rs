@@ -1,7 +1,7 @@
-//! Marks that tell files and their copies apart.
+//! Fingerprints that identify files and their copies.
 //!
-//! A file is known by its inode. Whether it still holds what was read, and which other file is a copy of that, is told by its
-//! first bytes and by the last line that was read.
+//! A file is identified by its inode. Its first bytes and the last line read show whether it still
+//! contains the data that was read, and whether another file is a copy of that data.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
@@ -12,12 +12,12 @@ use super::lines::{Line, Lines};
 
 /// Bytes at the start of a file that identify its content.
 const HEAD_BYTES: usize = 256;
-/// Longest line that identifies what was read, with its end.
+/// The maximum length of a line that is used as a fingerprint, including its terminator.
 const LAST_BYTES_MAX: u64 = 4096;
-/// Words that are added to the name of a file that is put aside.
+/// Words that are commonly added to the name of a rotated file.
 const OLD: [&str; 6] = ["old", "bak", "prev", "orig", "copy", "save"];
 
-/// First bytes of a file, as many as were read, up to [`HEAD_BYTES`].
+/// A fingerprint of the first bytes read from a file, up to [`HEAD_BYTES`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Head {
     len: usize,
@@ -27,7 +27,7 @@ struct Head {
 /// The last line that was read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Last {
-    /// Bytes with the end of the line.
+    /// The length in bytes, including the line terminator.
     len: u64,
     hash: u64,
 }
@@ -36,14 +36,14 @@ struct Last {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Content {
     head: Head,
-    /// None for a long line, and for offsets of earlier releases.
+    /// `None` for a long line, and for offsets written by earlier releases.
     last: Option<Last>,
     /// Position after the last line.
     position: u64,
 }
 
 impl Content {
-    /// The content that an offset refers to.
+    /// Parses the fingerprint in a stored offset.
     pub fn of_offset(offset: &Json) -> Option<Content> {
         let number = |name: &str| offset.get(name)?.as_i64();
         let last = || Some(Last { len: number("last")? as u64, hash: number("lasthash")? as u64 });
@@ -54,7 +54,7 @@ impl Content {
         })
     }
 
-    /// Members of an offset.
+    /// Returns the fields to store in an offset.
     pub fn members(&self) -> impl Iterator<Item = (&'static str, Json)> + use<> {
         let last = self.last.map(|last| [("last", last.len), ("lasthash", last.hash)]);
         let head =
@@ -76,14 +76,14 @@ impl Content {
         self.position = line.next;
     }
 
-    /// Takes in the first bytes of the file, as far as they were read.
+    /// Extends the head fingerprint to cover the bytes read so far.
     pub fn read_head(&mut self, file: &File) {
         if self.head.len < HEAD_BYTES && self.position > self.head.len as u64 {
             self.head = head_of(file, self.position.min(HEAD_BYTES as u64) as usize);
         }
     }
 
-    /// True if a file holds this content, and perhaps more.
+    /// Returns whether `file` starts with this content.
     pub fn is_in(&self, file: &File) -> std::io::Result<bool> {
         Ok(file.metadata()?.len() >= self.position
             && head_of(file, self.head.len) == self.head
@@ -91,7 +91,7 @@ impl Content {
     }
 }
 
-/// True if all that a file holds is also in another one, as while it is being copied.
+/// Returns whether `file` appears to be a prefix of `of`, as it would during a copy.
 pub fn is_part(file: &File, of: &File) -> std::io::Result<bool> {
     let len = file.metadata()?.len();
     let end = len.saturating_sub(LAST_BYTES_MAX);
@@ -99,7 +99,7 @@ pub fn is_part(file: &File, of: &File) -> std::io::Result<bool> {
     Ok(len <= of.metadata()?.len() && same_at(0) && same_at(end))
 }
 
-/// The bytes from one position to another, at most [`LAST_BYTES_MAX`].
+/// Reads a byte range, up to [`LAST_BYTES_MAX`] bytes.
 fn bytes_at(file: &File, from: u64, to: u64) -> Vec<u8> {
     let mut bytes = vec![0; to.saturating_sub(from).min(LAST_BYTES_MAX) as usize];
     let mut read = 0;
@@ -116,28 +116,28 @@ fn bytes_at(file: &File, from: u64, to: u64) -> Vec<u8> {
 fn is_line(file: &File, end: u64, expected: Last) -> bool {
     let bytes = bytes_at(file, end.saturating_sub(expected.len), end);
     let mut lines = Lines::default();
-    // A slice can always be read.
+    // Reading from a slice cannot fail.
     let _ = lines.fill(&mut bytes.as_slice());
     let line = lines.next_line().or_else(|| lines.last_line());
     let found = line.map(|line| Last { len: line.next, hash: hash(line.text.as_bytes()) });
     found.is_some_and(|found| found == expected)
 }
 
-/// The first `len` bytes of a file, or fewer where it is shorter.
+/// Fingerprints the first `len` bytes of a file, or the whole file if it is shorter.
 fn head_of(file: &File, len: usize) -> Head {
     let bytes = bytes_at(file, 0, len.min(HEAD_BYTES) as u64);
     Head { len: bytes.len(), hash: if bytes.is_empty() { 0 } else { hash(&bytes) } }
 }
 
-/// FNV-1a: kept in offsets, so it must never change.
+/// Computes an FNV-1a hash. Hashes are stored in offsets, so the algorithm must never change.
 fn hash(bytes: &[u8]) -> u64 {
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {
         (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
     })
 }
 
-/// True for the name of a file that was put aside: `access.log.1`, `access-20261130.log` or `access.log.old` for
-/// `access.log`.
+/// Returns whether `name` is a rotated form of `original`, such as `access.log.1`,
+/// `access-20261130.log` or `access.log.old` for `access.log`.
 pub fn is_put_aside(name: &str, original: &str) -> bool {
     let starts = name.char_indices().filter(|(_, one)| matches!(one, '.' | '-' | '_'));
     starts.map(|(at, _)| name.split_at(at)).any(|(before, rest)| {
@@ -161,7 +161,7 @@ pub fn is_rotation(pattern: &str, name: &str) -> bool {
     ends.into_iter().any(|at| is_suffix(&name[at..]) && matches(pattern, &name[..at]))
 }
 
-/// Matches a name with `*` and `?`.
+/// Matches a name against a glob pattern with `*` and `?`.
 pub fn matches(pattern: &str, name: &str) -> bool {
     let Some(first) = pattern.chars().next() else { return name.is_empty() };
     let rest = &pattern[first.len_utf8()..];

@@ -1,8 +1,10 @@
-//! All files of a directory that match a pattern, over their rotation and over restarts.
+//! Tails the files in a directory that match a pattern, across log rotation and restarts.
 //!
-//! A file is known by its inode, so a renamed one is read to its end while its successor is read from the start. One that
-//! does not hold any more what was read of it was copied and cut: the copy is then followed in its place, and the file itself
-//! is read from the start. A file that was created and rotated while the task was stopped is recognised by name and age.
+//! Files are identified by inode, so a renamed file is read to its end while its replacement is
+//! read from the start. If a file no longer contains the data that was read from it, it was copied
+//! and truncated. Reading then continues in the copy, and the original is read again from the
+//! start. A file that was created and rotated while the task was stopped is recognized by its name
+//! and modification time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, Metadata};
@@ -18,27 +20,28 @@ use super::content::{Content, is_part, is_put_aside, is_rotation, matches};
 use super::lines::{Line, Lines};
 use super::source::{FileLine, LineReader};
 
-/// Names that are followed in a directory.
+/// The pattern used when the path is a directory.
 const DEFAULT_PATTERN: &str = "*.log";
-/// Times of files are a little behind the clock.
+/// File timestamps can lag slightly behind the system clock.
 const CLOCK_SLACK: Duration = Duration::from_secs(1);
-/// Time after which a file that was moved elsewhere is given up, if nothing is added to it.
+/// How long to keep tailing an idle file that was moved out of the directory.
 const MOVED_REST: Duration = Duration::from_secs(600);
-/// Time after which a file that may be a copy is one of its own, if it does not grow and its original is not cut.
+/// The time after which a suspected copy is treated as an independent file, if it has not grown and
+/// the original has not been truncated.
 const COPY_REST: Duration = Duration::from_secs(10);
 
-/// A file that is followed.
+/// A file that is being tailed.
 struct Followed {
     /// Path at the time when the file was found.
     path: PathBuf,
     inode: u64,
     file: File,
-    /// Lines that were read.
+    /// The fingerprint of the data read so far.
     content: Content,
     lines: Lines,
-    /// A copy does not grow, so its last line needs no end.
+    /// A copy never grows, so its last line does not need a terminator.
     is_copy: bool,
-    /// Moment since which the file is not in the directory and nothing was added to it.
+    /// The time since which the file has been idle and absent from the directory.
     gone_since: Option<Instant>,
 }
 
@@ -58,23 +61,24 @@ pub struct Directory {
     pattern: String,
     remembered: Vec<Remembered>,
     followed: Vec<Followed>,
-    /// Time of the last look at the directory, or of the last commit of an earlier task.
+    /// The time of the last scan, or of a previous task's last commit.
     looked_at: Option<SystemTime>,
-    /// Files that were there at the last look and are not followed.
+    /// The inodes of files that the last scan skipped.
     passed: BTreeSet<u64>,
-    /// Files that may be copies of followed ones: their lengths, and since when they have them.
+    /// Suspected copies by inode, each with its length and the time at which that length was first
+    /// seen.
     copies: BTreeMap<u64, (u64, Instant)>,
-    /// Partitions of files that are gone, and their last lines without an end.
+    /// The partitions of files that are gone, and their unterminated last lines.
     ended: Vec<Json>,
     last_lines: Vec<FileLine>,
-    /// Places in copies from which nothing was read yet.
+    /// The starting offsets of copies that have not been read yet.
     reached: Vec<(Json, Json)>,
     /// The file to read next, so that a busy one does not starve the others.
     turn: usize,
 }
 
 impl Directory {
-    /// Follows `path`, a directory or a pattern, from the committed offsets on.
+    /// Tails `path`, a directory or glob pattern, starting at the committed offsets.
     pub fn new(path: &str, offsets: Vec<(Json, Json)>) -> Directory {
         let whole = Path::new(path);
         let (directory, pattern) = match (whole.is_dir(), whole.file_name()) {
@@ -127,7 +131,7 @@ impl Directory {
         found.sort_by(|(one, _), (other, _)| one.cmp(other));
         self.drop_gone(&found);
         self.copies.retain(|inode, _| found.iter().any(|(_, metadata)| metadata.ino() == *inode));
-        // Those that an earlier task has read come first: others may be copies of them.
+        // Resume previously read files first, because other files may be copies of them.
         for (path, metadata) in &found {
             let inode = metadata.ino();
             if let Some(index) = self.remembered.iter().position(|one| one.inode == inode) {
@@ -152,7 +156,7 @@ impl Directory {
         Ok(())
     }
 
-    /// True for a rotated file that was written to since the last look: it came and went in between.
+    /// Returns whether a file was written and rotated between the last scan and this scan.
     fn was_missed(&self, name: &str, metadata: &Metadata) -> bool {
         let is_new =
             |at: SystemTime| metadata.modified().is_ok_and(|modified| modified + CLOCK_SLACK >= at);
@@ -161,7 +165,7 @@ impl Directory {
             && is_rotation(&self.pattern, name)
     }
 
-    /// Gives up files that were deleted, or moved elsewhere long ago, once they are read to their end.
+    /// Stops tailing fully read files that were deleted, or were moved away and have stayed idle.
     fn drop_gone(&mut self, found: &[(PathBuf, Metadata)]) {
         let is_here = |inode: u64| found.iter().any(|(_, metadata)| metadata.ino() == inode);
         let (ended, last_lines) = (&mut self.ended, &mut self.last_lines);
@@ -180,7 +184,7 @@ impl Directory {
             }
             is_kept
         });
-        // An empty directory may be one whose file system is not there yet.
+        // An empty directory may be a mount point that is not mounted yet.
         if !found.is_empty() {
             let (kept, gone) = std::mem::take(&mut self.remembered)
                 .into_iter()
@@ -190,7 +194,7 @@ impl Directory {
         }
     }
 
-    /// Continues with a file where an earlier task was, unless its inode belongs to a new file by now.
+    /// Resumes a file at its committed offset, unless its inode has been reused for a new file.
     fn follow_again(&mut self, path: &Path, known: Remembered) {
         let Some(file) = opened(path) else { return };
         let is_same = known.path == path
@@ -203,7 +207,8 @@ impl Directory {
         }
     }
 
-    /// Follows a file from its start. False if it cannot be opened, or is or may be the copy of another one.
+    /// Starts tailing a file from the beginning. Returns `false` if it cannot be opened or may be a
+    /// copy of another file.
     fn follow_new(&mut self, path: PathBuf, inode: u64) -> Result<bool, ConnectError> {
         let Some(file) = opened(&path) else { return Ok(false) };
         let is_copy = self.is_copy(&name_of(&path), inode, &file);
@@ -215,8 +220,9 @@ impl Directory {
         Ok(!is_copy)
     }
 
-    /// True for the copy of a followed file, whose rest is read once the original is cut, and for a file that may become one.
-    /// Only names tell such a copy from a file that begins alike.
+    /// Returns whether a file is a complete or in-progress copy of a tailed file. The rest of a
+    /// copy is read once the original is truncated. Only the name distinguishes a copy from an
+    /// unrelated file with the same initial contents.
     fn is_copy(&mut self, name: &str, inode: u64, file: &File) -> std::io::Result<bool> {
         let mut is_growing = false;
         for known in &self.followed {
@@ -239,7 +245,8 @@ impl Directory {
         Ok(is_growing && since.elapsed() < COPY_REST)
     }
 
-    /// Follows the copy of a file that was cut from the place that was reached in the original, and begins that one again.
+    /// Handles a truncated file by continuing in its copy at the same position and restarting the
+    /// original.
     fn replace_cut(&mut self, index: usize) -> std::io::Result<()> {
         let cut = &self.followed[index];
         let (path, content) = (cut.path.clone(), cut.content);
@@ -250,12 +257,13 @@ impl Directory {
                 self.copies.remove(&inode);
                 self.followed.push(copy);
             }
-            // An earlier task may have got as far as this.
+            // A previous task may already have switched to the copy.
             None if self.is_replaced(index)? => {}
             None => tracing::warn!(
                 path = %path.display(),
                 position = content.position(),
-                "log file was cut, and no copy of it is in the directory: lines that were not read before are lost"
+                "log file was truncated, and no copy of it is in the directory: unread lines \
+                 are lost"
             ),
         }
         self.followed[index].begin_again();
@@ -275,7 +283,8 @@ impl Directory {
         Ok(false)
     }
 
-    /// The newest file with the old content of one that was cut. It is none that is read for itself.
+    /// Finds the newest file that contains a truncated file's old contents and is not tailed in its
+    /// own right.
     fn find_copy(&self, index: usize) -> std::io::Result<Option<(u64, File)>> {
         let cut = &self.followed[index];
         let mut newest = None;
@@ -300,7 +309,7 @@ impl Directory {
         Ok(newest.map(|(_, copy)| copy))
     }
 
-    /// New lines of the file whose turn it is.
+    /// Reads new lines from the next file in round-robin order.
     fn read_next(&mut self, lines_max: usize) -> Result<Vec<FileLine>, ConnectError> {
         self.turn = (self.turn + 1) % self.followed.len();
         let failed = |known: &Followed, error| unreadable(&known.path, &error);
@@ -342,7 +351,8 @@ fn remembered(partition: &Json, offset: &Json) -> Option<Remembered> {
 }
 
 impl Followed {
-    /// A file whose content was read by an earlier task, or in another file.
+    /// Starts tailing after `content`, which a previous task read or which was read from the
+    /// original file.
     fn new(path: PathBuf, inode: u64, file: File, content: Content) -> Followed {
         let lines = Lines::at(content.position());
         Followed { path, inode, file, content, lines, is_copy: false, gone_since: None }
@@ -367,7 +377,7 @@ impl Followed {
         Json::object(self.content.members().chain([time]))
     }
 
-    /// Up to `lines_max` new lines.
+    /// Reads up to `lines_max` new lines.
     fn read(&mut self, lines_max: usize) -> std::io::Result<Vec<FileLine>> {
         self.file.seek(SeekFrom::Start(self.lines.end()))?;
         let mut found = Vec::new();
@@ -386,7 +396,7 @@ impl Followed {
         Ok(lines)
     }
 
-    /// True if the file holds other content than what was read.
+    /// Returns whether the file no longer contains the data that was read.
     fn was_cut(&self) -> std::io::Result<bool> {
         Ok(!self.content.is_in(&self.file)?)
     }
@@ -420,7 +430,7 @@ impl LineReader for Directory {
         }
         for _ in 0..self.followed.len() {
             let lines = self.read_next(lines_max)?;
-            // Places in copies go ahead of the lines behind them.
+            // A copy's starting offset must be reported before any lines from that copy.
             if !lines.is_empty() || !self.reached.is_empty() {
                 return Ok(lines);
             }
@@ -482,7 +492,7 @@ mod tests {
         fs::write(path("access.log"), "b1\n").expect("written");
         let mut directory = Directory::new(&name, offsets.values().cloned().collect());
         assert_eq!(read_all(&mut directory, &mut offsets), ["a3", "b1"]);
-        // Copied and cut before the last line was read.
+        // Copied and truncated before the last line was read.
         fs::write(path("access.log"), "b1\nb2\n").expect("written");
         fs::copy(path("access.log"), path("access.log.2")).expect("copied");
         fs::write(path("access.log"), "c1\n").expect("written");
@@ -495,7 +505,7 @@ mod tests {
         let path = |name: &str| folder.path().join(name);
         let name = folder.path().display().to_string();
         let mut offsets = BTreeMap::new();
-        // What was rotated before the first start is not read.
+        // Files rotated before the connector first started are not read.
         fs::write(path("access.log.1"), "old\n").expect("written");
         fs::write(path("access.log"), "a1\n").expect("written");
         let mut directory = Directory::new(&name, Vec::new());
@@ -536,7 +546,7 @@ mod tests {
         fs::write(path("east-2.log"), format!("{banner}\nsouth\n")).expect("written");
         let found = read_all(&mut directory, &mut offsets);
         assert_eq!(found, [&banner, "second", "south", "started", "started"]);
-        // None of them is the rest of one that was cut.
+        // The other file is not mistaken for a copy of the truncated file.
         fs::write(path("a.log"), "").expect("written");
         fs::write(path("b.log"), "started\nthird\n").expect("written");
         assert_eq!(read_all(&mut directory, &mut offsets), ["third"]);
@@ -550,7 +560,7 @@ mod tests {
         assert_eq!(keys, [(Some("c.log"), "new")]);
     }
 
-    /// The pattern has the copies as well.
+    /// The pattern also matches the copies.
     #[test]
     fn copies_are_not_read_again() {
         let folder = tempfile::tempdir().expect("a directory");
@@ -560,7 +570,7 @@ mod tests {
         fs::write(path("access.log"), "a1\n").expect("written");
         let mut directory = Directory::new(&name, Vec::new());
         assert_eq!(read_all(&mut directory, &mut offsets), ["a1"]);
-        // It is seen before the original is cut.
+        // The copy is seen before the original is truncated.
         fs::copy(path("access.log"), path("access-1.log")).expect("copied");
         assert_eq!(read_all(&mut directory, &mut offsets), [""; 0]);
         fs::write(path("access.log"), "").expect("cut");
@@ -569,7 +579,8 @@ mod tests {
         assert_eq!(read_all(&mut directory, &mut offsets), ["b1"]);
         let mut restarted = Directory::new(&name, offsets.values().cloned().collect());
         assert_eq!(read_all(&mut restarted, &mut offsets), [""; 0]);
-        // Copied and cut while no task runs, and grown past the old place, with the same first line.
+        // While no task runs, the file is copied, truncated, and grows past the old position with
+        // the same first line.
         fs::write(path("access.log"), "b1\nb2\n").expect("written");
         assert_eq!(read_all(&mut restarted, &mut offsets), ["b2"]);
         fs::write(path("access.log"), "b1\nb2\nb3").expect("written");

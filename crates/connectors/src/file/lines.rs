@@ -1,23 +1,23 @@
-//! Lines of a file that grows.
+//! Splits a growing file into lines.
 
 use std::io::Read;
 
-/// Bytes of one read.
+/// The size of each read.
 const READ_BYTES: usize = 256 * 1024;
 
 /// Splits a stream into lines that end with `\n`, `\r\n` or `\r`, and counts its bytes.
 #[derive(Debug, Default)]
 pub struct Lines {
     buffer: Vec<u8>,
-    /// Start of the first line in `buffer` that was not taken.
+    /// The start of the first unconsumed line in `buffer`.
     start: usize,
-    /// Bytes after `start` without the end of a line.
+    /// The number of bytes after `start` that are known to contain no line terminator.
     searched: usize,
     /// Position of `start` in the file.
     position: u64,
 }
 
-/// A line without its end, and the position of the next one.
+/// A line without its terminator, and the position of the next line.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Line {
     pub text: String,
@@ -25,17 +25,17 @@ pub struct Line {
 }
 
 impl Lines {
-    /// Lines of a file that is read from this position on.
+    /// Creates a splitter for a file that is read starting at `position`.
     pub fn at(position: u64) -> Lines {
         Lines { position, ..Lines::default() }
     }
 
-    /// Bytes that were read, and not taken.
+    /// Returns the number of buffered bytes that have not been consumed.
     pub fn waiting_bytes(&self) -> usize {
         self.buffer.len() - self.start
     }
 
-    /// Position of the first byte that was not read.
+    /// Returns the position of the first unread byte.
     pub fn end(&self) -> u64 {
         self.position + self.waiting_bytes() as u64
     }
@@ -51,7 +51,7 @@ impl Lines {
         read
     }
 
-    /// The next complete line.
+    /// Returns the next complete line.
     pub fn next_line(&mut self) -> Option<Line> {
         let rest = &self.buffer[self.start..];
         let end = memchr::memchr2(b'\n', b'\r', &rest[self.searched..]);
@@ -73,7 +73,7 @@ impl Lines {
         Some(self.take(text, len))
     }
 
-    /// Text after the last complete line, for a file that doesn't grow any more.
+    /// Returns the unterminated last line of a file that has stopped growing.
     pub fn last_line(&mut self) -> Option<Line> {
         let rest = &self.buffer[self.start..];
         if rest.is_empty() {
@@ -91,7 +91,8 @@ impl Lines {
     }
 }
 
-/// The text of a line. The check of a whole text is much faster than the one that can replace parts of it.
+/// Decodes a line. Strict UTF-8 validation is tried first because it is much faster than lossy
+/// decoding.
 fn text_of(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
         Ok(text) => text.to_owned(),

@@ -1,11 +1,12 @@
-//! Lines of files as records, and records as lines of a file.
+//! The file source and sink, which map each line to one record.
 //!
 //! # Layout
 //! - `source`, `sink`: the connectors
-//! - `lines`: splits what was read
-//! - `single`: one file, as Kafka's connector follows it
-//! - `directory`: all files of a directory or pattern, over their rotation; `content`: tells files and their copies apart
-//! - `place`: decides between the two, for paths that appear later too
+//! - `lines`: line splitting
+//! - `single`: tails one file, as Kafka's connector does
+//! - `directory`: tails a directory or pattern across log rotation
+//! - `content`: fingerprints that identify files and their copies
+//! - `place`: chooses between `single` and `directory`, even for a path that does not exist yet
 
 mod content;
 mod directory;
@@ -26,7 +27,7 @@ fn file_key(documentation: &'static str) -> ConfigKey {
     ConfigKey::new(FILE, ConfigType::String, documentation).or_null().importance(Importance::High)
 }
 
-/// One task does all the work: it gets the connector's own configuration.
+/// Returns a single task configuration, identical to the connector's.
 fn one_task(config: &Properties) -> Vec<Properties> {
     vec![config.clone()]
 }

@@ -1,4 +1,4 @@
-//! A path that is a file or a directory, or will be one.
+//! Chooses the reader for a path that may be a file or a directory, or may not exist yet.
 
 use std::path::Path;
 
@@ -9,10 +9,11 @@ use super::directory::Directory;
 use super::single::SingleFile;
 use super::source::{FileLine, LineReader};
 
-/// Reads what is at a path. A directory may be created, or put in the place of a file, while the task runs.
+/// Reads the file or directory at a path. A directory may appear, or replace a file, while the task
+/// is running.
 pub struct Place {
     path: String,
-    /// All offsets of the connector, for a directory.
+    /// All of the connector's offsets, kept in case the path turns out to be a directory.
     offsets: Vec<(Json, Json)>,
     reader: Reader,
 }
@@ -23,7 +24,7 @@ enum Reader {
 }
 
 impl Place {
-    /// Begins at this position if it is a file, and else where these offsets are.
+    /// Starts at `position` if the path is a file, and at `offsets` otherwise.
     pub fn new(path: &str, position: u64, offsets: Vec<(Json, Json)>) -> Place {
         let reader = Reader::One(SingleFile::new(path, position));
         Place { path: path.to_owned(), offsets, reader }

@@ -1,4 +1,5 @@
-//! One file, as Kafka's connector follows it: by its open handle, so that a renamed file stays the source.
+//! Tails a single file. Like Kafka's connector, it follows the open handle, even if the file is
+//! renamed.
 
 use std::fs::File;
 use std::io::{Seek as _, SeekFrom};
@@ -10,7 +11,7 @@ use ottla_connect_api::json::Json;
 use super::lines::Lines;
 use super::source::{FileLine, LineReader};
 
-/// The file, once it is there.
+/// A reader that opens the file once it exists.
 pub struct SingleFile {
     path: PathBuf,
     start: u64,
@@ -18,7 +19,8 @@ pub struct SingleFile {
 }
 
 impl SingleFile {
-    /// Begins at this position of the file. Lines have their position for an offset, and no partition.
+    /// Starts at byte `start`. Each line carries a compact offset (its position) and a null
+    /// partition.
     pub fn new(path: &str, start: u64) -> SingleFile {
         SingleFile { path: path.into(), start, open: None }
     }
@@ -96,7 +98,8 @@ mod tests {
         let folder = tempfile::tempdir().expect("a directory");
         let path = folder.path().join("test.txt");
         fs::write(&path, "hello\n").expect("written");
-        // The last release's offset, and those of a file as long and longer.
+        // An offset left by the previous release that is past the end, then offsets at and before
+        // the end.
         for (position, expected) in [(13, Some("hello")), (6, None), (2, Some("llo"))] {
             let mut file = SingleFile::new(&path.display().to_string(), position);
             let lines = file.read(10).expect("readable");

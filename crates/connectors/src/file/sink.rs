@@ -1,4 +1,4 @@
-//! `FileStreamSink`: the value of each record as a line.
+//! `FileStreamSink`, which writes each record's value as a line.
 
 use std::fs::{File, OpenOptions};
 use std::io::Write as _;
@@ -29,7 +29,7 @@ impl Connector for FileStreamSink {
     }
 
     fn config(&self) -> ConfigDef {
-        ConfigDef::new([file_key("File to append to; without it, standard output.")])
+        ConfigDef::new([file_key("File to append to. Defaults to standard output.")])
     }
 
     fn file_key(&self) -> Option<&'static str> {
@@ -75,7 +75,7 @@ enum Output {
 }
 
 impl Output {
-    /// Writes all of the text, or nothing: a line must not be cut where a disk is full.
+    /// Writes all of the text or none of it, so that a full disk does not leave a partial line.
     fn write(&self, text: &str) -> std::io::Result<()> {
         match self {
             Output::Standard => {
@@ -114,7 +114,7 @@ impl SinkTask for FileSinkTask {
                 }
                 text.push('\n');
             }
-            // Disks block, and the worker's threads must not.
+            // Disk I/O must not block the worker's async threads.
             let written = spawn_blocking(move || out.write(&text)).await;
             let failed =
                 |error: String| ConnectError::connect(format!("cannot write the file: {error}"));

@@ -1,4 +1,5 @@
-//! `FileStreamSource`: lines of a file, of a directory's `*.log` files, or of all files that match a pattern.
+//! `FileStreamSource`, which reads lines from a file, a directory's `*.log` files, or all files
+//! that match a pattern.
 
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::thread;
@@ -23,34 +24,35 @@ const FILENAME: &str = "filename";
 
 /// Pause after a read that found nothing.
 const IDLE: Duration = Duration::from_millis(200);
-/// Batches that were read and not taken yet.
+/// The maximum number of batches to read ahead.
 const BATCHES_MAX: usize = 2;
 
-/// A line with its place. Those of a single file have a short form, which `written_out` completes.
+/// A line and its source position. For a single file the position is in compact form, which
+/// `written_out` expands.
 pub struct FileLine {
     pub text: String,
-    /// Name of the file, where there are several.
+    /// The file name, when reading multiple files.
     pub key: Option<String>,
     pub partition: Json,
     pub offset: Json,
 }
 
-/// Reads lines that are there already.
+/// Reads the available lines without waiting for more.
 pub trait LineReader: Send {
-    /// Up to `lines_max` lines; none if there is nothing new.
+    /// Returns up to `lines_max` new lines, possibly none.
     fn read(&mut self, lines_max: usize) -> Result<Vec<FileLine>, ConnectError>;
 
-    /// Path or pattern for which there is no file.
+    /// Returns the path or pattern if no matching file exists.
     fn missing(&self) -> Option<String> {
         None
     }
 
-    /// Partitions that ended before the last read.
+    /// Returns the partitions that ended before the last read.
     fn ended(&mut self) -> Vec<Json> {
         Vec::new()
     }
 
-    /// Partitions and offsets that no line has. They count behind the lines of the last read.
+    /// Returns offsets that no line carries. They are committed after the lines of the last read.
     fn reached(&mut self) -> Vec<(Json, Json)> {
         Vec::new()
     }
@@ -80,7 +82,7 @@ impl Connector for FileStreamSource {
             ConfigKey::new(TOPIC, ConfigType::String, "Topic for the lines.")
                 .importance(Importance::High)
                 .check(checks::non_empty),
-            ConfigKey::new(BATCH_SIZE, ConfigType::Int, "Most lines of one read.")
+            ConfigKey::new(BATCH_SIZE, ConfigType::Int, "Maximum number of lines per batch.")
                 .or("2000")
                 .importance(Importance::Low),
         ])
@@ -166,10 +168,11 @@ impl Batch {
     }
 }
 
-/// Takes what a thread reads: files block, and the worker's threads must not.
+/// Receives batches from a reader thread, because file I/O must not block the worker's async
+/// threads.
 struct FileSourceTask {
     topic: String,
-    /// That of lines without one.
+    /// The source partition of lines whose partition is null.
     partition: Json,
     batches: mpsc::Receiver<Result<Batch, ConnectError>>,
     ended: Vec<Json>,

@@ -1,9 +1,9 @@
-//! Records to an HTTP server, and from one.
+//! The HTTP sink and source connectors.
 //!
 //! # Layout
-//! - `sink`: a request for each record or batch, with Aiven's or Confluent's settings
-//! - `source`: elements of a JSON list that is asked for again and again
-//! - `text`: addresses, headers and status codes as settings write them
+//! - `sink`: sends a request per record or batch, with Aiven's or Confluent's settings
+//! - `source`: polls an endpoint for the elements of a JSON array
+//! - `text`: parses URLs, headers and status codes in settings
 
 mod sink;
 mod source;

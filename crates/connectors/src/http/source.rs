@@ -1,10 +1,12 @@
-//! `HttpSource`: elements of a JSON list that is asked for again and again, like castorm's connector.
+//! `HttpSource`, which polls an endpoint for the elements of a JSON array, like castorm's
+//! connector.
 //!
 //! # Layout
-//! - `config`: its keys, and the settings that they stand for
-//! - `requests`, `template`: pure: the request for an offset
-//! - `page`: pure: the new records in an answer; `offset`: their offsets and timestamps
-//! - `task`: asks when it is time
+//! - `config`: defines and parses the settings
+//! - `requests`, `template`: build the request for an offset; no I/O
+//! - `page`: extracts the new records from a response; no I/O
+//! - `offset`: record offsets and timestamps
+//! - `task`: the polling loop
 
 mod config;
 mod offset;
@@ -43,7 +45,7 @@ impl Connector for HttpSource {
         config::definition()
     }
 
-    /// One task: a second would bring the same records.
+    /// Returns a single task, because a second task would fetch the same records.
     fn task_configs(&self, config: &Properties, _: usize) -> Result<Vec<Properties>, ConnectError> {
         Ok(vec![config.clone()])
     }

@@ -1,4 +1,5 @@
-//! Pure. Addresses, headers and status codes as settings write them. No message shows an address or a header's value.
+//! Pure. Parses the URLs, headers and status codes in settings. Error messages never include a URL
+//! or header value.
 
 use std::ops::RangeInclusive;
 
@@ -8,10 +9,11 @@ use ottla_http_client::header::{HeaderMap, HeaderName, HeaderValue, USER_AGENT};
 use ottla_http_client::{Method, Request, StatusCode};
 use percent_encoding::{AsciiSet, CONTROLS, NON_ALPHANUMERIC, utf8_percent_encode};
 
-/// Characters that a value loses in an address: all but the unreserved ones of RFC 3986.
+/// The characters to percent-encode in a URL component: all except RFC 3986's unreserved
+/// characters.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-/// Characters that no address has.
+/// Characters that are never valid in a request URL.
 const ILLEGAL: &AsciiSet = &CONTROLS
     .add(b' ')
     .add(b'"')
@@ -25,29 +27,31 @@ const ILLEGAL: &AsciiSet = &CONTROLS
     .add(b'|')
     .add(b'}');
 
-/// A value as one part of a path, a query or a form. Unlike `ottla_http_client::escaped` it leaves `orders-eu.v1` as it is.
+/// Percent-encodes a path, query or form component. Unlike `ottla_http_client::escaped`, it leaves
+/// `orders-eu.v1` unchanged.
 pub fn encoded(value: &str) -> String {
     utf8_percent_encode(value, RESERVED).to_string()
 }
 
-/// Host and port of an address.
+/// Returns the host and port of a URL.
 pub fn server(url: &str) -> &str {
     let behind = url.split_once("://").map_or("", |(_, behind)| behind);
     behind.split(['/', '?']).next().unwrap_or_default()
 }
 
-/// Checks an address that may have variables.
+/// Validates a URL that may contain variables.
 ///
 /// # Errors
-/// The reason for which it is none, or for which data could choose the server that gets the login.
+/// Fails if the URL is invalid, or if record data could choose the host that receives the
+/// credentials.
 pub fn check_url(url: &str) -> Result<(), String> {
     let server = server(url);
     let reason = if !url.starts_with("http://") && !url.starts_with("https://") {
         "The address must begin with http:// or https://"
     } else if server.contains('@') {
-        "Name and password have keys of their own"
+        "The username and password must be given in their own settings"
     } else if server.contains("${") {
-        "Variables may stand in path and query alone"
+        "Variables are allowed only in the path and query"
     } else if server.is_empty() {
         "The address has no host"
     } else {
@@ -56,10 +60,10 @@ pub fn check_url(url: &str) -> Result<(), String> {
     Err(reason.to_owned())
 }
 
-/// A request. Characters that no address has are encoded.
+/// Builds a request, percent-encoding any characters that are illegal in a URL.
 ///
 /// # Errors
-/// The address is invalid all the same, or too long.
+/// Fails if the URL is still invalid, or is too long.
 pub fn request(
     method: Method,
     url: &str,
@@ -69,16 +73,16 @@ pub fn request(
     let url = utf8_percent_encode(url, ILLEGAL).to_string();
     let built = Request::builder().method(method).uri(url).body(body);
     let mut request = built.map_err(|error| format!("The address is invalid: {error}"))?;
-    // Some servers refuse a request without one.
+    // Some servers reject requests that have no user agent.
     headers.entry(USER_AGENT).or_insert(HeaderValue::from_static("ottla"));
     *request.headers_mut() = headers;
     Ok(request)
 }
 
-/// Value of a header, which stays out of logs.
+/// Parses a header value and marks it as sensitive, so that it is not logged.
 ///
 /// # Errors
-/// It has a line break or another control character.
+/// Fails if the value contains a line break or another control character.
 pub fn header_value(text: &str) -> Result<HeaderValue, String> {
     let value = HeaderValue::from_str(text.trim());
     let mut value = value.map_err(|_| "A header has a control character".to_owned())?;
@@ -86,10 +90,10 @@ pub fn header_value(text: &str) -> Result<HeaderValue, String> {
     Ok(value)
 }
 
-/// Headers of texts such as `Accept: text/plain`. Empty texts are skipped.
+/// Parses header lines such as `Accept: text/plain`, skipping empty lines.
 ///
 /// # Errors
-/// A text is no header.
+/// Fails if a line is not a valid header.
 pub fn headers(lines: impl IntoIterator<Item = impl AsRef<str>>) -> Result<HeaderMap, String> {
     const HEADERS_MAX: usize = 1000;
     let mut headers = HeaderMap::new();
@@ -121,7 +125,7 @@ impl StatusCodes {
             let (first, last) = ends.unwrap_or((item, item));
             let end = |text: &str, open: u16| match text.trim() {
                 "" => Ok(open),
-                code => code.parse().map_err(|_| format!("{item} is no status code and no range")),
+                code => code.parse().map_err(|_| format!("{item} is not a status code or a range")),
             };
             let (first, last) = (end(first, 0)?, end(last, u16::MAX)?);
             Ok(first.min(last)..=first.max(last))
@@ -136,7 +140,7 @@ impl StatusCodes {
     }
 }
 
-/// Rule for an address. The message does not show it, since the addresses of web hooks are secrets.
+/// Validates a URL setting. The error omits the URL, because webhook URLs are secrets.
 pub fn url_rule(name: &str, value: &ConfigValue) -> Result<(), String> {
     match value {
         ConfigValue::Text(url) if !url.is_empty() => {

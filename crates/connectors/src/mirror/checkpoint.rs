@@ -1,10 +1,13 @@
-//! `MirrorCheckpointConnector`: committed offsets of the source's groups, as they are on the target cluster.
+//! `MirrorCheckpointConnector`, which translates the committed offsets of source consumer groups to
+//! offsets on the target cluster.
 //!
-//! Consumers that move to the target cluster resume from there. With `sync.group.offsets.enabled` the offsets are also
-//! committed for groups that have no members there.
+//! Consumers that move to the target cluster resume from these checkpoints. With
+//! `sync.group.offsets.enabled`, the offsets are also committed for groups that have no members on
+//! the target.
 //!
-//! One loop reads the offset syncs and lists the groups. Each group is replicated by a separate tokio task (`group`), so
-//! a group that is denied, or whose coordinator is unavailable, does not delay the others.
+//! One loop reads the offset syncs and lists the groups. Each group is replicated by a separate
+//! tokio task (`group`), so a group that is denied, or whose coordinator is unavailable, does not
+//! delay the others.
 
 mod group;
 
@@ -34,10 +37,10 @@ use super::settings::{
 
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 
-/// Shortest time between two rounds of checkpoints.
+/// The minimum interval between checkpoint rounds.
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
 
-/// Most groups whose new checkpoints wait for the worker.
+/// The maximum number of groups with checkpoints queued for the worker.
 const WAITING_GROUPS_MAX: usize = 256;
 
 /// Kafka's `MirrorCheckpointConnector`.
@@ -50,11 +53,11 @@ fn keys() -> Vec<ConfigKey> {
             .or(".*")
             .importance(Importance::High)
             .check(patterns),
-        key("groups.exclude", ConfigType::List, "Groups to leave out, even where groups has them.")
+        key("groups.exclude", ConfigType::List, "Groups to exclude. Takes precedence over groups.")
             .or("console-consumer-.*, connect-.*, __.*")
             .importance(Importance::High)
             .check(patterns),
-        key("group.filter.class", ConfigType::Class, "Filter of groups.")
+        key("group.filter.class", ConfigType::Class, "Class that selects the groups to replicate.")
             .or("org.apache.kafka.connect.mirror.DefaultGroupFilter")
             .check(|name, value| {
                 super::settings::one_class(
@@ -64,10 +67,10 @@ fn keys() -> Vec<ConfigKey> {
                 )
             }),
         key("refresh.groups.enabled", ConfigType::Boolean, "Look for new groups.").or("true"),
-        key("refresh.groups.interval.seconds", ConfigType::Long, "Time between two looks.")
+        key("refresh.groups.interval.seconds", ConfigType::Long, "Interval between checks for new groups.")
             .or("600"),
         key("emit.checkpoints.enabled", ConfigType::Boolean, "Write checkpoints.").or("true"),
-        key("emit.checkpoints.interval.seconds", ConfigType::Long, "Time between two of a group.")
+        key("emit.checkpoints.interval.seconds", ConfigType::Long, "Interval between checkpoints for each group.")
             .or("60"),
         key(
             "sync.group.offsets.enabled",
@@ -80,7 +83,7 @@ fn keys() -> Vec<ConfigKey> {
         key(
             "checkpoints.topic.replication.factor",
             ConfigType::Short,
-            "Replicas of the topic of checkpoints.",
+            "Replication factor of the checkpoints topic.",
         )
         .or("3"),
     ];
@@ -101,7 +104,8 @@ impl Connector for MirrorCheckpoint {
     }
 
     fn has_key(&self, _name: &str) -> bool {
-        // Each of the three gets the settings of the whole flow, and those of its clients.
+        // Each MirrorMaker connector receives all of the flow's settings, including client
+        // settings.
         true
     }
 
@@ -191,7 +195,7 @@ impl SourceConnector for MirrorCheckpoint {
 
 struct CheckpointTask {
     records: mpsc::Receiver<Vec<SourceRecord>>,
-    /// Ends with the task.
+    /// Aborted when the task is dropped.
     _background: JoinSet<()>,
 }
 
@@ -207,7 +211,7 @@ impl SourceTask for CheckpointTask {
     }
 }
 
-/// The topic that relates the offsets of both clusters.
+/// The offset-syncs topic, which maps source offsets to target offsets.
 struct Syncs {
     admin: Admin,
     topic: String,
@@ -220,7 +224,7 @@ struct Checkpoints {
     syncs: Syncs,
     filter: NameFilter,
     share: Share,
-    /// Wakes the tasks of the groups after the offset syncs were read.
+    /// Wakes the per-group tasks after the offset syncs have been read.
     rounds: watch::Sender<()>,
     groups: BTreeMap<String, AbortHandle>,
     tasks: JoinSet<()>,
@@ -235,7 +239,7 @@ impl Checkpoints {
         let config = &self.replicator.config;
         let emit = config.interval("emit.checkpoints").unwrap_or_default().max(INTERVAL_MIN);
         let refresh = config.interval("refresh.groups");
-        // A listing waits for every broker, so it runs next to the rounds.
+        // A listing waits for every broker, so it runs concurrently with the rounds.
         let (found, mut listings) = mpsc::channel(1);
         self.tasks.spawn(list_groups(self.replicator.source.clone(), refresh, found));
         let mut started = Instant::now();
@@ -330,7 +334,7 @@ impl Checkpoints {
 /// The consumer groups of the source cluster.
 struct Listing {
     groups: BTreeSet<String>,
-    /// False if a broker did not answer, so that its groups are missing.
+    /// False if a broker did not respond, in which case its groups are missing.
     is_complete: bool,
 }
 

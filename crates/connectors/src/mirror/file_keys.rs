@@ -1,7 +1,9 @@
-//! The keys of a file such as `mm2.properties`: which part of MirrorMaker reads a key, and which keys nothing reads. Pure.
+//! Determines which part of MirrorMaker reads each setting in a file such as `mm2.properties`, and
+//! which settings are unused. Performs no I/O.
 //!
-//! A key applies to the whole file, to a cluster (`backup.KEY`) or to a flow (`primary->backup.KEY`). Kafka silently
-//! ignores a key at the wrong level. Here such a key is ignored too, with a warning that names the right level.
+//! A setting applies to the whole file, to a cluster (`backup.KEY`) or to a flow
+//! (`primary->backup.KEY`). Kafka silently ignores a setting at the wrong level. Ottla ignores it
+//! too, but logs a warning that names the right level.
 
 use std::collections::BTreeSet;
 
@@ -13,13 +15,13 @@ use ottla_java::similar::nearest;
 use super::settings::is_for_all_clients;
 use super::{MirrorCheckpoint, MirrorHeartbeat, MirrorSource};
 
-/// The key that lets processes on different machines reach each other (KIP-710).
+/// The setting that lets processes on different machines reach each other (KIP-710).
 pub const INTERNAL_REST: &str = "dedicated.mode.enable.internal.rest";
 
-/// Kinds of clients, as prefixes of their keys.
+/// The setting prefix of each client type.
 pub const CLIENT_PREFIXES: [&str; 3] = ["producer.", "consumer.", "admin."];
 
-/// Keys that every source connector has.
+/// Settings that every source connector has.
 const CONNECTOR_KEYS: [&str; 17] = [
     "tasks.max",
     "tasks.max.enforce",
@@ -40,14 +42,14 @@ const CONNECTOR_KEYS: [&str; 17] = [
     "offsets.storage.topic",
 ];
 
-/// Prefixes of connector keys whose remainder is chosen by the user or checked by a plugin.
+/// Prefixes of connector settings whose remainder is chosen by the user or checked by a plugin.
 const CONNECTOR_PREFIXES: [&str; 3] = ["transforms.", "predicates.", "config.providers"];
 
-/// Prefixes of connector keys that only a flow can set.
+/// Prefixes of connector settings that can be set only on a flow.
 const FLOW_PREFIXES: [&str; 4] =
     ["topic.creation.", "key.converter.", "value.converter.", "header.converter."];
 
-/// Prefixes of the worker keys that the top level of the file can set.
+/// Prefixes of worker settings that can be set at the top level of the file.
 const WORKER_PREFIXES: [&str; 9] = [
     "offset.storage.",
     "config.storage.",
@@ -60,7 +62,7 @@ const WORKER_PREFIXES: [&str; 9] = [
     "config.providers",
 ];
 
-/// Keys of the server for requests between processes, besides `listeners.https.*`.
+/// Settings of the internal REST server, besides `listeners.https.*`.
 const REST_KEYS: [&str; 6] = [
     "listeners",
     "rest.advertised.host.name",
@@ -70,28 +72,29 @@ const REST_KEYS: [&str; 6] = [
     "ssl.client.auth",
 ];
 
-/// Java system properties that clients read as keys.
+/// Java system properties that clients read as settings.
 const SYSTEM_PROPERTIES: [&str; 2] =
     ["java.security.auth.login.config", "org.apache.kafka.sasl.oauthbearer.allowed.urls"];
 
-/// Keys that Kafka 4.0 removed, with their replacements.
+/// Settings that Kafka 4.0 removed, with their replacements.
 const REMOVED_KEYS: [(&str, &str); 3] = [
     ("topics.blacklist", "topics.exclude"),
     ("groups.blacklist", "groups.exclude"),
     ("config.properties.blacklist", "config.properties.exclude"),
 ];
 
-/// Keys of Kafka's connectors that configure JMX metrics.
+/// Settings of Kafka's connectors that configure JMX metrics.
 const METRICS_KEYS: [&str; 2] = ["metric.reporters", "metric.names.formats"];
 
-/// The names of the keys that connectors and workers read.
+/// The names of the settings that connectors and workers read.
 pub struct FileKeys {
     connector: BTreeSet<String>,
     worker: BTreeSet<&'static str>,
 }
 
 impl FileKeys {
-    /// Collects the keys of the connectors. `worker` lists the keys of a distributed worker, without its REST keys.
+    /// Collects the connectors' setting names. `worker` lists the settings of a distributed worker,
+    /// excluding REST settings.
     pub fn new(worker: impl IntoIterator<Item = &'static str>) -> FileKeys {
         let mut connector: BTreeSet<String> = CONNECTOR_KEYS.map(str::to_owned).into();
         for kind in [&MirrorSource as &dyn Connector, &MirrorHeartbeat, &MirrorCheckpoint] {
@@ -100,12 +103,12 @@ impl FileKeys {
         FileKeys { connector, worker: worker.into_iter().collect() }
     }
 
-    /// True for the top-level keys that every connector gets.
+    /// Returns whether a top-level setting is passed to every connector.
     pub(super) fn is_for_connectors(&self, key: &str) -> bool {
         self.connector.contains(key) || has_prefix(key, &CONNECTOR_PREFIXES)
     }
 
-    /// True for the keys of a cluster that the worker on that cluster gets.
+    /// Returns whether a cluster setting is passed to the worker on that cluster.
     pub(super) fn is_for_worker(&self, key: &str) -> bool {
         self.worker.contains(key)
             || is_for_all_workers(key)
@@ -113,12 +116,14 @@ impl FileKeys {
             || self.is_for_one_client(key)
     }
 
-    /// True for keys such as `producer.linger.ms`. The client checks the remainder.
+    /// Returns whether a setting has a client prefix, like `producer.linger.ms`. The client checks
+    /// the remainder.
     fn is_for_one_client(&self, key: &str) -> bool {
         has_prefix(key, &CLIENT_PREFIXES) && !self.connector.contains(key)
     }
 
-    /// Returns a warning for each key of the file that has no effect. `targets` are the clusters that have a worker.
+    /// Returns a warning for each setting that has no effect. `targets` are the clusters that have
+    /// a worker.
     pub(super) fn warnings(
         &self,
         file: &Properties,
@@ -148,7 +153,7 @@ impl FileKeys {
             || is_shared_by_clients(key)
     }
 
-    /// Explains why a key of the form `SOURCE->TARGET.KEY` has no effect.
+    /// Explains why a setting of the form `SOURCE->TARGET.KEY` has no effect.
     fn check_flow_key(&self, key: &str, clusters: &BTreeSet<&str>) -> Option<String> {
         let name = clusters.iter().find_map(|source| {
             let rest = key.strip_prefix(source)?.strip_prefix("->")?;
@@ -170,7 +175,8 @@ impl FileKeys {
         (!is_read).then(|| self.right_level(name))
     }
 
-    /// Explains why a key of the form `ALIAS.KEY`, or an unknown top-level key, has no effect.
+    /// Explains why a setting of the form `ALIAS.KEY`, or an unknown top-level setting, has no
+    /// effect.
     fn check_cluster_key(
         &self,
         key: &str,
@@ -190,7 +196,7 @@ impl FileKeys {
             .then(|| format!("it is a worker setting, and no flow has {alias} as its target"))
     }
 
-    /// Explains where a key belongs that is not read at the level where it is set.
+    /// Explains where a setting belongs when it appears at the wrong level.
     fn right_level(&self, name: &str) -> String {
         if let Some((_, replacement)) = REMOVED_KEYS.iter().find(|(removed, _)| *removed == name) {
             return format!("Kafka 4.0 removed it; hint: use {replacement}");
@@ -220,17 +226,18 @@ impl FileKeys {
     }
 }
 
-/// True for the top-level keys that every worker gets.
+/// Returns whether a top-level setting is passed to every worker.
 pub fn is_for_all_workers(key: &str) -> bool {
     has_prefix(key, &WORKER_PREFIXES)
 }
 
-/// True for the keys that the producers, consumers and admin clients of a cluster all get.
+/// Returns whether a setting is passed to all of a cluster's producers, consumers and admin
+/// clients.
 pub fn is_shared_by_clients(key: &str) -> bool {
     is_for_all_clients(key) || SYSTEM_PROPERTIES.contains(&key)
 }
 
-/// True for the keys of the server for requests between processes.
+/// Returns whether a setting configures the internal REST server.
 pub fn is_for_rest(key: &str) -> bool {
     REST_KEYS.contains(&key) || key.starts_with("listeners.https.")
 }

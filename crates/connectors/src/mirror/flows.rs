@@ -1,4 +1,5 @@
-//! A file such as `mm2.properties`: clusters by alias, and what is replicated from which to which. Pure.
+//! Derives workers and connectors from a file such as `mm2.properties`, which defines cluster
+//! aliases and the replication flows between them. Performs no I/O.
 //!
 //! ```text
 //! clusters = primary, backup
@@ -25,11 +26,11 @@ pub struct Plan {
     pub flows: Vec<Flow>,
     /// Properties of the server for requests between processes.
     pub server: Properties,
-    /// Warnings about the file, such as keys that have no effect.
+    /// Warnings about the file, such as settings that have no effect.
     pub warnings: Vec<String>,
 }
 
-/// One direction between two clusters, with a group of workers of its own.
+/// Replication in one direction between two clusters. Each flow has a separate worker group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Flow {
     pub source: String,
@@ -63,7 +64,7 @@ pub fn plan(file: &Properties, targets: &[String], keys: &FileKeys) -> Result<Pl
     let all_targets = pairs.iter().map(|(_, target)| *target).collect();
     let mut warnings = keys.warnings(file, &clusters, &all_targets, has_internal_rest);
     if flows.is_empty() {
-        // A misspelled key is the likely cause.
+        // A misspelled setting is the likely cause.
         warnings.insert(0, "No source->target replication flows.".to_owned());
         return Err(ConnectError::config(warnings.join("\n  ")));
     }
@@ -84,7 +85,8 @@ fn pairs<'a>(file: &Properties, clusters: &BTreeSet<&'a str>) -> Vec<(&'a str, &
     for source in clusters {
         for target in clusters.iter().filter(|target| *target != source) {
             let of_pair = |key: &str| flag(&format!("{source}->{target}.{key}"));
-            // Heartbeats go to a cluster that is replicated from, too: they show that its records arrive elsewhere.
+            // Source clusters receive heartbeats too. Their replicated copies show that replication
+            // is working.
             let is_enabled = of_pair("enabled").unwrap_or(false)
                 || of_pair("emit.heartbeats.enabled").unwrap_or(with_heartbeats);
             if is_enabled {
@@ -150,7 +152,7 @@ fn add_missing(properties: &mut Properties, pairs: impl IntoIterator<Item = (Str
     }
 }
 
-/// Properties of a cluster. What all clients have is there for each kind of client as well.
+/// Returns a cluster's properties, with the shared client settings copied under each client prefix.
 fn cluster(file: &Properties, alias: &str) -> Properties {
     let mut properties = behind_prefix(file, &format!("{alias}."));
     let own = selected(&properties, is_shared_by_clients);

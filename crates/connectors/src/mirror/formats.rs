@@ -1,12 +1,13 @@
-//! Records of MirrorMaker's own topics, byte for byte as Apache's MirrorMaker writes and reads them. Pure.
+//! The record formats of MirrorMaker's internal topics, byte-compatible with Apache Kafka's
+//! MirrorMaker.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ottla_client::TopicPartition;
 
-/// Version in front of the values of heartbeats and checkpoints.
+/// The format version at the start of heartbeat and checkpoint values.
 const VERSION: i16 = 0;
 
-/// Place of one record on both clusters. The partition is the source's.
+/// One record's offsets on both clusters. `partition` uses the source topic name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OffsetSync {
     pub partition: TopicPartition,
@@ -14,7 +15,7 @@ pub struct OffsetSync {
     pub downstream: i64,
 }
 
-/// Committed offset of a group, as it is on the target cluster. The partition is the target's.
+/// A group's committed offset and its translation. `partition` uses the target topic name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Checkpoint {
     pub group: String,
@@ -25,7 +26,7 @@ pub struct Checkpoint {
 }
 
 impl OffsetSync {
-    /// Key and value of the record.
+    /// Encodes the record's key and value.
     pub fn encode(&self) -> (Bytes, Bytes) {
         let mut key = BytesMut::new();
         put_string(&mut key, &self.partition.topic);
@@ -36,7 +37,7 @@ impl OffsetSync {
         (key.freeze(), value.freeze())
     }
 
-    /// Reads a record; `None` if it is none of this kind.
+    /// Decodes a record. Returns `None` if it is not a valid offset sync.
     pub fn decode(mut key: &[u8], mut value: &[u8]) -> Option<OffsetSync> {
         let topic = take_string(&mut key)?;
         let partition = key.try_get_i32().ok()?;
@@ -46,7 +47,7 @@ impl OffsetSync {
 }
 
 impl Checkpoint {
-    /// Key and value of the record.
+    /// Encodes the record's key and value.
     pub fn encode(&self) -> (Bytes, Bytes) {
         let mut key = BytesMut::new();
         put_string(&mut key, &self.group);
@@ -60,7 +61,7 @@ impl Checkpoint {
         (key.freeze(), value.freeze())
     }
 
-    /// Reads a record; `None` if it is none of this kind.
+    /// Decodes a record. Returns `None` if it is not a valid checkpoint.
     pub fn decode(mut key: &[u8], mut value: &[u8]) -> Option<Checkpoint> {
         let group = take_string(&mut key)?;
         let topic = take_string(&mut key)?;
@@ -74,7 +75,7 @@ impl Checkpoint {
     }
 }
 
-/// Key and value of a heartbeat.
+/// Encodes a heartbeat's key and value.
 pub fn heartbeat(source: &str, target: &str, now_ms: i64) -> (Bytes, Bytes) {
     let mut key = BytesMut::new();
     put_string(&mut key, source);
@@ -85,7 +86,7 @@ pub fn heartbeat(source: &str, target: &str, now_ms: i64) -> (Bytes, Bytes) {
     (key.freeze(), value.freeze())
 }
 
-/// Names and metadata that these topics hold have at most 32,767 bytes: the protocol's strings have no more.
+/// Writes a string, truncated to the Kafka protocol's limit of 32,767 bytes.
 fn put_string(out: &mut BytesMut, text: &str) {
     let mut len = text.len().min(i16::MAX as usize);
     while !text.is_char_boundary(len) {

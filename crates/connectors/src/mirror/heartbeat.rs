@@ -1,4 +1,5 @@
-//! `MirrorHeartbeatConnector`: a record each second that shows how far replication is behind.
+//! `MirrorHeartbeatConnector`, which emits a record every second by default so that replication lag
+//! can be measured.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -33,7 +34,8 @@ impl Connector for MirrorHeartbeat {
     }
 
     fn has_key(&self, _name: &str) -> bool {
-        // Each of the three gets the settings of the whole flow, and those of its clients.
+        // Each MirrorMaker connector receives all of the flow's settings, including client
+        // settings.
         true
     }
 
@@ -45,12 +47,12 @@ impl Connector for MirrorHeartbeat {
         let key = |name, kind, text| ConfigKey::new(name, kind, text).importance(Importance::Low);
         definition([
             key("emit.heartbeats.enabled", ConfigType::Boolean, "Write heartbeats.").or("true"),
-            key("emit.heartbeats.interval.seconds", ConfigType::Long, "Time between two of them.")
+            key("emit.heartbeats.interval.seconds", ConfigType::Long, "Interval between heartbeats.")
                 .or("1"),
             key(
                 "heartbeats.topic.replication.factor",
                 ConfigType::Short,
-                "Replicas of the topic of heartbeats.",
+                "Replication factor of the heartbeats topic.",
             )
             .or("3"),
         ])
@@ -102,7 +104,7 @@ struct HeartbeatTask {
     admin: Admin,
     interval: Duration,
     next: Instant,
-    /// The topic is there.
+    /// Whether the heartbeats topic has been created.
     is_created: bool,
 }
 

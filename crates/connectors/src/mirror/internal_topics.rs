@@ -1,14 +1,15 @@
-//! MirrorMaker's own topics: one compacted partition each, created before they are written and read to their end.
+//! Creates and reads MirrorMaker's internal topics, each of which has a single compacted partition.
 
 use std::time::Duration;
 
 use ottla_client::admin::{CreateTopicsOptions, NewTopic};
 use ottla_client::{Admin, Consumer, ConsumerRecord, Error, ErrorCode, TopicPartition};
 
-/// Longest wait for records before the end is looked up again.
+/// How long to wait for records before checking the position again.
 const POLL_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Creates a topic, if it is not there. A refusal is logged and not an error: the topic may be created by others.
+/// Creates a topic if it does not exist. A rejection is only logged, because someone else may
+/// create the topic.
 pub async fn ensure(admin: &Admin, name: &str, replication_factor: i64) -> Result<(), Error> {
     let topic = NewTopic {
         name: name.to_owned(),
@@ -20,7 +21,8 @@ pub async fn ensure(admin: &Admin, name: &str, replication_factor: i64) -> Resul
     create(admin, vec![topic]).await
 }
 
-/// Creates topics. One that asks for more replicas than there are brokers gets the cluster's default number instead.
+/// Creates topics. If a replication factor exceeds the number of brokers, the cluster's default is
+/// used instead.
 pub async fn create(admin: &Admin, topics: Vec<NewTopic>) -> Result<(), Error> {
     let mut again = Vec::new();
     for (name, outcome) in admin.create_topics(&topics, CreateTopicsOptions::default()).await? {
@@ -60,7 +62,7 @@ pub struct TopicReader {
 }
 
 impl TopicReader {
-    /// A reader at the beginning.
+    /// Creates a reader at the beginning of the topic.
     pub fn new(consumer: Consumer, topic: &str) -> TopicReader {
         TopicReader {
             consumer,
@@ -70,7 +72,7 @@ impl TopicReader {
         }
     }
 
-    /// Records from the last one to the present end.
+    /// Returns the records from the current position to the end of the topic.
     pub async fn read_to_end(&mut self) -> Result<Vec<ConsumerRecord>, Error> {
         let only = std::slice::from_ref(&self.partition);
         if self.consumer.assignment().is_empty() {
@@ -81,7 +83,7 @@ impl TopicReader {
         while self.position < end {
             let polled = self.consumer.poll(POLL_TIMEOUT).await?;
             self.records.extend(polled);
-            // Compaction and markers of transactions leave offsets without records.
+            // Compaction and transaction markers leave gaps in the offsets.
             self.position = self.consumer.position(&self.partition).await?;
         }
         Ok(std::mem::take(&mut self.records))

@@ -1,12 +1,14 @@
-//! MirrorMaker 2: topics and groups of one cluster on another.
+//! MirrorMaker 2, which replicates topics and consumer groups from one cluster to another.
 //!
 //! # Layout
 //! - `source`, `checkpoint`, `heartbeat`: the connectors
-//! - [`flows`]: the connectors and workers that a file such as `mm2.properties` asks for; `file_keys`: the keys of that file
-//! - `settings`: keys that the connectors share, and their clients
-//! - `policy`, `formats`, `offsets`: names, records and places that Apache's MirrorMaker understands
-//! - `topics`: topics with their partitions, configurations and ACLs
-//! - `translation`, `offset_syncs`, `internal_topics`: offsets of one cluster in terms of the other
+//! - [`flows`]: derives connectors and workers from a file such as `mm2.properties`
+//! - `file_keys`: classifies the settings in that file
+//! - `settings`: shared connector settings and clients
+//! - `policy`, `formats`, `offsets`: topic names, record formats and source offsets compatible with
+//!   Apache Kafka's MirrorMaker
+//! - `topics`: replicates topics, partitions, configurations and ACLs
+//! - `translation`, `offset_syncs`, `internal_topics`: offset translation between clusters
 
 mod checkpoint;
 mod file_keys;

@@ -1,4 +1,5 @@
-//! Writes which offsets of the two clusters belong together, for the checkpoints of groups.
+//! Writes offset syncs, the pairs of source and target offsets from which group checkpoints are
+//! computed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,15 +18,16 @@ use super::translation::SyncState;
 
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// Pairs of a partition that wait at most; then a new one takes the place of the last.
+/// The maximum number of queued syncs per partition. Beyond this, a new sync replaces the last
+/// queued sync.
 const WAITING_MAX: usize = 100;
 
 #[derive(Default)]
 struct Queue {
     states: BTreeMap<TopicPartition, SyncState>,
-    /// To be written at once, in this order.
+    /// Syncs to write immediately, in order.
     due: BTreeMap<TopicPartition, Vec<(i64, i64)>>,
-    /// To be written with the next commit of offsets: the latest pair of each partition.
+    /// The latest sync of each partition, to be written at the next offset commit.
     later: BTreeMap<TopicPartition, (i64, i64)>,
 }
 
@@ -47,15 +49,15 @@ struct Writer {
     topic: String,
     replication_factor: i64,
     lag_max: i64,
-    /// Held while pairs are written, so that no older one overtakes; true once the topic is there.
+    /// Held while writing, to keep syncs in order. The value is whether the topic has been created.
     writing: tokio::sync::Mutex<bool>,
 }
 
-/// Pairs of offsets on their way to their topic.
+/// Queues offset syncs and writes them to the offset-syncs topic.
 pub struct OffsetSyncs(Arc<Writer>);
 
 impl OffsetSyncs {
-    /// Begins to write in the background.
+    /// Starts the background writer.
     pub fn start(
         config: &MirrorConfig,
         background: &mut JoinSet<()>,
@@ -84,7 +86,7 @@ impl OffsetSyncs {
         Ok(Self(writer))
     }
 
-    /// Takes the place of a record that the target has.
+    /// Records the offsets of a record that the target cluster has acknowledged.
     pub fn add(&self, partition: TopicPartition, upstream: i64, downstream: i64) {
         let mut queue = self.0.queue.lock();
         let state = queue.states.entry(partition.clone());
@@ -98,7 +100,7 @@ impl OffsetSyncs {
         }
     }
 
-    /// Writes everything that waits.
+    /// Writes all queued syncs, including deferred syncs.
     pub async fn write_all(&self) {
         {
             let mut queue = self.0.queue.lock();
@@ -111,7 +113,7 @@ impl OffsetSyncs {
 }
 
 impl Writer {
-    /// Writes what is due. False if some of it has to be written again.
+    /// Writes the syncs that are due. Returns `false` if any must be retried.
     async fn write_due(&self) -> bool {
         let mut is_created = self.writing.lock().await;
         if !*is_created {
@@ -148,7 +150,7 @@ impl Writer {
         let is_done = failed.is_empty();
         let mut queue = self.queue.lock();
         for (partition, mut pairs) in failed {
-            // What came in the meantime follows.
+            // Requeue the failed syncs ahead of any that arrived in the meantime.
             let waiting = queue.due.entry(partition).or_default();
             pairs.append(waiting);
             *waiting = pairs;

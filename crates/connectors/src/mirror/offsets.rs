@@ -1,4 +1,5 @@
-//! Places in a source as MirrorMaker's connectors commit them, with the members in the order that Apache's has. Pure.
+//! The source partitions and offsets that MirrorMaker's connectors commit, with their fields in the
+//! same order as in Apache Kafka.
 
 use ottla_client::{ConsumerRecord, TopicPartition};
 use ottla_connect_api::ConnectError;
@@ -6,7 +7,7 @@ use ottla_connect_api::json::Json;
 
 use super::formats::Checkpoint;
 
-/// Partition of a record, with the alias of its cluster.
+/// Returns a record's source partition, which includes the cluster alias.
 pub fn partition(cluster: &str, record: &ConsumerRecord) -> Json {
     Json::object([
         ("cluster", cluster.into()),
@@ -15,7 +16,7 @@ pub fn partition(cluster: &str, record: &ConsumerRecord) -> Json {
     ])
 }
 
-/// Partition of a checkpoint.
+/// Returns a checkpoint's source partition.
 pub fn checkpoint_partition(checkpoint: &Checkpoint) -> Json {
     Json::object([
         ("partition", Json::Integer(checkpoint.partition.partition.into())),
@@ -24,18 +25,19 @@ pub fn checkpoint_partition(checkpoint: &Checkpoint) -> Json {
     ])
 }
 
-/// Offset of a record; the next one to read is behind it.
+/// Returns a record's source offset. Replication resumes after this offset.
 pub fn offset(offset: i64) -> Json {
     Json::object([("offset", Json::Integer(offset))])
 }
 
-/// Reads the topic and number of a partition.
+/// Extracts the topic partition from a source partition.
 pub fn topic_partition(partition: &Json) -> Option<TopicPartition> {
     let number = i32::try_from(partition.get("partition")?.as_i64()?).ok()?;
     Some(TopicPartition::new(partition.get("topic")?.as_str()?, number))
 }
 
-/// Checks an offset that a user sets, with Kafka's sentences. `texts` are members of the partition.
+/// Validates a user-supplied offset, with Kafka's error messages. `texts` lists the partition's
+/// required string fields.
 pub fn check(
     partition: &Json,
     texts: &[&str],
@@ -105,7 +107,7 @@ pub fn check(
     }
 }
 
-/// A map as Java prints it.
+/// Formats JSON the way Java prints a map.
 fn java_text(json: &Json) -> String {
     match json {
         Json::Object(members) => {

@@ -1,23 +1,23 @@
-//! Replication policy: names of topics on the target cluster, and of MirrorMaker's own topics. Pure.
+//! The replication policy, which names remote topics and MirrorMaker's internal topics.
 
-/// Topic of heartbeats, on every cluster that gets any.
+/// The name of the heartbeats topic on every cluster.
 pub const HEARTBEATS: &str = "heartbeats";
 
-/// Names that one flow of replication gives and understands.
+/// The topic naming rules of one replication flow.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicationPolicy {
     /// `IdentityReplicationPolicy`: topics keep their names.
     pub keeps_names: bool,
-    /// Between the source's alias and the topic's name.
+    /// The separator between the source alias and the topic name.
     pub separator: String,
-    /// In names of MirrorMaker's own topics.
+    /// The separator in the names of internal topics.
     pub internal_separator: String,
     /// Alias of the source cluster.
     pub source: String,
 }
 
 impl ReplicationPolicy {
-    /// Name of a source topic on the target cluster.
+    /// Returns the name of a source topic on the target cluster.
     pub fn remote_topic(&self, topic: &str) -> String {
         if self.keeps_names && !is_heartbeat(topic) {
             return topic.to_owned();
@@ -25,17 +25,18 @@ impl ReplicationPolicy {
         format!("{}{}{topic}", self.source, self.separator)
     }
 
-    /// Alias of the cluster that a topic was replicated from, if it was.
+    /// Returns the alias of the cluster that a topic was replicated from, or `None` for a local
+    /// topic.
     pub fn source_of<'a>(&'a self, topic: &'a str) -> Option<&'a str> {
         if self.keeps_names && !is_heartbeat(topic) {
             return Some(&self.source);
         }
         let (source, rest) = topic.split_once(&self.separator)?;
-        // A name that only ends with separators has no part behind them.
+        // Trailing separators do not make a topic remote.
         (!rest.replace(&self.separator, "").is_empty()).then_some(source)
     }
 
-    /// Name that a replicated topic has on the cluster it came from.
+    /// Returns a remote topic's name on the cluster that it was replicated from.
     pub fn upstream_topic<'a>(&self, topic: &'a str) -> Option<&'a str> {
         if self.keeps_names && !is_heartbeat(topic) {
             return Some(topic);
@@ -44,7 +45,7 @@ impl ReplicationPolicy {
         topic.get(source.len() + self.separator.len()..)
     }
 
-    /// Name that a topic had on the cluster where it was created.
+    /// Returns a topic's name on the cluster where it originated.
     pub fn original_topic<'a>(&self, topic: &'a str) -> &'a str {
         let mut name = topic;
         while let Some(upstream) = self.upstream_topic(name).filter(|upstream| *upstream != name) {
@@ -53,7 +54,8 @@ impl ReplicationPolicy {
         name
     }
 
-    /// True if a topic came from `target` at some point: it must not go back there.
+    /// Returns whether a topic has passed through `target`, so that replicating it there would
+    /// create a cycle.
     pub fn is_cycle(&self, topic: &str, target: &str) -> bool {
         let mut name = topic;
         while let Some(source) = self.source_of(name) {
@@ -68,7 +70,7 @@ impl ReplicationPolicy {
         false
     }
 
-    /// True for heartbeats of any cluster.
+    /// Returns whether a topic is a local or replicated heartbeats topic.
     pub fn is_heartbeats_topic(&self, topic: &str) -> bool {
         self.original_topic(topic) == HEARTBEATS
     }
@@ -82,13 +84,14 @@ impl ReplicationPolicy {
             || topic.ends_with(&format!("{separator}checkpoints{separator}internal"))
     }
 
-    /// Topic that relates offsets of the two clusters; `cluster` is the one that the topic does not lie on.
+    /// Returns the name of the offset-syncs topic. `cluster` is the alias of the cluster that does
+    /// not host it.
     pub fn offset_syncs_topic(&self, cluster: &str) -> String {
         let separator = &self.internal_separator;
         format!("mm2-offset-syncs{separator}{cluster}{separator}internal")
     }
 
-    /// Topic on the target cluster with the translated offsets of groups.
+    /// Returns the name of the topic on the target cluster that holds translated group offsets.
     pub fn checkpoints_topic(&self) -> String {
         let separator = &self.internal_separator;
         format!("{}{separator}checkpoints{separator}internal", self.source)

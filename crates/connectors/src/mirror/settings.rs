@@ -56,7 +56,7 @@ pub fn one_class(name: &str, value: &ConfigValue, classes: &[&str]) -> Result<()
     }
 }
 
-/// Keys of all three connectors.
+/// Returns the settings common to all three connectors.
 fn common_keys() -> Vec<ConfigKey> {
     let key = |name, kind, text| ConfigKey::new(name, kind, text).importance(Importance::Low);
     vec![
@@ -66,17 +66,17 @@ fn common_keys() -> Vec<ConfigKey> {
         key(TARGET_ALIAS, ConfigType::String, "Alias of the target cluster.")
             .or("target")
             .importance(Importance::High),
-        key("admin.timeout.ms", ConfigType::Long, "Longest wait for an administrative request.")
+        key("admin.timeout.ms", ConfigType::Long, "Timeout for admin requests.")
             .or("60000"),
         key(POLICY, ConfigType::Class, "Policy that names topics on the target cluster.")
             .or(POLICIES[0])
             .check(|name, value| one_class(name, value, &POLICIES)),
-        key(SEPARATOR, ConfigType::String, "Text between a cluster's alias and a topic's name.")
+        key(SEPARATOR, ConfigType::String, "Separator between the cluster alias and the topic name.")
             .or("."),
         key(
             INTERNAL_SEPARATOR,
             ConfigType::Boolean,
-            "Use the separator in names of MirrorMaker's own topics too.",
+            "Whether to use the separator in the names of MirrorMaker's internal topics too.",
         )
         .or("true"),
         key("forwarding.admin.class", ConfigType::Class, "Admin client.")
@@ -87,7 +87,8 @@ fn common_keys() -> Vec<ConfigKey> {
     ]
 }
 
-/// Keys of the topic filter and of the pairs of offsets, which source and checkpoints share.
+/// Returns the topic filter and offset sync settings, which the source and checkpoint connectors
+/// share.
 pub fn replication_keys() -> Vec<ConfigKey> {
     let key = |name, kind, text| ConfigKey::new(name, kind, text).importance(Importance::Low);
     vec![
@@ -95,35 +96,35 @@ pub fn replication_keys() -> Vec<ConfigKey> {
             .or(".*")
             .importance(Importance::High)
             .check(patterns),
-        key("topics.exclude", ConfigType::List, "Topics to leave out, even where topics has them.")
+        key("topics.exclude", ConfigType::List, "Topics to exclude. Takes precedence over topics.")
             .or("mm2.*\\.internal, .*\\.replica, __.*")
             .importance(Importance::High)
             .check(patterns),
-        key("topic.filter.class", ConfigType::Class, "Filter of topics.")
+        key("topic.filter.class", ConfigType::Class, "Class that selects the topics to replicate.")
             .or("org.apache.kafka.connect.mirror.DefaultTopicFilter")
             .check(|name, value| {
                 one_class(name, value, &["org.apache.kafka.connect.mirror.DefaultTopicFilter"])
             }),
-        key("consumer.poll.timeout.ms", ConfigType::Long, "Longest wait for records.").or("1000"),
+        key("consumer.poll.timeout.ms", ConfigType::Long, "Timeout for polling the source cluster.").or("1000"),
         key(
             OFFSET_SYNCS_LOCATION,
             ConfigType::String,
-            "Cluster that has the topic of offset syncs.",
+            "Cluster that hosts the offset-syncs topic.",
         )
         .or("source")
         .check(|name, value| checks::one_of(name, value, &["source", "target"])),
         key(
             "offset-syncs.topic.replication.factor",
             ConfigType::Short,
-            "Replicas of the topic of offset syncs.",
+            "Replication factor of the offset-syncs topic.",
         )
         .or("3"),
-        key("emit.offset-syncs.enabled", ConfigType::Boolean, "Relate offsets of both clusters.")
+        key("emit.offset-syncs.enabled", ConfigType::Boolean, "Whether to write offset syncs, which map source offsets to target offsets.")
             .or("true"),
     ]
 }
 
-/// A list of regular expressions.
+/// Validates a list of regular expressions.
 pub fn patterns(name: &str, value: &ConfigValue) -> Result<(), String> {
     let ConfigValue::List(items) = value else { return Ok(()) };
     match Regex::new(&items.join("|")) {
@@ -132,12 +133,12 @@ pub fn patterns(name: &str, value: &ConfigValue) -> Result<(), String> {
     }
 }
 
-/// A definition of the common keys and these.
+/// Builds a definition from the common settings and `own`.
 pub fn definition(own: impl IntoIterator<Item = ConfigKey>) -> ConfigDef {
     ConfigDef::new(common_keys().into_iter().chain(own))
 }
 
-/// Names that a list of names and regular expressions includes, and another one does not exclude.
+/// An include list and an exclude list of names and regular expressions.
 #[derive(Clone, Debug)]
 pub struct NameFilter {
     include: Option<Regex>,
@@ -145,7 +146,7 @@ pub struct NameFilter {
 }
 
 impl NameFilter {
-    /// Reads the two lists. An empty one matches nothing.
+    /// Compiles the two lists. An empty list matches nothing.
     pub fn new(include: &[String], exclude: &[String]) -> Result<NameFilter, ConnectError> {
         let regex = |items: &[String]| {
             let items: Vec<&str> =
@@ -159,7 +160,7 @@ impl NameFilter {
         Ok(NameFilter { include: regex(include)?, exclude: regex(exclude)? })
     }
 
-    /// True if the name passes.
+    /// Returns whether the name is included and not excluded.
     pub fn matches(&self, name: &str) -> bool {
         let has = |regex: &Option<Regex>| {
             regex.as_ref().is_some_and(|regex| regex.is_match(name).unwrap_or(false))
@@ -177,7 +178,7 @@ pub struct MirrorConfig {
 }
 
 impl MirrorConfig {
-    /// Reads valid properties.
+    /// Parses and validates the properties.
     pub fn new(definition: &ConfigDef, properties: &Properties) -> Result<Self, ConnectError> {
         let settings = definition.parse(properties)?;
         let separator = settings.string(SEPARATOR);
@@ -205,13 +206,13 @@ impl MirrorConfig {
         interval(&self.settings, feature)
     }
 
-    /// Longest wait for records.
+    /// Returns the consumer's poll timeout.
     pub fn poll_timeout(&self) -> Duration {
         let timeout = self.settings.number("consumer.poll.timeout.ms").unwrap_or(1000);
         Duration::from_millis(timeout.max(1).unsigned_abs())
     }
 
-    /// Topic of offset syncs, and the cluster that has it.
+    /// Returns the cluster that hosts the offset-syncs topic, and the topic's name.
     pub fn offset_syncs(&self) -> (Side, String) {
         match self.settings.text(OFFSET_SYNCS_LOCATION) {
             Some("target") => (Side::Target, self.policy.offset_syncs_topic(&self.policy.source)),
@@ -219,12 +220,13 @@ impl MirrorConfig {
         }
     }
 
-    /// Filter of topics.
+    /// Builds the topic filter.
     pub fn topic_filter(&self) -> Result<NameFilter, ConnectError> {
         NameFilter::new(self.settings.list("topics"), self.settings.list("topics.exclude"))
     }
 
-    /// Properties of a client: those of the cluster, of the kind of client, and of both.
+    /// Builds a client's properties from, in increasing precedence, the settings for the cluster,
+    /// for the client type, and for that client type on that cluster.
     fn client(&self, side: Side, kind: &str, role: &str) -> Result<Properties, ConnectError> {
         let side = side.name();
         let behind = |prefix: &str| {
@@ -256,14 +258,15 @@ impl MirrorConfig {
         Ok(client)
     }
 
-    /// True if the source's records are read once their transactions are committed: what is taken back never comes.
+    /// Returns whether the source consumer uses `read_committed`, so that aborted records are never
+    /// replicated.
     pub fn reads_committed(&self) -> bool {
         let consumer = self.client(Side::Source, "consumer", "");
         let level = consumer.ok().and_then(|mut consumer| consumer.remove("isolation.level"));
         level.is_some_and(|level| level.trim() == "read_committed")
     }
 
-    /// A consumer without a group, from the first record on.
+    /// Creates a consumer with no group, which starts at the earliest offset by default.
     pub fn consumer(&self, side: Side, role: &str) -> Result<Consumer, ConnectError> {
         let mut values = self.client(side, "consumer", role)?;
         values.insert("enable.auto.commit".to_owned(), "false".to_owned());
@@ -272,14 +275,14 @@ impl MirrorConfig {
         Consumer::new(configured.with_logged_warnings()).map_err(unusable)
     }
 
-    /// A producer.
+    /// Creates a producer.
     pub fn producer(&self, side: Side, role: &str) -> Result<Producer, ConnectError> {
         let values = self.client(side, "producer", role)?;
         let configured = ProducerConfig::from_properties(&values).map_err(unfit)?;
         Producer::new(configured.with_logged_warnings()).map_err(unusable)
     }
 
-    /// An admin client.
+    /// Creates an admin client.
     pub fn admin(&self, side: Side, role: &str) -> Result<Admin, ConnectError> {
         let mut values = self.client(side, "admin", role)?;
         let timeout = self.settings.number("admin.timeout.ms").unwrap_or(60_000);
@@ -300,7 +303,7 @@ pub fn interval(settings: &Settings, feature: &str) -> Option<Duration> {
     settings.flag(&format!("{feature}.enabled")).then_some(interval)
 }
 
-/// True for keys that a cluster's properties give to all of its clients.
+/// Returns whether a cluster setting applies to all of that cluster's clients.
 pub fn is_for_all_clients(key: &str) -> bool {
     let is_security = ["security.", "ssl.", "sasl."].iter().any(|prefix| key.starts_with(prefix));
     key == "bootstrap.servers" || (is_security && key != "ssl.client.auth")
@@ -314,7 +317,7 @@ fn unusable(error: ottla_client::Error) -> ConnectError {
     ConnectError::config(error.to_string())
 }
 
-/// Task configurations that name each task's share.
+/// Builds task configurations, each with its task index and the task count.
 pub fn shares(config: &Properties, tasks: usize) -> Vec<Properties> {
     let task = |index: usize| {
         let mut task = config.clone();
@@ -325,8 +328,8 @@ pub fn shares(config: &Properties, tasks: usize) -> Vec<Properties> {
     (0..tasks).map(task).collect()
 }
 
-/// Part of the work that belongs to one task. It stays the same when topics and groups come and go, so that no other
-/// task is disturbed.
+/// One task's share of the work. Ownership is hash-based, so adding or removing topics and groups
+/// does not disturb other tasks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Share {
     pub index: u64,
@@ -340,9 +343,9 @@ impl Share {
         Share { index: number("task.index").unwrap_or(0), count: number("task.count").unwrap_or(1) }
     }
 
-    /// True if `part` of what has this name belongs to the task.
+    /// Returns whether this task owns partition `part` of the named topic or group.
     pub fn has(self, name: &str, part: i32) -> bool {
-        // FNV-1a: the same in all workers.
+        // FNV-1a gives the same hash on every worker.
         let hash = name.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
             (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3)
         });
@@ -351,7 +354,7 @@ impl Share {
     }
 }
 
-/// Properties with these pairs.
+/// Builds properties from name-value pairs.
 #[cfg(test)]
 pub fn properties(pairs: &[(&str, &str)]) -> Properties {
     pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()

@@ -1,6 +1,7 @@
-//! `MirrorSourceConnector`: records of one cluster's topics on another one, at the same partitions.
+//! `MirrorSourceConnector`, which copies records to the same partitions on another cluster.
 //!
-//! Each task looks for topics by itself and reads its share of their partitions, so new topics disturb no running task.
+//! Each task discovers topics independently and reads its share of their partitions, so new topics
+//! do not restart running tasks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,7 +29,7 @@ use super::settings::{
 };
 use super::topics::TopicReplicator;
 
-/// First pause before topics are looked up again because some are missing; it doubles.
+/// The initial backoff while topics are missing on the target. It doubles after each attempt.
 const RETRY_PAUSE_MIN: Duration = Duration::from_secs(1);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(60);
 
@@ -53,25 +54,25 @@ fn keys() -> Vec<ConfigKey> {
             .or(EXCLUDED_CONFIGS)
             .importance(Importance::High)
             .check(patterns),
-        key("config.property.filter.class", ConfigType::Class, "Filter of topic configurations.")
+        key("config.property.filter.class", ConfigType::Class, "Class that selects the topic configurations to replicate.")
             .or(CONFIG_FILTER)
             .check(|name, value| one_class(name, value, &[CONFIG_FILTER])),
         key("use.defaults.from", ConfigType::String, "Cluster whose defaults a topic gets.")
             .or("target")
             .check(|name, value| checks::one_of(name, value, &["source", "target"])),
         flag("refresh.topics.enabled", "Look for new topics and partitions."),
-        interval("refresh.topics.interval.seconds", "Time between two looks for topics."),
+        interval("refresh.topics.interval.seconds", "Interval between checks for new topics."),
         flag("sync.topic.configs.enabled", "Replicate configurations of topics."),
-        interval("sync.topic.configs.interval.seconds", "Time between two of these."),
+        interval("sync.topic.configs.interval.seconds", "Interval between topic configuration syncs."),
         flag("sync.topic.acls.enabled", "Replicate ACLs of topics."),
-        interval("sync.topic.acls.interval.seconds", "Time between two of these."),
-        key("replication.factor", ConfigType::Int, "Replicas of topics on the target cluster.")
+        interval("sync.topic.acls.interval.seconds", "Interval between topic ACL syncs."),
+        key("replication.factor", ConfigType::Int, "Replication factor of new topics on the target cluster.")
             .or("2"),
-        key("offset.lag.max", ConfigType::Long, "Records that translated offsets may lag behind.")
+        key("offset.lag.max", ConfigType::Long, "Maximum number of records by which a translated offset may lag.")
             .or("100"),
         flag(
             "heartbeats.replication.enabled",
-            "Replicate topics of heartbeats, whatever `topics` says.",
+            "Whether to replicate heartbeats topics even if `topics` does not match them.",
         ),
     ];
     replication_keys().into_iter().chain(own).collect()
@@ -91,7 +92,8 @@ impl Connector for MirrorSource {
     }
 
     fn has_key(&self, _name: &str) -> bool {
-        // Each of the three gets the settings of the whole flow, and those of its clients.
+        // Each MirrorMaker connector receives all of the flow's settings, including client
+        // settings.
         true
     }
 
@@ -138,13 +140,13 @@ impl SourceConnector for MirrorSource {
 struct MirrorSourceTask {
     config: MirrorConfig,
     consumer: Consumer,
-    /// Source partitions of this task that the target has.
+    /// This task's source partitions that also exist on the target cluster.
     wanted: watch::Receiver<BTreeSet<TopicPartition>>,
     assigned: BTreeSet<TopicPartition>,
     /// Offset of the next record of each partition, as far as known.
     positions: BTreeMap<TopicPartition, i64>,
     syncs: Option<OffsetSyncs>,
-    /// Ends with the task.
+    /// Aborted when the task is dropped.
     _background: JoinSet<()>,
 }
 
@@ -178,7 +180,7 @@ impl MirrorSourceTask {
         let (found, wanted) = watch::channel(BTreeSet::new());
         let refresh = config.interval("refresh.topics");
         background.spawn(find_partitions(Arc::clone(&topics), share, refresh, found));
-        // One task does what concerns whole topics.
+        // Only the first task syncs topic configurations and ACLs.
         if share.index == 0 {
             for (aspect, key) in
                 [(Aspect::Configs, "sync.topic.configs"), (Aspect::Acls, "sync.topic.acls")]
@@ -205,7 +207,7 @@ impl MirrorSourceTask {
         })
     }
 
-    /// Reads the partitions that were found last, each from where it was left.
+    /// Assigns the most recently discovered partitions, resuming each at its last position.
     async fn assign(&mut self) -> Result<(), ottla_client::Error> {
         let wanted = self.wanted.borrow_and_update().clone();
         if wanted == self.assigned {
@@ -233,7 +235,7 @@ impl MirrorSourceTask {
             self.assign().await?;
             if self.assigned.is_empty() {
                 if self.wanted.changed().await.is_err() {
-                    // The search ended with the task.
+                    // Discovery stops only when the task is shutting down.
                     std::future::pending::<()>().await;
                 }
                 continue;
@@ -273,7 +275,7 @@ impl SourceTask for MirrorSourceTask {
     fn poll(&mut self) -> BoxFuture<'_, Result<Vec<SourceRecord>, ConnectError>> {
         Box::pin(async move {
             let records = self.next().await;
-            // As in Kafka, the source cluster may refuse for a while without failing the task.
+            // As in Kafka, errors from the source cluster do not fail the task.
             let records = records.map_err(|error| {
                 ConnectError::retriable(format!(
                     "cluster {} cannot be read: {error}",
@@ -303,7 +305,7 @@ impl SourceTask for MirrorSourceTask {
     }
 }
 
-/// Looks for partitions, and creates what the target lacks, for ever.
+/// Continuously discovers partitions and creates any that the target lacks.
 async fn find_partitions(
     topics: Arc<TopicReplicator>,
     share: Share,
@@ -334,14 +336,14 @@ async fn find_partitions(
                 None => std::future::pending().await,
             }
         } else {
-            // New topics take a moment to show, and others cannot be created at all.
+            // New topics take a moment to appear in the metadata, and some can never be created.
             sleep(retry).await;
             retry = (retry * 2).min(RETRY_PAUSE_MAX);
         }
     }
 }
 
-/// Something about whole topics that is replicated now and then.
+/// A kind of topic metadata that is synced periodically.
 #[derive(Clone, Copy, Debug)]
 enum Aspect {
     Configs,

@@ -1,4 +1,5 @@
-//! Topics of the target cluster: created like those of the source, with their partitions, configurations and ACLs.
+//! Creates topics on the target cluster and syncs their partitions, configurations and ACLs from
+//! the source.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,13 +15,15 @@ use super::internal_topics;
 use super::policy::ReplicationPolicy;
 use super::settings::NameFilter;
 
-/// Most ACLs in one request. A controller rejects a whole request that needs more than 10,000 metadata records.
+/// The maximum number of ACLs per request. A controller rejects any request that needs more than
+/// 10,000 metadata records.
 const ACLS_PER_REQUEST: usize = 1000;
 
-/// Most partitions that one request creates, for the same reason. A larger topic gets a separate request.
+/// The maximum number of partitions created per request, for the same reason. A larger topic gets a
+/// separate request.
 const PARTITIONS_PER_REQUEST: i32 = 500;
 
-/// Numbers of partitions by topic.
+/// Partition counts by topic.
 type Sizes = BTreeMap<String, i32>;
 
 /// Replicates everything about topics but their records.
@@ -38,7 +41,7 @@ pub struct TopicReplicator {
     pub excluded_configs: NameFilter,
     /// `use.defaults.from=source`.
     pub with_source_defaults: bool,
-    /// Set once the source has said that it has no ACLs.
+    /// Set once the source cluster has reported that it has no authorizer.
     pub is_without_acls: AtomicBool,
 }
 
@@ -59,7 +62,8 @@ impl TopicReplicator {
         Ok(image.topics.values().map(size).collect())
     }
 
-    /// Creates what the target lacks. Returns the source's partitions that the target has too, and whether these are all.
+    /// Creates missing topics and partitions. Returns the source partitions that exist on the
+    /// target, and whether all of them do.
     pub async fn replicate(&self) -> Result<(BTreeSet<TopicPartition>, bool), Error> {
         let mut source = Self::sizes(&self.source).await?;
         source.retain(|topic, _| self.is_replicated(topic));
@@ -123,7 +127,7 @@ impl TopicReplicator {
         Ok(())
     }
 
-    /// Configurations of source topics that may be replicated, defaults among them.
+    /// Fetches the source topic settings that are eligible for replication, including defaults.
     async fn source_configs(
         &self,
         topics: &[&String],
@@ -154,7 +158,7 @@ impl TopicReplicator {
         Ok(all)
     }
 
-    /// Gives target topics the configurations that their source topics have now.
+    /// Copies the current source topic configurations to the target topics.
     pub async fn sync_configs(&self) -> Result<(), Error> {
         let target = Self::sizes(&self.target).await?;
         let source = Self::sizes(&self.source).await?;
@@ -225,7 +229,7 @@ fn resource(topic: &str) -> ConfigResource {
     ConfigResource { kind: ConfigResourceKind::Topic, name: topic.to_owned() }
 }
 
-/// Source topics that the target lacks, or has with fewer partitions.
+/// Returns the source topics that are missing on the target or have fewer partitions there.
 fn missing(source: &Sizes, target: &Sizes, policy: &ReplicationPolicy) -> Sizes {
     let is_missing = |topic: &String, size: i32| {
         target.get(&policy.remote_topic(topic)).is_none_or(|there| *there < size)

@@ -1,7 +1,14 @@
-//! Offsets of one cluster in terms of the other: which pairs are worth a record, and what follows from them. Pure.
+//! Offset translation: decides when to emit offset syncs, and uses them to translate group offsets.
+//! Performs no I/O.
 //!
-//! A pair relates one record's offsets on both clusters. Few pairs are kept for each partition, the closer together
-//! the closer they are to the end, so that groups near the end are translated precisely.
+//! A sync is a pair that holds one record's source and target offsets. An offset is translated with
+//! the latest pair at or before it: to that pair's target offset if they are equal, and otherwise
+//! to the next target offset. Translation never extrapolates further, because compaction and
+//! transaction markers make the distances differ between clusters. A group may therefore reread
+//! records after a failover, but it never skips any.
+//!
+//! Only 64 pairs are kept per partition. They are spaced exponentially, so translation is most
+//! precise for groups near the end of the log.
 
 use std::collections::BTreeMap;
 
@@ -9,24 +16,25 @@ use ottla_client::TopicPartition;
 
 use super::formats::OffsetSync;
 
-/// Decides when the pair of a partition's latest record has to be written at once.
+/// Decides when a partition needs an immediate offset sync.
 #[derive(Debug)]
 pub struct SyncState {
     /// `offset.lag.max`.
     lag_max: i64,
     /// Offsets of the latest record.
     latest: Option<(i64, i64)>,
-    /// Target's offset in the latest pair that was written.
+    /// The target offset of the last emitted sync.
     synced: Option<i64>,
 }
 
 impl SyncState {
-    /// No record yet.
+    /// Creates the state for a partition with no records yet.
     pub fn new(lag_max: i64) -> Self {
         Self { lag_max, latest: None, synced: None }
     }
 
-    /// Takes the next record. True if translations that rest on the last pair would be too far off.
+    /// Processes the next record. Returns `true` if translating with the last sync would be too
+    /// imprecise.
     pub fn update(&mut self, upstream: i64, downstream: i64) -> bool {
         let is_stale = self.synced.is_none_or(|synced| downstream - (synced + 1) >= self.lag_max);
         let is_gap = self.latest.is_none_or(|(known, _)| upstream - known != 1);
@@ -40,20 +48,21 @@ impl SyncState {
     }
 }
 
-/// Pairs that are kept for a partition: one for each bit of an offset.
+/// The number of pairs kept per partition, one for each bit of an offset.
 const PAIRS: usize = 64;
 
 type Pair = (i64, i64);
 
-/// Pairs of all partitions, by the source's names.
+/// The retained offset syncs, by source partition.
 #[derive(Debug, Default)]
 pub struct OffsetTranslator {
     pairs: BTreeMap<TopicPartition, Box<[Pair; PAIRS]>>,
 }
 
 impl OffsetTranslator {
-    /// Takes the next pair of the topic. With `only_latest` earlier ones of its partition are dropped: groups may have
-    /// been translated by better ones before, and must not go back.
+    /// Applies the next sync from the topic. With `only_latest`, the partition's earlier pairs are
+    /// dropped, because groups may already have been translated with more precise pairs and must
+    /// not be rewound.
     pub fn apply(&mut self, sync: OffsetSync, only_latest: bool) {
         let pair = (sync.upstream, sync.downstream);
         match self.pairs.get_mut(&sync.partition) {
@@ -65,30 +74,31 @@ impl OffsetTranslator {
         }
     }
 
-    /// Offset on the target cluster from which a group misses nothing, and repeats as little as is known. `None` if
-    /// the group stands before everything that can be translated.
+    /// Returns the highest target offset that is known not to skip any records. Returns `None` if
+    /// `upstream` precedes all retained pairs.
     pub fn translate(&self, partition: &TopicPartition, upstream: i64) -> Option<i64> {
         let pairs = self.pairs.get(partition)?;
         let (known, downstream) = pairs.iter().find(|(known, _)| *known <= upstream)?;
-        // Behind the pair's record the next one is certain to follow, and no more than that.
+        // A group past the pair's record is only known to have reached the next target offset.
         Some(downstream + i64::from(upstream > *known))
     }
 }
 
-/// Pair `earlier` at index `j` may stand behind `later` at index `i` only if it is not older than this allows.
+/// Returns whether `earlier` at index `j` is within the maximum distance of `later` at index `i`.
 fn is_recent(later: Pair, earlier: Pair, i: usize, j: usize) -> bool {
     let distance = (1i64.wrapping_shl(j as u32)).wrapping_sub(1i64.wrapping_shl(i as u32));
     let bound = earlier.0.wrapping_add(distance);
     later == earlier || bound < 0 || later.0 <= bound
 }
 
-/// Pairs too close to each other waste a place.
+/// Returns whether two pairs are far enough apart not to waste a slot.
 fn is_apart(later: Pair, earlier: Pair, i: usize) -> bool {
     let bound = earlier.0.wrapping_add(1i64 << i.saturating_sub(2));
     later == earlier || (bound >= 0 && later.0 >= bound)
 }
 
-/// Puts a new latest pair in front, and thins the others out so that the places hold ever older pairs.
+/// Inserts the newest pair at the front and thins out the rest, so that successive slots hold
+/// exponentially older pairs.
 fn insert(pairs: &mut [Pair; PAIRS], latest: Pair) {
     let original = *pairs;
     let mut replacement = latest;
@@ -115,7 +125,7 @@ fn insert(pairs: &mut [Pair; PAIRS], latest: Pair) {
                 break;
             }
         }
-        // From here on nothing has changed.
+        // The remaining slots are still valid.
         if is_recent(pairs[previous], pairs[current], previous, current) {
             break;
         }
@@ -149,7 +159,7 @@ mod tests {
         assert_eq!(translator.translate(&partition, 99), None);
         assert_eq!(translator.translate(&partition, 100), Some(200));
         assert_eq!(translator.translate(&partition, 150), Some(201));
-        // The source was truncated: pairs from before mean nothing.
+        // The source was truncated, which invalidates the earlier pairs.
         translator.apply(sync(50, 300), false);
         assert_eq!(translator.translate(&partition, 150), Some(301));
     }

@@ -1,4 +1,5 @@
-//! Records and writes beside those of the original, and the places where they differ on purpose.
+//! Compares records and writes with the Java connector's recorded output, and tests the deliberate
+//! differences.
 
 use ottla_connect_api::config::Properties;
 use ottla_connect_api::convert::{Converter as _, JsonConverter};

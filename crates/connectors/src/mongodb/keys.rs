@@ -1,4 +1,4 @@
-//! Pure. Kinds of keys that both connectors have.
+//! Pure. Setting helpers shared by the source and the sink.
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{ConfigValue, Settings, invalid};
@@ -6,7 +6,8 @@ use ottla_connect_api::config::{ConfigValue, Settings, invalid};
 use super::bson::{Bson, Document};
 use crate::keys::given;
 
-/// Classes of the original that a key may name: their package, and the meaning of each.
+/// The Java classes that a setting may name: their package, and the behavior that each class
+/// selects.
 pub struct Classes<T: 'static> {
     pub package: &'static str,
     pub served: &'static [(&'static str, T)],
@@ -18,12 +19,12 @@ impl<T: Copy> Classes<T> {
         self.served.iter().find(|(known, _)| *known == name).map(|found| found.1)
     }
 
-    /// Meaning of a key's value; `None` if it is empty.
+    /// Returns the behavior that a setting selects, or `None` if the setting is empty.
     pub fn chosen(&self, settings: &Settings, key: &str) -> Option<T> {
         self.find(settings.text(key)?)
     }
 
-    /// Rule for a key with a class, a list of them, or none.
+    /// Validates a setting that holds zero or more class names.
     pub fn check(&self, key: &str, value: &ConfigValue) -> Result<(), String> {
         let classes = value.to_property().unwrap_or_default();
         let is_unknown = |class: &&str| !class.is_empty() && self.find(class).is_none();
@@ -31,29 +32,29 @@ impl<T: Copy> Classes<T> {
         let served: Vec<&str> = self.served.iter().map(|(name, _)| *name).collect();
         let (package, served) = (self.package, served.join(", "));
         let reason =
-            format!("Java's classes are not loaded; of {package} these are served: {served}");
+            format!("Java classes cannot be loaded; the supported classes in {package} are: {served}");
         Err(invalid(key, unknown, &reason))
     }
 }
 
-/// Error about the value of a key.
+/// Builds the error for an invalid setting value.
 pub fn wrong(settings: &Settings, key: &str, reason: &str) -> ConnectError {
     ConnectError::config(invalid(key, &settings.string(key), reason))
 }
 
-/// A key with a JSON object; an empty one if the key is empty.
+/// Parses a setting as a JSON object. An empty setting yields an empty object.
 ///
 /// # Errors
-/// It has something else.
+/// Fails if the value is not a JSON object.
 pub fn object(settings: &Settings, key: &str) -> Result<Document, ConnectError> {
     Document::parse(given(settings, key).unwrap_or("{}"))
         .map_err(|reason| wrong(settings, key, &reason))
 }
 
-/// A key with a JSON array of objects; none if the key is empty.
+/// Parses a setting as a JSON array of objects. An empty setting yields an empty list.
 ///
 /// # Errors
-/// It has something else.
+/// Fails if the value is not an array of objects.
 pub fn objects(settings: &Settings, key: &str) -> Result<Vec<Document>, ConnectError> {
     let parsed = Bson::parse(given(settings, key).unwrap_or("[]"));
     let objects = match parsed.map_err(|reason| wrong(settings, key, &reason))? {

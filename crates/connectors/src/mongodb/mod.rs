@@ -1,11 +1,12 @@
-//! `MongoSource` and `MongoSink`, with the settings, records and offsets of MongoDB's own connectors.
+//! `MongoSource` and `MongoSink`, with the settings, records and offsets of MongoDB's official
+//! connectors.
 //!
 //! # Layout
-//! - `source`: events of a change stream, and copies of collections
-//! - `sink`: records as documents
-//! - `client`: commands to the primary of a replica set
-//! - `bson`: pure: documents as bytes and as extended JSON
-//! - `keys`: pure: kinds of keys that both connectors have
+//! - `source`: reads change streams and snapshots collections
+//! - `sink`: writes records as documents
+//! - `client`: sends commands to the replica set primary
+//! - `bson`: BSON and Extended JSON; no I/O
+//! - `keys`: shared setting helpers; no I/O
 
 pub mod bson;
 pub mod client;

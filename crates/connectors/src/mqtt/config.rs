@@ -1,4 +1,4 @@
-//! Settings of source and sink, with the names and defaults of Confluent's.
+//! The source and sink settings, with the names and defaults of Confluent's connectors.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
@@ -17,24 +17,24 @@ const SERVERS: &str = "mqtt.server.uri";
 pub const CLIENT_ID: &str = "mqtt.client.id";
 pub const CLEAN_SESSION: &str = "mqtt.clean.session.enabled";
 
-/// Keys of TLS, each with Kafka's name and its documentation.
+/// The TLS settings, each with its Kafka equivalent and documentation.
 const STORES: [(&str, &str, &str); 5] = [
     (
         "mqtt.ssl.trust.store.path",
         "ssl.truststore.location",
-        "JKS or PKCS12 file with trusted certificates; without it, the system's count.",
+        "JKS or PKCS12 file with trusted certificates. Defaults to the system's certificates.",
     ),
     ("mqtt.ssl.trust.store.password", "ssl.truststore.password", "Password of the trust store."),
     (
         "mqtt.ssl.key.store.path",
         "ssl.keystore.location",
-        "JKS or PKCS12 file with the client's own key and certificate.",
+        "JKS or PKCS12 file with the client's private key and certificate.",
     ),
     ("mqtt.ssl.key.store.password", "ssl.keystore.password", "Password of the key store."),
     ("mqtt.ssl.key.password", "ssl.key.password", "Password of the client's key."),
 ];
 
-/// All keys of the source.
+/// Returns the source's setting definitions.
 pub fn source_definition() -> ConfigDef {
     let count = |name, default, documentation| {
         let key = ConfigKey::new(name, ConfigType::Int, documentation).or(default);
@@ -44,39 +44,39 @@ pub fn source_definition() -> ConfigDef {
         ConfigKey::new(
             "mqtt.topics",
             ConfigType::List,
-            "Topics to subscribe to; + stands for one level, # for all further ones.",
+            "Topics to subscribe to. + matches one level, and # matches all remaining levels.",
         )
         .importance(Importance::High)
         .check(checks::non_empty_list)
         .check(filters),
-        ConfigKey::new("kafka.topic", ConfigType::String, "Topic that gets the records.")
+        ConfigKey::new("kafka.topic", ConfigType::String, "Kafka topic to write the records to.")
             .or("mqtt")
             .importance(Importance::High)
             .check(checks::non_empty),
         ConfigKey::new(
             CLEAN_SESSION,
             ConfigType::Boolean,
-            "False has the server keep messages of QoS 1 and 2 while the task is away.",
+            "If false, the server retains QoS 1 and 2 messages while the task is disconnected.",
         )
         .or("true"),
         count(
             "records.buffer.queue.size",
             "10000",
-            "Messages that are held until the brokers have their records.",
+            "Maximum number of messages buffered until Kafka acknowledges their records.",
         ),
         count(
             "records.buffer.queue.max.batch.size",
             "4096",
-            "Records that are handed to the worker at once.",
+            "Maximum number of records per batch.",
         ),
     ];
     ConfigDef::new(client_keys().into_iter().chain(own))
 }
 
-/// All keys of the sink.
+/// Returns the sink's setting definitions.
 pub fn sink_definition() -> ConfigDef {
     let documentation =
-        "Have the server keep the last message of each topic for later subscribers.";
+        "Whether the server retains the last message of each topic for future subscribers.";
     let retained = ConfigKey::new("mqtt.retained.enabled", ConfigType::Boolean, documentation);
     ConfigDef::new(client_keys().into_iter().chain([retained.or("true")]))
 }
@@ -98,26 +98,28 @@ fn client_keys() -> Vec<ConfigKey> {
             ConfigValue::List(uris) => uris.iter().try_for_each(|uri| server(uri).map(drop)),
             _ => Ok(()),
         }),
-        text("mqtt.username", "User of the server; empty for no login."),
+        text("mqtt.username", "Username, or empty to connect without authentication."),
         text("mqtt.password", "Password of the user."),
         text(
             CLIENT_ID,
-            "Id of the client; without it ottla-NAME for a session that lasts, else a random one.",
+            "Client ID. Defaults to ottla-NAME for a persistent session, and to a random ID \
+             otherwise.",
         ),
         number("mqtt.qos", "0", "Quality of service: 0, 1 or 2.")
             .check(|name, value| between(name, value, 0, 2)),
-        number("mqtt.connect.timeout.seconds", "30", "Longest wait for the server.")
+        number("mqtt.connect.timeout.seconds", "30", "How long to wait for the server, in seconds.")
             .check(checks::at_least_one),
         number(
             "mqtt.keepalive.interval.seconds",
             "60",
-            "Longest time without a packet to the server.",
+            "Maximum interval between packets sent to the server, in seconds.",
         )
         .check(|name, value| between(name, value, 1, u16::MAX.into())),
         ConfigKey::new(
             "max.retry.time.ms",
             ConfigType::Long,
-            "Time without a connection after which the task fails; without it, there is no end.",
+            "Time without a connection after which the task fails. By default, the task \
+             retries indefinitely.",
         )
         .or_null(),
     ];
@@ -134,7 +136,8 @@ fn between(name: &str, value: &ConfigValue, least: i64, most: i64) -> Result<(),
     }
 }
 
-/// Refuses filters for which a server would end the connection without a reason.
+/// Rejects invalid topic filters, for which a server would close the connection without
+/// explanation.
 fn filters(name: &str, value: &ConfigValue) -> Result<(), String> {
     let ConfigValue::List(filters) = value else { return Ok(()) };
     let is_valid = |filter: &str| {
@@ -146,29 +149,29 @@ fn filters(name: &str, value: &ConfigValue) -> Result<(), String> {
         Some(filter) => Err(invalid(
             name,
             filter,
-            "+ must be a whole level of a topic, and # the whole last one",
+            "+ must occupy an entire topic level, and # the entire last level",
         )),
         None => Ok(()),
     }
 }
 
-/// True for a text that MQTT can carry.
+/// Returns whether `text` is a valid MQTT string.
 pub fn is_text(text: &str) -> bool {
     text.len() <= TEXT_BYTES_MAX && !text.contains('\0')
 }
 
-/// Reads the URI of a server: its address, and whether it has TLS.
+/// Parses a server URI into its address and whether it uses TLS.
 fn server(uri: &str) -> Result<(Address, bool), String> {
     let refused = |reason| invalid(SERVERS, if uri.contains('@') { HIDDEN } else { uri }, reason);
     let (address, usual_port, is_encrypted) = match uri.split_once("://") {
         Some(("tcp" | "mqtt", address)) => (address, 1883, false),
         Some(("ssl" | "mqtts", address)) => (address, 8883, true),
-        _ => return Err(refused("tcp:// and ssl:// are served, WebSockets are not")),
+        _ => return Err(refused("tcp:// and ssl:// are supported, WebSockets are not")),
     };
     match Address::parse(address.trim_end_matches('/'), usual_port) {
         Some(address) => Ok((address, is_encrypted)),
         None => {
-            Err(refused("Expected HOST:PORT; a login goes into mqtt.username and mqtt.password"))
+            Err(refused("Expected HOST:PORT; set credentials in mqtt.username and mqtt.password"))
         }
     }
 }
@@ -188,16 +191,18 @@ pub struct ClientConfig {
 }
 
 impl ClientConfig {
-    /// Reads the settings and the stores. `lasting` is the name of a connector whose session the server is to keep.
+    /// Parses the settings and loads the TLS stores. `lasting` is the connector's name if the
+    /// session is persistent.
     ///
     /// # Errors
-    /// A store can't be read or would not be used, or a text is too long.
+    /// Fails if a store cannot be read or would be unused, or a string is too long.
     pub fn new(settings: &Settings, lasting: Option<&str>) -> Result<ClientConfig, ConnectError> {
         let given = |key: &str| Some(settings.string(key)).filter(|value| !value.is_empty());
         let number = |key: &str| settings.number(key).unwrap_or_default().unsigned_abs();
         let client_id = given(CLIENT_ID).unwrap_or_else(|| match lasting {
             Some(name) => format!("ottla-{name}"),
-            // A server ends the connection of a client when another one comes with its id.
+            // The ID must be unique, because a server disconnects a client when another client
+            // connects with the same ID.
             None => format!("ottla{:016x}", RandomState::new().hash_one(0)),
         });
         let config = ClientConfig {
@@ -218,13 +223,14 @@ impl ClientConfig {
             .all(is_text)
         {
             return Err(ConnectError::config(
-                "mqtt.client.id, mqtt.username and mqtt.password may have 65535 bytes, and no null character",
+                "mqtt.client.id, mqtt.username and mqtt.password must be at most 65535 bytes \
+                 long and must not contain a null character",
             ));
         }
         Ok(config)
     }
 
-    /// Time between two pings.
+    /// Returns the ping interval.
     pub fn ping_pause(&self) -> Duration {
         Duration::from_secs(self.keep_alive_seconds.into()) / 2
     }
@@ -241,7 +247,8 @@ fn servers(settings: &Settings) -> Result<Vec<(Address, Option<ClientTls>)>, Con
     let with_tls = |uri: &String| match server(uri).map_err(ConnectError::config)? {
         (address, true) => Ok((address, Some(client_tls("mqtt.ssl.", &value_of, true)?))),
         (_, false) if has_store => {
-            let reason = "With a store in mqtt.ssl.* it must be ssl://: the connection would be in clear text";
+            let reason = "A trust store or key store in mqtt.ssl.* requires ssl://: the connection would be \
+                 in clear text";
             Err(ConnectError::config(invalid(SERVERS, uri, reason)))
         }
         (address, false) => Ok((address, None)),

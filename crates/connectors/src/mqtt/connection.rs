@@ -1,4 +1,4 @@
-//! A connection to an MQTT server. After any error it is dropped.
+//! A connection to an MQTT server. It must be dropped after any error.
 
 use std::io;
 use std::time::Duration;
@@ -12,29 +12,29 @@ use super::config::ClientConfig;
 use super::packet::{self, Decoder, Packet};
 use crate::outbound::{Address, Socket, connection_failure};
 
-/// Room for one read.
+/// The buffer space reserved for each read.
 const READ_BYTES: usize = 16 * 1024;
 
 /// A connection that the server has accepted.
 pub struct Connection {
-    /// The server, as messages name it.
+    /// The server's name in error messages.
     pub name: String,
     /// True if the server has kept a session from an earlier connection.
     pub has_session: bool,
-    /// True once the server has ended the connection, which is its only way to refuse a message.
+    /// Whether the server closed the connection, which is its only way to reject a message.
     pub is_closed: bool,
     socket: Box<dyn Socket>,
     decoder: Decoder,
-    /// Longest silence of the server, and the end of the present one.
+    /// The read timeout, and the current read deadline.
     patience: Duration,
     deadline: Instant,
 }
 
 impl Connection {
-    /// Connects to the first server that answers, and logs in.
+    /// Connects to the first reachable server and authenticates.
     ///
     /// # Errors
-    /// All servers are away, or one refuses the client.
+    /// Fails if all servers are unavailable or a server rejects the client.
     pub async fn open(config: &ClientConfig) -> Result<Connection, ConnectError> {
         let mut failures = Vec::new();
         for (address, tls) in &config.servers {
@@ -73,7 +73,7 @@ impl Connection {
         let refused =
             |reason: &str| format!("{} refused the connection: {reason}", connection.name);
         match code {
-            // An idle server is heard only after each ping.
+            // An idle server sends nothing but ping responses.
             0 => Ok(Connection {
                 has_session,
                 patience: patience + config.ping_pause(),
@@ -82,7 +82,7 @@ impl Connection {
             }),
             1 => Err(ConnectError::connect(refused("it does not speak MQTT 3.1.1"))),
             2 => Err(ConnectError::connect(refused(
-                "it does not take the id; hint: set mqtt.client.id",
+                "it does not accept the client ID; hint: set mqtt.client.id",
             ))),
             4 | 5 => Err(ConnectError::connect(refused(
                 "not authorized; hint: check mqtt.username and mqtt.password",
@@ -105,20 +105,20 @@ impl Connection {
         sent.map_err(|error| self.failed(&error))
     }
 
-    /// Sends packets, and counts the server's silence from then on.
+    /// Sends packets and resets the read deadline.
     ///
     /// # Errors
-    /// The connection is lost.
+    /// Fails if the connection is lost.
     pub async fn ask(&mut self, packets: &[u8]) -> Result<(), ConnectError> {
         self.send(packets).await?;
         self.deadline = Instant::now() + self.patience;
         Ok(())
     }
 
-    /// Waits for the next packet. May be dropped while it waits.
+    /// Waits for the next packet. Cancel-safe.
     ///
     /// # Errors
-    /// The connection is lost or silent, or the server does not speak MQTT.
+    /// Fails if the connection is lost or times out, or the server does not speak MQTT.
     pub async fn receive(&mut self) -> Result<Packet, ConnectError> {
         loop {
             if let Some(packet) = self.decoder.decode().map_err(|_| self.malformed())? {
@@ -134,9 +134,9 @@ impl Connection {
         }
     }
 
-    /// The error for a packet that a server would not send.
+    /// Builds the error for an invalid or unexpected packet.
     pub fn malformed(&self) -> ConnectError {
-        let hint = "hint: the port may be one with TLS, or that of another program";
+        let hint = "hint: the port may require TLS or belong to another program";
         ConnectError::connect(format!("{} sent an invalid packet; {hint}", self.name))
     }
 

@@ -1,14 +1,17 @@
-//! `MqttSource` and `MqttSink`: messages of an MQTT server, over MQTT 3.1.1 and with the settings of Confluent's connectors.
+//! `MqttSource` and `MqttSink`, which use MQTT 3.1.1 and accept the settings of Confluent's
+//! connectors.
 //!
-//! "Server" is the MQTT broker here, and "brokers" are Kafka's.
+//! In this module, "server" means the MQTT broker and "broker" means a Kafka broker.
 //!
 //! # Layout
-//! - `source`: the connector, and records of messages; `session`: its connection, which lives beside the task;
-//!   `unanswered`: pure: messages whose records the brokers do not have yet
-//! - `sink`: the connector, and its task
+//! - `source`: the source connector, which converts messages to records
+//! - `session`: the source's connection, which runs in the background
+//! - `unanswered`: tracks messages that Kafka has not acknowledged yet; no I/O
+//! - `sink`: the sink connector and its task
 //! - `config`: settings
-//! - `packet`: pure: bytes of packets
-//! - `connection`: the socket and the login; `retries`: pauses between connections, and their end
+//! - `packet`: packet encoding and decoding; no I/O
+//! - `connection`: the socket and authentication
+//! - `retries`: reconnect backoff and the retry time limit
 
 mod config;
 mod connection;

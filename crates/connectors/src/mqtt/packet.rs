@@ -1,14 +1,14 @@
-//! Pure. Packets of MQTT 3.1.1 that a client sends and receives.
+//! Pure. Encodes and decodes the MQTT 3.1.1 packets that a client sends and receives.
 
 use bytes::{Buf as _, Bytes, BytesMut};
 
-/// Largest packet that is kept in memory; the payload of a larger one is skipped.
+/// The maximum size of a buffered packet. The payload of a larger packet is skipped.
 pub const PACKET_BYTES_MAX: usize = 32 * 1024 * 1024;
-/// Longest topic, filter, id, name or password.
+/// The maximum length of a topic, filter, client ID, username or password.
 pub const TEXT_BYTES_MAX: usize = u16::MAX as usize;
-/// Largest payload that fits a packet beside any topic.
+/// The largest payload that fits in a packet regardless of the topic.
 pub const PAYLOAD_BYTES_MAX: usize = (1 << 28) - 1 - BEFORE_PAYLOAD_BYTES_MAX;
-/// Topic with its length, and packet id.
+/// The maximum size of the length-prefixed topic plus the packet ID.
 const BEFORE_PAYLOAD_BYTES_MAX: usize = 2 + TEXT_BYTES_MAX + 2;
 
 pub const PINGREQ: [u8; 2] = [0xc0, 0];
@@ -21,7 +21,8 @@ const UNSUBSCRIBE: u8 = 0xa2;
 const UNSUBACK: u8 = 0xb0;
 const PINGRESP: u8 = 0xd0;
 
-/// A step in the delivery of a message, by the first byte of its packet. QoS 1 has the first, QoS 2 the others.
+/// An acknowledgment packet, identified by its first byte. QoS 1 uses PUBACK, and QoS 2 uses the
+/// other three.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     /// PUBACK
@@ -40,13 +41,13 @@ pub struct Message {
     pub topic: String,
     pub payload: Bytes,
     pub qos: u8,
-    /// 0 with QoS 0.
+    /// The packet ID; 0 for QoS 0.
     pub id: u16,
     pub is_retained: bool,
     pub is_duplicate: bool,
 }
 
-/// A packet of a server.
+/// A packet received from the server.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Packet {
     /// CONNACK; code 0 accepts the connection.
@@ -55,21 +56,21 @@ pub enum Packet {
         code: u8,
     },
     Publish(Message),
-    /// A PUBLISH beyond [`PACKET_BYTES_MAX`], without its payload.
+    /// A PUBLISH larger than [`PACKET_BYTES_MAX`], without its payload.
     Oversized(Message),
-    /// With the packet id of the message.
+    /// An acknowledgment, with the message's packet ID.
     Step(Step, u16),
-    /// SUBACK: the QoS that is granted for each filter, or 0x80 for a refusal.
+    /// SUBACK: the granted QoS for each filter, or 0x80 for a failure.
     Subscribed(Vec<u8>),
     Unsubscribed,
     Pong,
 }
 
-/// Bytes that are no packet of a server.
+/// The received bytes are not a valid server packet.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Malformed;
 
-/// Appends a CONNECT. An empty user is no login.
+/// Appends a CONNECT. If the user is empty, no credentials are sent.
 pub fn connect(
     out: &mut Vec<u8>,
     client_id: &str,
@@ -121,7 +122,7 @@ pub fn publish(out: &mut Vec<u8>, message: &Message) {
     packet(out, PUBLISH | flags, &body, &message.payload);
 }
 
-/// Appends a step for the message with this packet id.
+/// Appends an acknowledgment for the given packet ID.
 pub fn step(out: &mut Vec<u8>, step: Step, id: u16) {
     packet(out, step as u8, &id.to_be_bytes(), &[]);
 }
@@ -154,10 +155,10 @@ pub struct Decoder {
 }
 
 impl Decoder {
-    /// Takes the first packet out of the buffer; `None` while it is incomplete.
+    /// Removes and decodes the first packet in the buffer. Returns `None` if it is incomplete.
     ///
     /// # Errors
-    /// The bytes are no packet of a server.
+    /// Fails if the bytes are not a valid server packet.
     pub fn decode(&mut self) -> Result<Option<Packet>, Malformed> {
         let skipped = self.bytes_to_skip.min(self.buffer.len());
         self.buffer.advance(skipped);
@@ -192,7 +193,7 @@ impl Decoder {
     }
 }
 
-/// Sizes of the first packet's fixed header and of its rest.
+/// Returns the first packet's fixed header size and remaining length.
 fn sizes(bytes: &[u8]) -> Result<Option<(usize, usize)>, Malformed> {
     let mut size = 0;
     for place in 0..4 {

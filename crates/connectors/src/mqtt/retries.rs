@@ -1,4 +1,4 @@
-//! Pauses between connections, and their end after `max.retry.time.ms`.
+//! Reconnect backoff, limited by `max.retry.time.ms`.
 
 use std::time::Duration;
 
@@ -18,21 +18,22 @@ pub struct Retries {
 }
 
 impl Retries {
-    /// Attempts for `time_max` from the first failure on; `None` is without end.
+    /// Allows retries for `time_max` after the first failure, or indefinitely if it is `None`.
     pub fn new(time_max: Option<Duration>) -> Retries {
         Retries { backoff: Backoff::new(FIRST_PAUSE, None), time_max, first_failed_at: None }
     }
 
-    /// Begins a pause. The returned error is retriable if the failure may pass and time is left.
+    /// Starts a backoff. The returned error is retriable if the failure is transient and time
+    /// remains.
     pub fn failed(&mut self, error: ConnectError) -> ConnectError {
         let failing = self.first_failed_at.get_or_insert_with(Instant::now).elapsed();
         if error.is_retriable() && self.time_max.is_some_and(|max| failing >= max) {
-            return ConnectError::connect(format!("max.retry.time.ms is over: {error}"));
+            return ConnectError::connect(format!("max.retry.time.ms has expired: {error}"));
         }
         self.backoff.failed(error)
     }
 
-    /// Forgets the failures.
+    /// Resets the backoff.
     pub fn succeeded(&mut self) {
         self.backoff.succeeded();
         self.first_failed_at = None;

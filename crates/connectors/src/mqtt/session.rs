@@ -1,4 +1,5 @@
-//! The source's connections. They live beside the task, so pings go on while it is paused or waits for brokers.
+//! The source's MQTT session. It runs in the background, so pings continue while the task is paused
+//! or waiting for Kafka.
 
 use std::convert::Infallible;
 
@@ -12,40 +13,41 @@ use super::packet::{self, Message, PACKET_BYTES_MAX, PINGREQ, Packet, Step};
 use super::retries::Retries;
 use super::unanswered::Unanswered;
 
-/// News for the task.
+/// An event that the session sends to the task.
 pub enum Event {
-    /// With the number of its record, counted from 1.
+    /// A message and its record's sequence number, starting at 1.
     Message(i64, Message),
-    /// The server has the subscriptions; sent once.
+    /// The server has accepted the subscriptions. Sent only once.
     Subscribed,
     /// The session has ended.
     Failed(ConnectError),
 }
 
-/// A client that subscribes, and connects again after each failure that may pass.
+/// A client that subscribes, and reconnects after transient failures.
 pub struct Session {
     /// Name of the connector, for the log.
     pub connector: String,
     pub config: ClientConfig,
     pub filters: Vec<String>,
-    /// Filters of an earlier configuration, which a lasting session still has.
+    /// Filters from a previous configuration that a persistent session is still subscribed to.
     pub stale_filters: Vec<String>,
-    /// True once the server should have a lasting session.
+    /// Whether the server is expected to have a persistent session for this client.
     pub expects_session: bool,
     pub has_subscribed: bool,
     /// `errors.tolerance=all`
     pub tolerates: bool,
     pub retries: Retries,
-    /// Bound of `events` too: each message in there is held here.
+    /// This also bounds `events`, because every message in that channel is tracked here.
     pub unanswered: Unanswered,
     pub events: mpsc::UnboundedSender<Event>,
-    /// Records that the brokers have, and those of them whose messages are answered.
+    /// The number of records that Kafka has acknowledged, and the number acknowledged to the
+    /// server.
     pub written: watch::Receiver<i64>,
     pub answered: watch::Sender<i64>,
 }
 
 impl Session {
-    /// Runs until a failure that does not pass, or until it is aborted.
+    /// Runs until a permanent failure occurs or the session is aborted.
     pub async fn run(mut self) {
         loop {
             self.retries.backoff.wait().await;
@@ -76,7 +78,7 @@ impl Session {
             let written = *self.written.borrow_and_update();
             self.unanswered.answer(written, &mut out);
             if !has_room {
-                // Time in which nothing is read is no silence of the server.
+                // Time spent not reading must not count toward the read timeout.
                 connection.ask(&out).await?;
             } else if !out.is_empty() {
                 connection.send(&out).await?;
@@ -93,7 +95,8 @@ impl Session {
             tracing::warn!(
                 connector = self.connector,
                 client_id = self.config.client_id,
-                "the MQTT server has no session of this client: messages since its last connection are lost"
+                "the MQTT server has no session for this client: messages since its last \
+                 connection are lost"
             );
         }
         self.expects_session = !self.config.is_clean;
@@ -106,7 +109,7 @@ impl Session {
         Ok(connection)
     }
 
-    /// Handles a packet, and appends the answer if that is due at once.
+    /// Handles a packet, and appends any immediate response to `out`.
     fn take(
         &mut self,
         connection: &Connection,
@@ -122,7 +125,7 @@ impl Session {
             }
             Packet::Oversized(message) => {
                 let reason = format!(
-                    "a message of {} has more than {PACKET_BYTES_MAX} bytes",
+                    "a message on {} has more than {PACKET_BYTES_MAX} bytes",
                     message.topic
                 );
                 if !self.tolerates {
@@ -133,7 +136,7 @@ impl Session {
                 tracing::warn!(connector = self.connector, reason, "MQTT message skipped");
                 self.unanswered.hold(&message, false);
             }
-            // PUBREC went out behind the record, perhaps before a restart.
+            // PUBREC is sent only after the record is written, possibly before a restart.
             Packet::Step(Step::Released, id) => packet::step(out, Step::Completed, id),
             Packet::Subscribed(granted) if granted.len() == self.filters.len() => {
                 self.subscribed(&connection.name, &granted)?
@@ -156,7 +159,7 @@ impl Session {
                     connector = self.connector,
                     filter,
                     qos,
-                    "the MQTT server grants less than mqtt.qos"
+                    "the MQTT server granted a lower QoS than mqtt.qos"
                 );
             }
         }
@@ -174,7 +177,7 @@ impl Session {
     }
 
     fn tell(&self, event: Event) {
-        // A task that has ended aborts its session.
+        // If the task is gone, it is about to abort this session.
         let _ = self.events.send(event);
     }
 }

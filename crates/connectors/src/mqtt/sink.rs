@@ -1,7 +1,7 @@
-//! The sink: a message for each record, on the topic of the same name.
+//! The MQTT sink, which publishes each record to the MQTT topic of the same name.
 //!
-//! Its session is always clean. Offsets say which records are sent again, and a server that remembered packet ids of QoS 2
-//! would take new messages for repeated ones.
+//! It always uses a clean session. Kafka offsets determine which records are resent, and a server
+//! that remembered QoS 2 packet IDs would mistake new messages for duplicates.
 
 use bytes::Bytes;
 use ottla_connect_api::config::{ConfigDef, Properties};
@@ -15,9 +15,11 @@ use super::connection::Connection;
 use super::packet::{self, Message, PAYLOAD_BYTES_MAX, PINGREQ, Packet, Step};
 use super::retries::Retries;
 
-/// Messages that are sent before their answers are read, by QoS. Servers keep few of QoS 2: Mosquitto 20.
+/// The maximum number of unacknowledged messages for each QoS. Servers allow few at QoS 2;
+/// Mosquitto allows 20.
 const IN_FLIGHT_MAX: [usize; 3] = [500, 100, 10];
-/// Connections that the server must end at one message for it to count as refused.
+/// How many times the server must disconnect on a single message before the message is considered
+/// rejected.
 const ATTEMPTS_ALONE: usize = 3;
 
 /// Confluent's `MqttSinkConnector`.
@@ -148,12 +150,13 @@ impl MqttTask {
             Value::String(text) => Bytes::copy_from_slice(text.as_bytes()),
             _ => {
                 return Err(ConnectError::data(
-                    "The value of a record must be a text or bytes, as StringConverter and ByteArrayConverter give",
+                    "The value of a record must be a string or bytes, as produced by \
+                     StringConverter or ByteArrayConverter",
                 ));
             }
         };
         if payload.len() > PAYLOAD_BYTES_MAX {
-            return Err(ConnectError::data("The value is larger than an MQTT message may be"));
+            return Err(ConnectError::data("The value exceeds the maximum size of an MQTT message"));
         }
         Ok(Message {
             topic,
@@ -165,7 +168,8 @@ impl MqttTask {
         })
     }
 
-    /// Publishes one message, and refuses its record if the server ends each connection at it and no other.
+    /// Publishes a single message. Its record is rejected if the server always disconnects on this
+    /// message but otherwise stays connected.
     async fn publish_alone(&mut self, message: &(usize, Message)) -> Result<(), ConnectError> {
         for _ in 0..ATTEMPTS_ALONE {
             if self.publish(std::slice::from_ref(message)).await? {
@@ -173,15 +177,16 @@ impl MqttTask {
             }
         }
         if !self.publish(&[]).await? {
-            return Err(ConnectError::retriable("the MQTT server ends each connection"));
+            return Err(ConnectError::retriable("the MQTT server closes every connection"));
         }
-        let reason = "The MQTT server ends the connection at this message; hint: it may be too large, or its topic, \
-                      mqtt.qos or mqtt.retained.enabled may not be allowed";
+        let reason = "The MQTT server closes the connection when it receives this message; hint: it may be \
+             too large, or its topic, mqtt.qos or mqtt.retained.enabled may not be allowed";
         self.refused.push((message.0, ConnectError::data(reason)));
         Ok(())
     }
 
-    /// Publishes messages and waits for their answers. False: the server has ended the connection meanwhile.
+    /// Publishes messages and waits for their acknowledgments. Returns `false` if the server closed
+    /// the connection.
     async fn publish(&mut self, messages: &[(usize, Message)]) -> Result<bool, ConnectError> {
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
@@ -203,7 +208,8 @@ async fn exchange(
 ) -> Result<(), ConnectError> {
     let mut out = Vec::new();
     messages.iter().for_each(|(_, message)| packet::publish(&mut out, message));
-    // QoS 0 has no answers. That to a ping shows that the server has read everything before it.
+    // QoS 0 has no acknowledgments, but a ping response shows that the server has read everything
+    // before the ping.
     out.extend(PINGREQ);
     connection.ask(&out).await?;
     let answered = messages.iter().filter(|(_, message)| message.qos > 0);

@@ -1,7 +1,8 @@
-//! The source: a record for each message.
+//! The MQTT source, which writes one record per message.
 //!
-//! The server keeps the place, not the worker: a message is answered when the brokers have its record. The committed offset
-//! only lists the subscriptions, so that a later configuration can end those that it no longer has.
+//! The server tracks progress instead of the worker: a message is acknowledged only after Kafka has
+//! acknowledged its record. The committed offset just lists the subscriptions, so that a later
+//! configuration can unsubscribe from the filters that it no longer uses.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +25,7 @@ use super::retries::Retries;
 use super::session::{Event, Session};
 use super::unanswered::Unanswered;
 
-/// Longest wait for answers to leave after a commit, which may be the task's last.
+/// How long to wait for acknowledgments to be sent after a commit, which may be the task's last.
 const ANSWER_PATIENCE: Duration = Duration::from_millis(500);
 
 /// Confluent's `MqttSourceConnector`.
@@ -47,7 +48,8 @@ impl Connector for MqttSource {
         source_definition()
     }
 
-    /// One task: with several, a change of their number would leave messages in sessions that nobody reads.
+    /// Returns a single task. Otherwise, changing the task count would strand messages in abandoned
+    /// sessions.
     fn task_configs(&self, config: &Properties, _: usize) -> Result<Vec<Properties>, ConnectError> {
         Ok(vec![config.clone()])
     }
@@ -77,7 +79,7 @@ fn partition() -> Json {
 struct MqttTask {
     topic: String,
     batch_max: usize,
-    /// The offset as it is committed. Records carry their number in its place.
+    /// The offset that is committed. Records carry their sequence number instead.
     subscriptions: Json,
     has_just_subscribed: bool,
     schemas: Schemas,
@@ -85,7 +87,7 @@ struct MqttTask {
     events: mpsc::UnboundedReceiver<Event>,
     written: watch::Sender<i64>,
     answered: watch::Receiver<i64>,
-    /// End of the session, which is reported behind its last messages.
+    /// The error that ended the session, which is reported after its last messages.
     failure: Option<ConnectError>,
 }
 
@@ -208,7 +210,7 @@ impl SourceTask for MqttTask {
     fn committed<'a>(&'a mut self, _: &'a [(Json, Json)]) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             let written = *self.written.borrow();
-            // Messages whose answers do not leave come again.
+            // Messages that are not acknowledged in time are redelivered.
             let _ =
                 timeout(ANSWER_PATIENCE, self.answered.wait_for(|answered| *answered >= written))
                     .await;

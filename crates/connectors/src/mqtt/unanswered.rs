@@ -1,26 +1,29 @@
-//! Pure. Messages whose records the brokers do not have yet. The server hears of none of them, so it keeps them.
+//! Pure. Tracks messages whose records Kafka has not acknowledged yet. Their MQTT acknowledgments
+//! are held back, so the server retains them.
 
 use std::collections::VecDeque;
 
 use super::packet::{self, Message, Step};
 
-/// Bytes of held messages from which on no more are read.
+/// The total size of held messages at which reading pauses.
 const HELD_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 struct Held {
-    /// Records that must be written before the answer: the message's own, and all before it.
+    /// The number of records that must be written before the acknowledgment: this message's record
+    /// and all earlier records.
     records: i64,
     bytes: usize,
-    /// `None` for QoS 0, and once the connection that brought the message has ended.
+    /// The pending acknowledgment; `None` for QoS 0, or once the message's connection has closed.
     answer: Option<(Step, u16)>,
 }
 
-/// Messages in the order of their arrival, which MQTT demands of their answers too.
+/// The held messages in arrival order, which is the order in which MQTT requires them to be
+/// acknowledged.
 pub struct Unanswered {
     messages: VecDeque<Held>,
     messages_max: usize,
     bytes: usize,
-    /// Records since the task's start.
+    /// The number of records since the task started.
     records: i64,
 }
 
@@ -34,14 +37,15 @@ impl Unanswered {
         self.messages.len() < self.messages_max && self.bytes < HELD_BYTES_MAX
     }
 
-    /// True for a message that the server repeats while its answer is held back. A second answer could be taken for that
-    /// to a later message with the same packet id.
+    /// Returns whether the server resent a message whose acknowledgment is being held. A second
+    /// acknowledgment could be mistaken for that of a later message with the same packet ID.
     pub fn is_repeated(&self, message: &Message) -> bool {
         let has_id = |held: &Held| held.answer.is_some_and(|(_, id)| id == message.id);
         message.is_duplicate && self.messages.iter().any(has_id)
     }
 
-    /// Holds a message, with or without a record of its own. Returns the number of the last record, counted from 1.
+    /// Holds a message, which may or may not have a record. Returns the sequence number of the
+    /// latest record, starting at 1.
     pub fn hold(&mut self, message: &Message, has_record: bool) -> i64 {
         let answer = match message.qos {
             0 => None,
@@ -55,7 +59,7 @@ impl Unanswered {
         self.records
     }
 
-    /// Appends the answers that are due once the brokers have the first `written` records.
+    /// Appends the acknowledgments that are due once the first `written` records are in Kafka.
     pub fn answer(&mut self, written: i64, out: &mut Vec<u8>) {
         while let Some(held) = self.messages.pop_front_if(|held| held.records <= written) {
             self.bytes -= held.bytes;
@@ -65,7 +69,8 @@ impl Unanswered {
         }
     }
 
-    /// Drops all answers. The server sends these messages again, or has lost them and gives their packet ids to others.
+    /// Drops all pending acknowledgments. The server will either resend these messages, or has lost
+    /// them and will reuse their packet IDs.
     pub fn disconnected(&mut self) {
         self.messages.iter_mut().for_each(|held| held.answer = None);
     }

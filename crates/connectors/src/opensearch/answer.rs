@@ -1,4 +1,5 @@
-//! Pure. Outcomes of the operations of a request: the server answers 200 whatever became of them.
+//! Pure. Parses the per-operation results of a bulk request, which has status 200 even if
+//! operations failed.
 
 use std::collections::BTreeSet;
 
@@ -9,41 +10,43 @@ use ottla_http_client::StatusCode;
 use super::operation::Operation;
 use crate::outbound::passes;
 
-/// Path of a request, for an answer with no more than is read here.
+/// The bulk endpoint, with the response filtered to the fields that this module reads.
 pub const BULK_PATH: &str = "/_bulk?filter_path=items.*.status,items.*.error";
 
-/// Characters of a server's reason that a message shows.
+/// The maximum length of a server's reason in an error message.
 const REASON_CHARACTERS_MAX: usize = 500;
 
-/// Outcome of one operation. The texts are the server's reasons.
+/// The outcome of one operation. The strings hold the server's reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// Also the deletion of a document that is not there.
+    /// The operation succeeded. This includes deleting a document that does not exist.
     Written,
-    /// The document is there with this version or a later one.
+    /// The document already exists with the same or a later version.
     Conflict(String),
     /// The document does not fit the index.
     Malformed(String),
-    /// The operation may succeed later, or must follow one that may.
+    /// The operation must be retried, because it or an earlier operation on its document failed
+    /// transiently.
     Later(String),
-    /// The user may not write here.
+    /// The user is not authorized to write to the target.
     Denied(String),
 }
 
-/// Reads the answer to these operations.
+/// Parses the bulk response for `operations`.
 ///
 /// # Errors
-/// It is no answer to them.
+/// Fails if the response does not have one result per operation.
 pub fn outcomes(body: &[u8], operations: &[&Operation]) -> Result<Vec<Outcome>, ConnectError> {
     let answer = Json::parse(body).unwrap_or(Json::Null);
     let items = answer.get("items").map(Json::elements).unwrap_or_default();
     let outcomes: Option<Vec<Outcome>> = items.iter().map(outcome).collect();
     let Some(mut outcomes) = outcomes.filter(|read| read.len() == operations.len()) else {
         return Err(ConnectError::connect(
-            "the answer to POST /_bulk lacks the outcomes of its operations: check connection.url",
+            "the response to POST /_bulk lacks the outcomes of its operations: check \
+             connection.url",
         ));
     };
-    // An operation that is repeated alone would undo the later ones on its document.
+    // Retrying only the failed operation would overwrite later operations on the same document.
     let mut waiting = BTreeSet::new();
     for (outcome, operation) in outcomes.iter_mut().zip(operations) {
         let Some(id) = &operation.id else { continue };
@@ -51,13 +54,13 @@ pub fn outcomes(body: &[u8], operations: &[&Operation]) -> Result<Vec<Outcome>, 
         if matches!(outcome, Outcome::Later(_)) {
             waiting.insert(document);
         } else if *outcome == Outcome::Written && waiting.contains(&document) {
-            *outcome = Outcome::Later("an earlier record of its document is repeated".to_owned());
+            *outcome = Outcome::Later("an earlier record for the same document is being retried".to_owned());
         }
     }
     Ok(outcomes)
 }
 
-/// Type and reason of the error in an answer or an item; `None` if the server has named none.
+/// Returns the error type and reason in a response or item, or `None` if there is no error.
 pub fn error_in(answer: &Json) -> Option<(&str, String)> {
     let error = answer.get("error")?;
     let kind = error.get("type")?.as_str()?;
@@ -75,7 +78,7 @@ fn outcome(item: &Json) -> Option<Outcome> {
     }
     let (kind, reason) = error_in(item)?;
     Some(match kind {
-        // An upsert has no version: it has lost a race with another writer.
+        // An upsert has no version, so a conflict means that it lost a race with another writer.
         "version_conflict_engine_exception" if action == "update" => Outcome::Later(reason),
         "version_conflict_engine_exception" => Outcome::Conflict(reason),
         // The index is read-only, closed, or being replaced.

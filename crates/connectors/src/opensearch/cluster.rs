@@ -1,4 +1,4 @@
-//! Requests to the servers of one cluster. They go to one server until it fails, and then to the next.
+//! Sends requests to a cluster, using one server until it fails and then moving to the next.
 
 use std::time::Duration;
 
@@ -12,7 +12,8 @@ use super::answer::BULK_PATH;
 use super::config::SinkConfig;
 use crate::outbound::{Failure, client_tls, passes};
 
-/// Times that the time for an answer is doubled. A request that is too slow for the setting would else never end.
+/// How many times the request timeout may double. Otherwise, a request that is slower than the
+/// configured timeout would never complete.
 const DOUBLINGS_MAX: u32 = 3;
 
 /// Client of a cluster.
@@ -27,10 +28,10 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// A client that has not connected yet.
+    /// Creates a client without connecting.
     ///
     /// # Errors
-    /// A store of keys or certificates can't be read.
+    /// Fails if the key store or trust store cannot be read.
     pub fn new(config: &SinkConfig) -> Result<Cluster, ConnectError> {
         let settings = &config.settings;
         let is_secure = config.urls.iter().any(|url| url.starts_with("https://"));
@@ -47,10 +48,10 @@ impl Cluster {
         })
     }
 
-    /// Sends a request, and returns an answer that the same request would get again.
+    /// Sends a request and returns any response that is not a transient error.
     ///
     /// # Errors
-    /// No server answers, or the answer is one that passes.
+    /// Fails if no server responds or the response is a transient error.
     pub async fn ask(
         &mut self,
         method: Method,
@@ -83,7 +84,7 @@ impl Cluster {
         }
     }
 
-    /// Failure for the last answer, which the caller can't work with.
+    /// Converts the most recent response to a failure.
     pub fn failure(&self, answer: &Response<Bytes>) -> Failure {
         Failure::of_answer(&self.urls[self.current], answer)
     }
@@ -102,7 +103,7 @@ impl Cluster {
         }
         request
             .body(body)
-            .map_err(|error| ConnectError::connect(format!("cannot ask for {path}: {error}")))
+            .map_err(|error| ConnectError::connect(format!("cannot build the request for {path}: {error}")))
     }
 }
 

@@ -1,6 +1,7 @@
-//! Pure. The value of a record as a document.
+//! Pure. Converts a record's value to a document.
 //!
-//! It is JsonConverter's JSON, but for decimals, which become doubles, and maps, which may become lists of entries.
+//! The output matches JsonConverter's, except that decimals become doubles and maps may become
+//! lists of entries.
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::convert::JsonConverter;
@@ -12,10 +13,10 @@ use ottla_connect_api::record::ConnectRecord;
 use super::config::SinkConfig;
 use super::keys::Vendor;
 
-/// Field that a data stream takes the time of a document from, unless its template names another.
+/// A data stream's timestamp field, unless its template names a different field.
 pub const TIMESTAMP: &str = "@timestamp";
 
-/// Makes documents.
+/// Builds documents from records.
 pub struct Documents<'a> {
     config: &'a SinkConfig,
     converter: JsonConverter,
@@ -31,10 +32,10 @@ impl<'a> Documents<'a> {
         Documents { config, converter, fills_defaults, has_compact_maps }
     }
 
-    /// Document of a record that has a value.
+    /// Builds the document for a record with a non-null value.
     ///
     /// # Errors
-    /// The value does not fit its schema, or is nothing for a data stream.
+    /// Fails if the value does not match its schema or is not valid for a data stream.
     pub fn of(&self, record: &ConnectRecord) -> Result<Json, ConnectError> {
         let value = &record.value.value;
         let mut document = match record.value.schema.as_deref() {
@@ -55,10 +56,10 @@ impl<'a> Documents<'a> {
         Ok(document)
     }
 
-    /// JSON of a value, in the form that the mapping of its schema expects.
+    /// Converts a value to the JSON that its schema's mapping expects.
     ///
     /// # Errors
-    /// The value does not fit the schema.
+    /// Fails if the value does not match the schema.
     pub fn json(&self, schema: &Schema, value: &Value) -> Result<Json, ConnectError> {
         let value = match (value, &schema.default) {
             (Value::Null, Some(default)) if self.fills_defaults => default,
@@ -85,7 +86,7 @@ impl<'a> Documents<'a> {
         })
     }
 
-    /// Default of a schema, if it stands for null.
+    /// Returns the schema's default if defaults replace nulls.
     pub fn default_of<'s>(&self, schema: &'s Schema) -> Option<&'s Value> {
         schema.default.as_ref().filter(|_| self.fills_defaults)
     }
@@ -109,7 +110,7 @@ impl<'a> Documents<'a> {
         Ok(if is_compact { Json::Object(members) } else { Json::Array(listed) })
     }
 
-    /// Fields whose values the source was not sent.
+    /// Returns the fields that hold the placeholder for an unavailable value.
     fn marked_fields<'v>(&self, value: &'v Value) -> Vec<&'v str> {
         let marks = &self.config.marks;
         match value {

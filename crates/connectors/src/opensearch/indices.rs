@@ -1,7 +1,7 @@
-//! Indices, data streams and their mappings, made when they are missing.
+//! Creates missing indices, data streams and mappings.
 //!
-//! The first schema that comes gives the mapping. Fields of later ones are left to the server, as in the originals: it knows
-//! whether its owner wants new fields.
+//! The first schema seen defines the mapping. As in the Java connectors, fields added by later
+//! schemas are left to the server, whose dynamic mapping settings decide whether to accept them.
 
 use std::collections::BTreeMap;
 
@@ -19,23 +19,24 @@ use super::keys::Vendor;
 use super::mapping::properties;
 use crate::outbound::Failure;
 
-/// Targets that are remembered. A router by time makes new ones without end.
+/// The maximum number of cached targets. Time-based routing creates new targets indefinitely.
 const KNOWN_TARGETS_MAX: usize = 1000;
-/// Priority of the templates that Aiven's sink makes.
+/// The priority of the templates that Aiven's sink creates.
 const TEMPLATE_PRIORITY: i64 = 200;
 
 /// Targets that are known to exist.
 #[derive(Debug, Default)]
 pub struct Indices {
-    /// By name: true if its mapping was looked after, too.
+    /// For each target, whether its mapping has been checked too.
     known: BTreeMap<String, bool>,
 }
 
 impl Indices {
-    /// Makes a target ready for documents with this schema.
+    /// Prepares a target for documents with the given schema.
     ///
     /// # Errors
-    /// The server is away or refuses, or a target that must exist does not.
+    /// Fails if the server is unavailable or rejects a request, or if a required target does not
+    /// exist.
     pub async fn prepare(
         &mut self,
         cluster: &mut Cluster,
@@ -51,11 +52,11 @@ impl Indices {
         let mut is_new = false;
         if found.status() == StatusCode::NOT_FOUND && config.targets.are_created() {
             is_new = create(cluster, config, name).await?;
-            // A template may have given it fields.
+            // A template may have added a mapping.
             found = cluster.ask(Method::GET, &path, String::new()).await?;
         }
         if found.status() == StatusCode::NOT_FOUND {
-            // A server that is starting knows no index yet.
+            // This is retriable because a server that is still starting reports no indices.
             let message = format!("the server has no index, data stream or alias '{name}'");
             return Err(ConnectError::retriable(message).into());
         }
@@ -73,25 +74,25 @@ impl Indices {
         Ok(())
     }
 
-    /// Has a target looked at again, as it may be gone.
+    /// Evicts a target that may have been deleted, so that it is checked again.
     pub fn forget(&mut self, name: &str) {
         self.known.remove(name);
     }
 }
 
-/// JSON of an answer; null if it has none.
+/// Parses a response body, or returns null if it is not JSON.
 pub fn json_of(answer: &Response<Bytes>) -> Json {
     Json::parse(answer.body()).unwrap_or(Json::Null)
 }
 
-/// True if one of the indices in an answer has a mapping.
+/// Returns whether any index in the response has a mapping.
 fn has_mapping(answer: &Response<Bytes>) -> bool {
     let indices = json_of(answer);
     let mut mappings = indices.members().iter().filter_map(|(_, index)| index.get("mappings"));
     mappings.any(|mapping| !mapping.members().is_empty())
 }
 
-/// Makes an index or a data stream. False if it is there already.
+/// Creates an index or data stream. Returns `false` if it already exists.
 async fn create(cluster: &mut Cluster, config: &SinkConfig, name: &str) -> Result<bool, Failure> {
     if config.targets.is_stream && config.vendor == Vendor::Aiven {
         create_template(cluster, config, name).await?;
@@ -128,7 +129,8 @@ async fn create_template(
             ("priority", TEMPLATE_PRIORITY.into()),
             ("data_stream", Json::object([("timestamp_field", field)])),
         ]);
-        // A server that is starting denies a template that it has, which must not be replaced.
+        // A starting server can report an existing template as missing, and it must not be
+        // overwritten.
         let path = format!("{path}?create=true");
         answer = cluster.ask(Method::PUT, &path, template.to_string()).await?;
     }
@@ -146,7 +148,7 @@ async fn put_mapping(
     schema: &Schema,
 ) -> Result<(), Failure> {
     let mut fields = properties(&Documents::new(config), schema);
-    // The time of a data stream is a date, whatever type the schema gives it.
+    // A data stream's timestamp field is always a date, regardless of its type in the schema.
     fields.retain(|(name, _)| !config.targets.is_stream || name != timestamp_field(config));
     if fields.is_empty() {
         return Ok(());
@@ -155,13 +157,14 @@ async fn put_mapping(
     let answer = cluster.ask(Method::PUT, path, mapping).await?;
     match error_in(&json_of(&answer)) {
         _ if answer.status().is_success() => Ok(()),
-        // The schema may be that of one bad record, so its documents are judged one by one.
+        // The schema may come from a single bad record, so let the server accept or reject each
+        // document.
         Some((_, reason)) if answer.status() == StatusCode::BAD_REQUEST => {
             tracing::warn!(
                 connector = config.connector,
                 path,
                 reason,
-                "mapping of a schema refused: the server's own is used"
+                "the mapping derived from a schema was rejected: using the server's mapping"
             );
             Ok(())
         }
@@ -170,11 +173,12 @@ async fn put_mapping(
 }
 
 fn timestamp_field(config: &SinkConfig) -> &str {
-    // Confluent's key of this name is a list of other fields.
+    // Confluent's setting of this name is a list of source fields, so it reads as `None` here.
     config.settings.text("data.stream.timestamp.field").unwrap_or(TIMESTAMP)
 }
 
-/// Failure for an answer that is no success. It passes if the cluster is read-only for now.
+/// Converts an error response to a failure, which is retriable if the cluster is temporarily
+/// read-only.
 pub fn refusal(cluster: &Cluster, answer: &Response<Bytes>) -> Failure {
     match error_in(&json_of(answer)) {
         Some(("cluster_block_exception" | "index_create_block_exception", reason)) => {

@@ -1,6 +1,7 @@
-//! Pure. Keys of the sink, with the names and defaults of each vendor.
+//! Pure. The sink's settings, with each vendor's names and defaults.
 //!
-//! Keys that only tune the originals' buffers and connections are not listed, so the worker's log names them.
+//! Settings that only tune the Java connectors' buffers and connections are omitted, so the worker
+//! logs that they have no effect.
 
 use ottla_connect_api::config::{
     ConfigDef, ConfigKey, ConfigType, ConfigValue, Importance, checks, invalid,
@@ -9,7 +10,7 @@ use ottla_connect_api::config::{
 use crate::cdc::marks::PLACEHOLDER;
 use crate::outbound::TlsKeys;
 
-/// Maker of the original whose keys and habits count.
+/// The vendor whose settings and behavior the sink follows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Vendor {
     Confluent,
@@ -17,7 +18,7 @@ pub enum Vendor {
 }
 
 impl Vendor {
-    /// All keys.
+    /// Returns the definitions of all settings.
     pub fn definition(self) -> ConfigDef {
         let own = match self {
             Vendor::Confluent => [of_confluent(), targets_of_confluent()],
@@ -27,7 +28,7 @@ impl Vendor {
         ConfigDef::new(groups.flatten())
     }
 
-    /// Keys of TLS.
+    /// Returns the TLS settings.
     pub fn tls(self) -> TlsKeys {
         match self {
             Vendor::Confluent => TlsKeys("elastic.https.ssl."),
@@ -36,7 +37,7 @@ impl Vendor {
     }
 }
 
-/// Rule for a key that has one of these texts, in capitals or not.
+/// Builds a validator that accepts one of the given strings, ignoring case.
 macro_rules! one_of {
     ($($choice:literal),+) => {
         |name, value| checks::one_of_any_case(name, value, &[$($choice),+])
@@ -59,11 +60,13 @@ fn number(name: &'static str, documentation: &'static str) -> ConfigKey {
     ConfigKey::new(name, ConfigType::Long, documentation).importance(Importance::Low)
 }
 
-/// A key that is refused unless it is empty: without it, requests would take another way or lack their login.
+/// Defines a setting that must be empty, because ignoring it would bypass a proxy or skip
+/// authentication.
 fn refused(name: &'static str, documentation: &'static str) -> ConfigKey {
     text(name, documentation).or_null().importance(Importance::Low).check(|name, value| {
         const REASON: &str =
-            "the connector goes straight to connection.url, and logs in by password or certificate";
+            "the connector connects directly to connection.url and authenticates with a \
+             password or certificate";
         match value {
             ConfigValue::Text(text) if !text.is_empty() => Err(invalid(name, text, REASON)),
             _ => Ok(()),
@@ -72,28 +75,28 @@ fn refused(name: &'static str, documentation: &'static str) -> ConfigKey {
 }
 
 fn connection() -> Vec<ConfigKey> {
-    let urls = "Servers of one cluster; the next one is asked when one fails.";
+    let urls = "URLs of the servers in one cluster. If a server fails, the next is tried.";
     vec![
         ConfigKey::new("connection.url", ConfigType::List, urls)
             .importance(Importance::High)
             .check(checks::filled_list),
-        text("connection.username", "User for the basic login.").or_null(),
+        text("connection.username", "Username for basic authentication.").or_null(),
         text("connection.password", "Password of the user.").or_null(),
-        number("connection.timeout.ms", "Time for connecting, which is added to read.timeout.ms.")
+        number("connection.timeout.ms", "Connection timeout, which is added to read.timeout.ms.")
             .or("1000")
             .check(checks::at_least_zero),
-        number("read.timeout.ms", "Time for an answer; it grows while requests time out.")
+        number("read.timeout.ms", "Response timeout. It is increased while requests keep timing out.")
             .or("3000")
             .check(checks::at_least_one),
-        number("batch.size", "Most records in one request.").or("2000").check(checks::at_least_one),
-        number("bulk.size.bytes", "Most bytes in a request of several records; -1 for any number.")
+        number("batch.size", "Maximum number of records per request.").or("2000").check(checks::at_least_one),
+        number("bulk.size.bytes", "Maximum size of a request that contains several records, or -1 for no limit.")
             .or("5242880"),
         number(
             "max.retries",
-            "Attempts after a failure that may pass; without it, they never end.",
+            "Maximum number of retries after a transient failure. Unlimited by default.",
         )
         .or_null(),
-        number("retry.backoff.ms", "First pause before another attempt; it doubles.")
+        number("retry.backoff.ms", "Initial retry backoff, which doubles after each attempt.")
             .or("100")
             .check(checks::at_least_zero),
     ]
@@ -101,18 +104,19 @@ fn connection() -> Vec<ConfigKey> {
 
 fn documents() -> Vec<ConfigKey> {
     vec![
-        flag("key.ignore", "Name documents TOPIC+PARTITION+OFFSET, and not by their records' keys.")
+        flag("key.ignore", "Use TOPIC+PARTITION+OFFSET as the document ID instead of the record key.")
             .importance(Importance::High),
         list("topic.key.ignore", "Topics for which key.ignore is true."),
         flag("schema.ignore", "Leave mappings to the server, and write values as JsonConverter does."),
         list("topic.schema.ignore", "Topics for which schema.ignore is true."),
-        flag("compact.map.entries", "Write maps with text keys as objects, and not as lists of entries.")
+        flag("compact.map.entries", "Write maps with string keys as objects instead of lists of entries.")
             .or("true"),
-        flag("replace.null.with.default", "Write a field's default for null.").or("true"),
-        flag("drop.invalid.message", "Skip records that no document can be made of."),
+        flag("replace.null.with.default", "Whether to replace null with the field's default.").or("true"),
+        flag("drop.invalid.message", "Skip records that cannot be converted to a document."),
         text(
             "unavailable.value.placeholder",
-            "Stands for a large value that an update left as it was; an upsert leaves its field alone.",
+            "Placeholder for a large value that an update did not change. An upsert leaves \
+             such a field unchanged.",
         )
         .or(PLACEHOLDER)
         .importance(Importance::Low),
@@ -122,14 +126,15 @@ fn documents() -> Vec<ConfigKey> {
 fn write_method(name: &'static str) -> ConfigKey {
     text(
         name,
-        "Way to write: insert replaces a document, upsert changes the record's fields in it.",
+        "Write method: insert replaces the document, and upsert updates only the fields in the \
+         record.",
     )
     .or("insert")
     .check(one_of!("insert", "upsert"))
 }
 
 fn null_values() -> ConfigKey {
-    text("behavior.on.null.values", "Answer to a record without value: ignore, delete or fail.")
+    text("behavior.on.null.values", "How to handle a record with a null value: ignore, delete or fail.")
         .check(one_of!("ignore", "delete", "fail"))
 }
 
@@ -139,25 +144,25 @@ fn of_confluent() -> Vec<ConfigKey> {
         null_values().or("fail"),
         text(
             "behavior.on.malformed.documents",
-            "Answer to a document that the server refuses: ignore, warn or fail.",
+            "How to handle a document that the server rejects: ignore, warn or fail.",
         )
         .or("fail")
         .check(one_of!("ignore", "warn", "fail")),
         text(
             "external.version.header",
-            "Header with a document's version, in place of the offset.",
+            "Header that contains the document version. Defaults to the record's offset.",
         )
         .or(""),
         flag(
             "use.autogenerated.ids",
-            "Let the server name documents; a repeated record is there twice.",
+            "Let the server generate document IDs. A redelivered record then creates a duplicate.",
         ),
-        text("elastic.security.protocol", "SSL for HTTPS to all servers, whatever their URLs say.")
+        text("elastic.security.protocol", "Set to SSL to use HTTPS for all servers, regardless of their URLs.")
             .or("PLAINTEXT")
             .check(one_of!("PLAINTEXT", "SSL")),
-        refused("proxy.host", "Refused: no proxy is used."),
-        refused("kerberos.user.principal", "Refused: there is no login by Kerberos."),
-        refused("kerberos.keytab.path", "Refused: there is no login by Kerberos."),
+        refused("proxy.host", "Refused: proxies are not supported."),
+        refused("kerberos.user.principal", "Refused: Kerberos authentication is not supported."),
+        refused("kerberos.keytab.path", "Refused: Kerberos authentication is not supported."),
     ]
 }
 
@@ -166,19 +171,21 @@ fn targets_of_confluent() -> Vec<ConfigKey> {
         text("data.stream.type", "First part of a data stream's name, such as logs; none for indices.")
             .or("none"),
         text("data.stream.dataset", "Second part of a data stream's name; empty for indices.").or(""),
-        text("data.stream.namespace", "Third part of a data stream's name; ${topic} is the topic's.")
+        text("data.stream.namespace", "Third part of a data stream's name; ${topic} is replaced with the topic name.")
             .or("${topic}"),
         list(
             "data.stream.timestamp.field",
-            "Fields of which the first that is there becomes @timestamp; empty for the record's time.",
+            "Candidate fields for @timestamp; the first field present is used. If empty, the \
+             record's timestamp is used.",
         ),
         text(
             "external.resource.usage",
-            "Kind of the targets that exist already: index, datastream, alias_index, alias_datastream or disabled.",
+            "Type of the existing resources to write to: index, datastream, alias_index, \
+             alias_datastream or disabled.",
         )
         .or("disabled")
         .check(one_of!("index", "datastream", "alias_index", "alias_datastream", "disabled")),
-        list("topic.to.external.resource.mapping", "Targets that exist already: TOPIC:NAME,…"),
+        list("topic.to.external.resource.mapping", "Maps topics to existing resources: TOPIC:NAME,…"),
     ]
 }
 
@@ -188,28 +195,30 @@ fn of_aiven() -> Vec<ConfigKey> {
         null_values().or("ignore"),
         text(
             "behavior.on.malformed.documents",
-            "Answer to a document that the server refuses: ignore, warn, report or fail.",
+            "How to handle a document that the server rejects: ignore, warn, report or fail.",
         )
         .or("fail")
         .check(one_of!("ignore", "warn", "report", "fail")),
         text(
             "behavior.on.version.conflict",
-            "Answer to a record that is older than its document, and no repetition: ignore, warn, report or fail.",
+            "How to handle a version conflict that is not caused by redelivery: ignore, warn, \
+             report or fail.",
         )
         .or("warn")
         .check(one_of!("ignore", "warn", "report", "fail")),
         text(
             "key.ignore.id.strategy",
-            "Id of a document with key.ignore: topic.partition.offset, record.key, or none for the server's own.",
+            "Document ID to use with key.ignore: topic.partition.offset, record.key, or none \
+             to let the server generate it.",
         )
         .or("topic.partition.offset")
         .check(one_of!("none", "record.key", "topic.partition.offset")),
-        text("routing.type", "Part of a record that chooses the shard: none, key or value.")
+        text("routing.type", "Part of the record used for shard routing: none, key or value.")
             .or("none")
             .check(one_of!("none", "key", "value")),
-        text("routing.type.record.value.path", "JSON Pointer to the field that chooses the shard.")
+        text("routing.type.record.value.path", "JSON Pointer to the field used for shard routing.")
             .or_null(),
-        flag("connection.trust.all.certificates", "Accept any certificate of a server."),
+        flag("connection.trust.all.certificates", "Accept any server certificate."),
         refused("aws.access_key_id", "Refused: requests are not signed for AWS."),
         refused("aws.sts.role.arn", "Refused: requests are not signed for AWS."),
         refused("aws.region", "Refused: requests are not signed for AWS."),
@@ -218,27 +227,29 @@ fn of_aiven() -> Vec<ConfigKey> {
 
 fn targets_of_aiven() -> Vec<ConfigKey> {
     vec![
-        flag("data.stream.enabled", "Write to data streams in place of indices."),
-        text("data.stream.prefix", "Beginning of a data stream's name, which is PREFIX-TOPIC.")
+        flag("data.stream.enabled", "Write to data streams instead of indices."),
+        text("data.stream.prefix", "Prefix for data stream names, which have the form PREFIX-TOPIC.")
             .or_null()
             .check(checks::non_empty),
         text(
             "data.stream.timestamp.field",
-            "Field with the time of a document; a missing @timestamp becomes the record's time.",
+            "Timestamp field of the documents. A missing @timestamp is filled in from the \
+             record's timestamp.",
         )
         .or("@timestamp")
         .check(checks::non_empty),
         text(
             "data.streams.existing.index.template.name",
-            "Index template of the data streams, which is made if it is missing.",
+            "Index template for the data streams. It is created if it does not exist.",
         )
         .or_null(),
         text(
             "existing.resource.type",
-            "Kind of the targets that exist already: index, data_stream, index_alias, data_stream_alias or none.",
+            "Type of the existing resources to write to: index, data_stream, index_alias, \
+             data_stream_alias or none.",
         )
         .or("none")
         .check(one_of!("index", "data_stream", "index_alias", "data_stream_alias", "none")),
-        list("topic.to.existing.resource.mapping", "Targets that exist already: TOPIC:NAME,…"),
+        list("topic.to.existing.resource.mapping", "Maps topics to existing resources: TOPIC:NAME,…"),
     ]
 }

@@ -1,17 +1,18 @@
-//! Pure. The mapping of an index, from the schema of a record.
+//! Pure. Derives an index mapping from a record's schema.
 
 use ottla_connect_api::data::{Schema, SchemaType, Value, logical};
 use ottla_connect_api::json::Json;
 
 use super::document::Documents;
 
-/// Longest text that can be sorted and counted by its field `keyword`.
+/// The longest string that is indexed in the `keyword` subfield for sorting and aggregation.
 const KEYWORD_CHARACTERS_MAX: i64 = 256;
 
-/// Mappings of the fields of documents with this schema; none for a value that is no object.
+/// Returns the field mappings for a schema. The result is empty unless it is a struct or map.
 pub fn properties(documents: &Documents<'_>, schema: &Schema) -> Vec<(String, Json)> {
     let parts = [("key", &schema.key), ("value", &schema.element)].into_iter();
-    // The originals give each map the fields of an entry, also one that is written as an object.
+    // The Java connectors add `key` and `value` fields for every map, even if it is written as an
+    // object.
     let parts = parts.filter(|_| schema.kind == SchemaType::Map);
     let parts = parts.filter_map(|(name, part)| Some((name, part.as_ref()?)));
     let fields = schema.fields.iter().map(|field| (field.name.as_str(), &field.schema));
@@ -21,7 +22,7 @@ pub fn properties(documents: &Documents<'_>, schema: &Schema) -> Vec<(String, Js
     mapped.collect()
 }
 
-/// Mapping of one field; `None` for a list of mixed elements, which is left to the server.
+/// Returns a field's mapping, or `None` for a list of mixed types, which is left to the server.
 fn field(documents: &Documents<'_>, schema: &Schema) -> Option<Json> {
     let kind = match (schema.name.as_deref(), schema.kind) {
         (Some(logical::DATE | logical::TIME | logical::TIMESTAMP), _) => "date",

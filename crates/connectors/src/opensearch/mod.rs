@@ -1,14 +1,15 @@
-//! `SearchSink`: records as documents of OpenSearch or Elasticsearch, like Confluent's and Aiven's sinks.
+//! `SearchSink`, which indexes records in OpenSearch or Elasticsearch like Confluent's and Aiven's
+//! sinks.
 //!
 //! # Layout
-//! - `keys`, `config`: pure: the tables of both vendors, and the settings that either one gives
-//! - `targets`: pure: the index or data stream of a topic
-//! - `document`, `mapping`, `operation`: pure: a value as JSON, a schema as a mapping, a record as lines of `POST /_bulk`
-//! - `answer`: pure: the outcome of each operation
-//! - `progress`: pure: records of a batch that are settled, and conflicts that a repetition explains
-//! - `cluster`: requests to one of the servers
-//! - `indices`: indices, data streams and mappings, made when they are missing
-//! - `task`: a batch, one request after another
+//! - `keys`, `config`: each vendor's settings and the shared configuration; no I/O
+//! - `targets`: maps topics to indices or data streams; no I/O
+//! - `document`, `mapping`, `operation`: build documents, mappings and bulk operations; no I/O
+//! - `answer`: parses bulk responses; no I/O
+//! - `progress`: tracks completed records and conflicts caused by redelivery; no I/O
+//! - `cluster`: sends requests, with failover between servers
+//! - `indices`: creates missing indices, data streams and mappings
+//! - `task`: writes each batch as sequential bulk requests
 
 mod answer;
 mod cluster;
@@ -31,7 +32,8 @@ use self::config::SinkConfig;
 use self::keys::Vendor;
 use self::task::SearchTask;
 
-/// The sink for OpenSearch and Elasticsearch under one of its classes, with the keys and defaults of that class.
+/// The OpenSearch and Elasticsearch sink under one of its class names, with that class's settings
+/// and defaults.
 #[derive(Clone, Copy, Debug)]
 pub struct SearchSink {
     class: &'static str,

@@ -1,4 +1,4 @@
-//! Pure. A record as the lines of `POST /_bulk`.
+//! Pure. Encodes a record as an operation for `POST /_bulk`.
 
 use ottla_connect_api::data::Value;
 use ottla_connect_api::data::text::to_text;
@@ -9,25 +9,25 @@ use ottla_connect_api::{ConnectError, RecordPlace};
 use super::config::{Ids, OnNull, Routing, SinkConfig};
 use super::document::Documents;
 
-/// Attempts of the server at an upsert whose document another writer changes meanwhile.
+/// How many times the server retries an upsert if another writer changes the document concurrently.
 const UPSERT_RETRIES: i64 = 3;
 
 /// One item of a request.
 #[derive(Clone, Debug)]
 pub struct Operation {
     pub target: String,
-    /// `None`: the server makes one.
+    /// `None` lets the server generate the ID.
     pub id: Option<String>,
-    /// The action and, unless it deletes, the document, each with its line end.
+    /// The action line and, except for a delete, the document line, each ending in a newline.
     pub lines: String,
 }
 
-/// Operation for a record; `None` if there is nothing to do.
+/// Builds the operation for a record, or returns `None` if there is nothing to do.
 ///
-/// The topic is the one that transforms have left, the offset the one that the record was read at.
+/// It uses the topic after transforms, and the record's original offset.
 ///
 /// # Errors
-/// The record has no form that a server takes.
+/// Fails if the record cannot be converted to a valid operation.
 pub fn operation(
     config: &SinkConfig,
     documents: &Documents<'_>,
@@ -55,7 +55,8 @@ pub fn operation(
     let mut about = vec![("_index", Json::from(target.as_str()))];
     about.extend(id.as_deref().map(|id| ("_id", Json::from(id))));
     about.extend(routing(config, record, document.as_ref())?.map(|by| ("routing", Json::from(by))));
-    // Upserts count versions by themselves, so an offset as the version of a deletion between them could be lower.
+    // Upserts use internal versioning, so a delete versioned by offset could have a lower version
+    // than the document.
     if ids == Ids::Key && !config.upserts && !config.targets.is_stream {
         about.push(("version", version(config, record, place)?.into()));
         about.push(("version_type", "external".into()));
@@ -84,7 +85,8 @@ fn key_text(key: &Value) -> Result<String, ConnectError> {
             Ok(key.to_string())
         }
         _ => refused(&format!(
-            "must be a text or a whole number, not {}: take one field of it with ExtractField$Key, or set key.ignore",
+            "must be a string or an integer, not {}: extract a single field with \
+             ExtractField$Key, or set key.ignore",
             key.kind().map_or("a logical type", |kind| kind.name())
         )),
     }
@@ -104,13 +106,13 @@ fn routing(
                 Ok(Some(number.to_string()))
             }
             _ => Err(ConnectError::data(format!(
-                "The value has no text or number at {pointer} for its routing"
+                "The value has no string or number at {pointer} for its routing"
             ))),
         },
     }
 }
 
-/// The part of a document that a JSON Pointer names (RFC 6901).
+/// Resolves a JSON Pointer (RFC 6901).
 fn at<'a>(document: &'a Json, pointer: &str) -> Option<&'a Json> {
     pointer.split('/').skip(1).try_fold(document, |json, step| match json {
         Json::Array(items) => items.get(step.parse::<usize>().ok()?),
@@ -142,7 +144,8 @@ mod tests {
     use crate::opensearch::keys::Vendor::{self, Aiven, Confluent};
     use crate::opensearch::tests::{config, place, record};
 
-    /// Lines with `'` for quotes and `|` for line ends, of a record that was read from the topic `read`.
+    /// Returns the bulk lines for a record from the topic `read`, with `'` for quotes and `|` for
+    /// newlines.
     fn lines(vendor: Vendor, pairs: &[(&str, &str)], record: &ConnectRecord) -> String {
         let config = config(vendor, pairs).expect("valid");
         let place = RecordPlace { topic: "read".into(), ..place(9) };

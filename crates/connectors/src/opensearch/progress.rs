@@ -1,7 +1,8 @@
-//! Pure. Records of the current batch that are settled, and conflicts of versions that a repetition explains.
+//! Pure. Tracks which records in the current batch are settled, and which version conflicts are
+//! explained by redelivery.
 //!
-//! The worker brings a whole batch again after a failure, less the partitions that the task has lost meanwhile. So records
-//! are known by their places.
+//! After a failure, the worker redelivers the whole batch except for partitions that were revoked
+//! in the meantime. Records are therefore identified by position rather than by index.
 
 use std::collections::BTreeMap;
 
@@ -15,29 +16,31 @@ pub struct Progress {
 
 #[derive(Debug, Default)]
 struct Partition {
-    /// False from the assignment until a whole batch is new to the server: records behind the committed offset may have
-    /// been written before. One record says too little, as the server forgets the versions of deleted documents.
+    /// False from assignment until an entire batch is new to the server, because records after the
+    /// committed offset may have been written before. A single record is not enough evidence, since
+    /// the server forgets the versions of deleted documents.
     has_caught_up: bool,
-    /// True if records of the batch were written, and if some have met a conflict.
+    /// Whether any record in the batch was written, and whether any had a version conflict.
     has_written: bool,
     has_conflicts: bool,
-    /// Offset behind the batches that are finished.
+    /// The offset after the last completed batch.
     end_offset: i64,
-    /// Requests that each record of the batch was in, by offset.
+    /// The number of times each record in the batch has been sent, by offset.
     attempts: BTreeMap<i64, u32>,
-    /// Records of the batch that need no more requests, by offset, with the reason of those that are refused.
+    /// The records in the batch that need no further requests, by offset, with the error for each
+    /// rejected record.
     settled: BTreeMap<i64, Option<ConnectError>>,
 }
 
 impl Progress {
-    /// Forgets the batch of a partition that was given or taken.
+    /// Discards the batch state of a partition that was assigned or revoked.
     pub fn reassigned(&mut self, key: &SinkPartition) {
         if let Some(partition) = self.partitions.get_mut(key) {
             *partition = Partition { end_offset: partition.end_offset, ..Partition::default() };
         }
     }
 
-    /// Number of the batch's records that are settled.
+    /// Returns the number of settled records in the batch.
     pub fn settled_count(&self) -> usize {
         self.partitions.values().map(|partition| partition.settled.len()).sum()
     }
@@ -58,13 +61,14 @@ impl Progress {
         self.settle(place, None);
     }
 
-    /// Settles a record that is not written. With an error it goes back to the worker.
+    /// Marks a record as settled. If there is an error, it is reported to the worker.
     pub fn settle(&mut self, place: &RecordPlace, refusal: Option<ConnectError>) {
         self.partition(place).settled.insert(place.offset, refusal);
     }
 
-    /// Notes a conflict. True if the server may have this very record from an earlier request or an earlier task. Offsets
-    /// that go back while the task runs are rather those of a topic that was made anew.
+    /// Records a version conflict. Returns whether an earlier request or task may already have
+    /// written this same record. Offsets that go backward while the task runs indicate a recreated
+    /// topic instead.
     pub fn explain_conflict(&mut self, place: &RecordPlace) -> bool {
         let partition = self.partition(place);
         partition.has_conflicts = true;
@@ -72,7 +76,7 @@ impl Progress {
             || (!partition.has_caught_up && place.offset >= partition.end_offset)
     }
 
-    /// Ends a batch, and returns its refused records by their index.
+    /// Finishes a batch and returns its rejected records by index.
     pub fn finish(&mut self, places: &[RecordPlace]) -> Vec<(usize, ConnectError)> {
         let mut refused = Vec::new();
         for (index, place) in places.iter().enumerate() {

@@ -1,4 +1,4 @@
-//! Pure. The index or data stream that the records of a topic go to.
+//! Pure. Maps a topic to its index or data stream.
 
 use std::collections::BTreeMap;
 
@@ -7,11 +7,11 @@ use ottla_connect_api::config::{Settings, invalid};
 
 use super::keys::Vendor;
 
-/// Longest name of an index, and longest last part of the name of a data stream of Confluent's.
+/// The maximum lengths of an index name and of the namespace in a Confluent data stream name.
 const NAME_CHARACTERS_MAX: usize = 255;
 const NAMESPACE_CHARACTERS_MAX: usize = 100;
 
-/// Rule for the targets of all topics.
+/// The naming rule for all topics.
 #[derive(Clone, Debug)]
 pub struct Targets {
     naming: Naming,
@@ -21,7 +21,7 @@ pub struct Targets {
 
 #[derive(Clone, Debug)]
 enum Naming {
-    /// The topic's name behind a prefix, which may be empty.
+    /// An optional prefix followed by the topic name.
     Topic(Vendor, String),
     /// `TYPE-DATASET-` and a namespace that may hold `${topic}`.
     Namespace(String, String),
@@ -30,10 +30,10 @@ enum Naming {
 }
 
 impl Targets {
-    /// Reads the keys of a vendor.
+    /// Reads a vendor's settings.
     ///
     /// # Errors
-    /// They give no valid names.
+    /// Fails if the settings do not produce valid names.
     pub fn new(vendor: Vendor, settings: &Settings) -> Result<Targets, ConnectError> {
         let lower = |name: &str| settings.string(name).to_ascii_lowercase();
         let (kind, names) = match vendor {
@@ -60,15 +60,16 @@ impl Targets {
         Ok(targets)
     }
 
-    /// True if the sink makes a target that is missing.
+    /// Returns whether the sink creates missing targets.
     pub fn are_created(&self) -> bool {
         !matches!(self.naming, Naming::Existing(_))
     }
 
-    /// Name of a topic's target.
+    /// Returns the name of a topic's target.
     ///
     /// # Errors
-    /// The topic has none. A transform may have given it any name.
+    /// Fails if the topic is unmapped or produces an invalid name. A transform can set an arbitrary
+    /// topic name.
     pub fn of(&self, topic: &str) -> Result<String, ConnectError> {
         let name = match &self.naming {
             Naming::Topic(vendor, prefix) => format!("{prefix}{}", index_name(*vendor, topic)),
@@ -83,7 +84,7 @@ impl Targets {
         match is_valid(&name) {
             true => Ok(name),
             false => Err(ConnectError::data(format!(
-                "'{name}' is no name for an index or a data stream"
+                "'{name}' is not a valid name for an index or a data stream"
             ))),
         }
     }
@@ -115,7 +116,8 @@ fn index_name(vendor: Vendor, topic: &str) -> String {
     }
 }
 
-/// The servers' own rule. In a path, other names such as `*` or `a,b` would stand for several indices.
+/// Applies the server's naming rules. In a URL path, a name such as `*` or `a,b` would address
+/// several indices.
 fn is_valid(name: &str) -> bool {
     let is_forbidden =
         |one: char| one.is_uppercase() || one.is_control() || r#"\/*?"<>| ,#:"#.contains(one);

@@ -1,4 +1,5 @@
-//! A task: writes a batch, one request after another, so that the records of a key keep their order.
+//! The sink task, which sends one bulk request at a time so that records with the same key stay in
+//! order.
 
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{BoxFuture, ConnectError, RecordPlace, SinkPartition, SinkTask};
@@ -27,15 +28,15 @@ pub struct SearchTask {
     indices: Indices,
     progress: Progress,
     backoff: Backoff,
-    /// Records of the last batch that go back to the worker.
+    /// The rejected records of the last batch, to be reported to the worker.
     refused: Vec<(usize, ConnectError)>,
 }
 
 impl SearchTask {
-    /// A task that has not connected yet.
+    /// Creates a task without connecting.
     ///
     /// # Errors
-    /// A store of keys or certificates can't be read.
+    /// Fails if the key store or trust store cannot be read.
     pub fn new(config: SinkConfig) -> Result<SearchTask, ConnectError> {
         let retries_max =
             config.settings.number("max.retries").map(|max| max.max(0).unsigned_abs());
@@ -88,7 +89,7 @@ impl SearchTask {
         Ok(())
     }
 
-    /// Operations for the records that are not settled. Settles those that have none.
+    /// Builds operations for the unsettled records, and settles records that produce no operation.
     fn pending<'a>(
         &mut self,
         records: &'a [ConnectRecord],
@@ -112,7 +113,7 @@ impl SearchTask {
         pending
     }
 
-    /// Number of records for the next request: at least one.
+    /// Returns how many records go into the next request, which is at least one.
     fn request_length(&self, pending: &[Pending<'_>]) -> usize {
         let mut bytes = 0;
         let fitting = pending.iter().take(self.config.request_records_max).take_while(|one| {
@@ -122,7 +123,8 @@ impl SearchTask {
         fitting.count().max(1)
     }
 
-    /// Sends a request. One that is refused as a whole is halved, until the record that is to blame stands alone.
+    /// Sends a request. If it is rejected as a whole, it is bisected to isolate the offending
+    /// record.
     async fn send(&mut self, request: &[Pending<'_>]) -> Result<(), Failure> {
         request.iter().for_each(|one| self.progress.sending(one.place));
         let mut parts = vec![request];
@@ -154,10 +156,10 @@ impl SearchTask {
         Ok(())
     }
 
-    /// Settles the records of a request.
+    /// Applies the outcomes of a request.
     ///
     /// # Errors
-    /// Some of them must be sent again, or may not be written.
+    /// Fails if a record must be retried or the write is not authorized.
     fn settle(
         &mut self,
         request: &[Pending<'_>],
@@ -166,7 +168,7 @@ impl SearchTask {
         let (mut failure, mut dropped, mut is_suspect) = (None, Vec::new(), false);
         for (Pending { place, operation, .. }, outcome) in request.iter().zip(outcomes) {
             let about =
-                |reason: String| format!("'{}' did not take a record: {reason}", operation.target);
+                |reason: String| format!("'{}' did not accept a record: {reason}", operation.target);
             match outcome {
                 Outcome::Written => self.progress.written(place),
                 Outcome::Conflict(reason) => {
@@ -175,7 +177,8 @@ impl SearchTask {
                     self.progress
                         .settle(place, is_refused.then(|| ConnectError::data(about(reason))));
                     if !is_refused {
-                        // A topic that was made anew while no task ran looks like a repetition from its beginning.
+                        // A topic that was recreated while no task was running looks like a
+                        // redelivery from offset 0.
                         is_suspect |= !is_explained || place.offset == 0;
                         dropped.push(*place);
                     }
@@ -201,17 +204,18 @@ impl SearchTask {
             Handling::Ignore => {}
             _ if is_suspect => tracing::warn!(
                 %connector, %topic, partition, offset, count,
-                "records dropped, as their documents are there with the same or a later version: if the topic was made \
-                 anew or keys have moved between partitions, write to a new index"
+                "records dropped because their documents already exist with the same or a \
+                 later version: if the topic was recreated or keys have moved between \
+                 partitions, write to a new index"
             ),
             _ => tracing::info!(
                 %connector, %topic, partition, offset, count,
-                "records that came again after a start or a failure are in the index already"
+                "records redelivered after a restart or failure are already in the index"
             ),
         }
     }
 
-    /// Settles a record that is not written for a mistake of its own.
+    /// Settles an invalid record according to `handling`.
     fn skip(&mut self, place: &RecordPlace, handling: Handling, error: ConnectError) {
         if handling == Handling::Warn {
             let RecordPlace { topic, partition, offset } = place;

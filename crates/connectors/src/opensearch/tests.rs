@@ -1,4 +1,5 @@
-//! Records for all tests of the sink, and tasks against a mock for answers that a real server gives under load alone.
+//! Shared test records, and task tests against a mock for responses that a real server returns only
+//! under load.
 
 use std::sync::Arc;
 
@@ -18,7 +19,8 @@ use super::task::SearchTask;
 
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../security/fixtures");
 
-/// Settings with a URL that is never asked, unless `pairs` have one.
+/// Builds a configuration with a placeholder URL that is never contacted, unless `pairs` overrides
+/// it.
 pub fn config(vendor: Vendor, pairs: &[(&str, &str)]) -> Result<SinkConfig, ConnectError> {
     let base = [("connection.url", "http://a.invalid"), ("retry.backoff.ms", "0")];
     let pairs =
@@ -30,7 +32,7 @@ pub fn place(offset: i64) -> RecordPlace {
     RecordPlace { topic: "t".into(), partition: 0, offset }
 }
 
-/// A record of the topic `t` from JSON without schemas.
+/// Builds a record for the topic `t` from schemaless JSON.
 pub fn record(key: &str, value: &str, offset: i64) -> ConnectRecord {
     let read = |text: &str| {
         let json = Json::parse(text.as_bytes()).expect("JSON");
@@ -45,7 +47,7 @@ pub fn record(key: &str, value: &str, offset: i64) -> ConnectRecord {
     }
 }
 
-/// A record with the types that documents and mappings have forms of their own for.
+/// Builds a record with the types that get special treatment in documents and mappings.
 pub fn typed() -> ConnectRecord {
     let text = r#"{"schema": {"type": "struct", "fields": [
         {"field": "price", "type": "bytes", "name": "DATA.Decimal", "parameters": {"scale": "2"}},
@@ -64,10 +66,10 @@ pub fn typed() -> ConnectRecord {
     ConnectRecord::new("t", value.expect("a value"))
 }
 
-/// A server that has every index. Each bulk request gets the next of its answers.
+/// A server on which every index exists. Each bulk request gets the next scripted response.
 struct Mock {
     address: String,
-    /// Heads and bodies of the bulk requests.
+    /// The headers and bodies of the bulk requests.
     requests: Arc<Mutex<Vec<String>>>,
 }
 
@@ -105,7 +107,7 @@ impl Mock {
         Mock { address, requests }
     }
 
-    /// The field `n` of the documents, for each request.
+    /// Returns the `n` fields of the documents in each request.
     fn numbers(&self) -> Vec<String> {
         let digits = |request: &String| -> String {
             request.split(r#""n":"#).skip(1).filter_map(|rest| rest.chars().next()).collect()
@@ -126,7 +128,7 @@ async fn read_request(stream: &mut Box<dyn Stream>) -> String {
     format!("{head}{}", String::from_utf8_lossy(&body))
 }
 
-/// An answer whose items have these statuses.
+/// Builds a bulk response whose items have the given statuses.
 fn items(statuses: &[u16]) -> (u16, String) {
     let item = |status: &u16| match status {
         200 => r#"{"index":{"status":200}}"#.to_owned(),
@@ -142,7 +144,7 @@ fn task(vendor: Vendor, url: &str, pairs: &[(&str, &str)]) -> SearchTask {
     SearchTask::new(config(vendor, &pairs).expect("valid")).expect("started")
 }
 
-/// Records with these keys, and their offsets as the field `n`.
+/// Builds records with the given keys, each with its offset in the field `n`.
 fn numbered(keys: &[&str]) -> Vec<ConnectRecord> {
     let numbered = keys.iter().zip(0_i64..);
     numbered.map(|(key, offset)| record(key, &format!(r#"{{"n":{offset}}}"#), offset)).collect()
@@ -208,7 +210,7 @@ async fn next_server_is_asked_with_tls_and_login_when_the_first_is_away() {
     let tls = ServerTls::load(&value_of).expect("a key store");
     let server =
         Mock::start(Some(tls), vec![items(&[200]), items(&[200]), (401, String::new())]).await;
-    // The port is this test's own, and nothing listens on it.
+    // This test has bound the port but does not listen on it.
     let away = TcpSocket::new_v4().expect("a socket");
     away.bind(([127, 0, 0, 1], 0).into()).expect("a port");
     let urls = format!("https://{},https://{}", away.local_addr().expect("bound"), server.address);

@@ -1,7 +1,7 @@
-//! Pauses between attempts, and their end.
+//! Exponential backoff with a retry limit.
 //!
-//! The worker repeats a call that fails with a retriable error, and keeps the task in its group meanwhile. So a task has no
-//! loop of its own:
+//! The worker retries a call that fails with a retriable error, and keeps the task in its consumer
+//! group in the meantime. A task therefore needs no retry loop:
 //!
 //! ```text
 //! self.backoff.ready().await?;
@@ -17,13 +17,13 @@ use tokio::time::{Instant, sleep_until};
 
 use super::Failure;
 
-/// Length at which pauses stop doubling, unless the first one is longer.
+/// The cap on exponential growth, unless the initial backoff is longer.
 const DOUBLED_MAX: Duration = Duration::from_secs(30);
-/// Longest pause, whatever a server or a setting asks for.
+/// The maximum backoff, regardless of settings or `Retry-After`.
 const PAUSE_MAX: Duration = Duration::from_secs(3600);
-/// Largest part of a pause that is added at random, so that tasks do not return all at once.
+/// The maximum random fraction added to a backoff, so that tasks do not all retry at once.
 const JITTER_MAX: f64 = 0.2;
-/// Longest wait within a call of a sink, which can't be stopped meanwhile.
+/// The longest that a sink call may sleep, since the task cannot be stopped during the call.
 const BLOCKING_MAX: Duration = Duration::from_secs(2);
 
 /// Failures of a task since its last success, and the time of its next attempt.
@@ -32,17 +32,18 @@ pub struct Backoff {
     first_pause: Duration,
     retries_max: Option<u64>,
     failures: u64,
-    /// End of the pause, and the failure before it.
+    /// The end of the current backoff, and the error that caused it.
     paused: Option<(Instant, ConnectError)>,
 }
 
 impl Backoff {
-    /// Pauses that double from `first_pause` on, for `retries_max` attempts after the first; `None` is without end.
+    /// Creates a backoff that starts at `first_pause` and doubles. It allows `retries_max` retries,
+    /// or unlimited retries for `None`.
     pub fn new(first_pause: Duration, retries_max: Option<u64>) -> Backoff {
         Backoff { first_pause, retries_max, failures: 0, paused: None }
     }
 
-    /// Waits for the end of the pause, for a source. May be dropped while it waits.
+    /// Waits for the backoff to end. Cancel-safe, and meant for sources.
     pub async fn wait(&mut self) {
         if let Some((end, _)) = &self.paused {
             sleep_until(*end).await;
@@ -50,10 +51,10 @@ impl Backoff {
         self.paused = None;
     }
 
-    /// Waits for the end of the pause if it is near, for a sink.
+    /// Waits for the backoff to end if it ends soon. Meant for sinks.
     ///
     /// # Errors
-    /// The pause lasts: the last failure again, which is retriable and counts as no attempt.
+    /// Otherwise returns the last error again, which is retriable and does not count as an attempt.
     pub async fn ready(&mut self) -> Result<(), ConnectError> {
         if let Some((end, error)) = &self.paused
             && *end > Instant::now() + BLOCKING_MAX
@@ -64,8 +65,8 @@ impl Backoff {
         Ok(())
     }
 
-    /// Counts a failure and begins a pause. Returns the error for the worker, which is retriable if the failure may pass
-    /// and attempts are left.
+    /// Records a failure and starts a backoff. Returns the error for the worker, which is retriable
+    /// if the failure is transient and retries remain.
     pub fn failed(&mut self, failure: impl Into<Failure>) -> ConnectError {
         let Failure { error, retry_after } = failure.into();
         if !error.is_retriable() {
@@ -82,12 +83,12 @@ impl Backoff {
         error
     }
 
-    /// Forgets the failures.
+    /// Resets the backoff.
     pub fn succeeded(&mut self) {
         (self.failures, self.paused) = (0, None);
     }
 
-    /// Pause after the last failure. `random` is from 0 to 1.
+    /// Computes the backoff after the last failure. `random` is between 0 and 1.
     fn pause(&self, retry_after: Option<Duration>, random: f64) -> Duration {
         let doubled = self.first_pause.saturating_mul(1 << self.failures.saturating_sub(1).min(20));
         let own = doubled.min(DOUBLED_MAX).max(self.first_pause);

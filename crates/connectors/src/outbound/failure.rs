@@ -1,4 +1,4 @@
-//! Pure. Failures of one attempt, and the rule which answers and errors of HTTP pass by themselves.
+//! Pure. Classifies HTTP responses and errors as transient or permanent failures.
 
 use std::time::{Duration, SystemTime};
 
@@ -8,27 +8,29 @@ use ottla_http_client::header::{HeaderMap, RETRY_AFTER};
 use ottla_http_client::{HttpError, Response, StatusCode};
 use ottla_tls::TlsFailure;
 
-/// Characters of an answer that a message shows.
+/// The maximum length of a response body in an error message.
 const SHOWN_CHARACTERS_MAX: usize = 500;
 
-/// Failure of one attempt. It is made `from` a [`ConnectError`] or an [`HttpError`], or [`of_answer`](Self::of_answer).
+/// The failure of one attempt. Create it from a [`ConnectError`] or an [`HttpError`], or with
+/// [`of_answer`](Self::of_answer).
 #[derive(Clone, Debug)]
 pub struct Failure {
-    /// Retriable if the failure may pass by itself.
+    /// Retriable if the failure is transient.
     pub error: ConnectError,
-    /// Pause that the server has asked for.
+    /// The delay that the server requested.
     pub retry_after: Option<Duration>,
 }
 
-/// True for a status that the same request need not get again: 408, 429 and 5xx.
+/// Returns whether a status is transient: 408, 429 or 5xx.
 pub fn passes(status: StatusCode) -> bool {
     matches!(status.as_u16(), 408 | 429 | 500..=599)
 }
 
 impl Failure {
-    /// An answer of `server` that is no success. The message has its status and the beginning of its body.
+    /// Converts an unsuccessful response from `server`. The message includes the status and the
+    /// start of the body.
     pub fn of_answer(server: &str, answer: &Response<Bytes>) -> Failure {
-        // The refusal of a login may repeat it.
+        // A 401 response may echo the credentials.
         let is_shown = answer.status() != StatusCode::UNAUTHORIZED;
         let body: &[u8] = if is_shown { answer.body() } else { &[] };
         let body = String::from_utf8_lossy(&body[..body.len().min(4 * SHOWN_CHARACTERS_MAX)]);
@@ -47,7 +49,7 @@ impl From<ConnectError> for Failure {
     }
 }
 
-/// Lost connections and time-outs pass; a handshake that TLS refuses does not.
+/// Lost connections and timeouts are transient, but a rejected TLS handshake is not.
 impl From<HttpError> for Failure {
     fn from(error: HttpError) -> Failure {
         let is_refused =
@@ -60,7 +62,7 @@ fn error_that(passes: bool, message: String) -> ConnectError {
     if passes { ConnectError::retriable(message) } else { ConnectError::connect(message) }
 }
 
-/// `Retry-After`, which is seconds or a date.
+/// Parses `Retry-After`, which is either a number of seconds or a date.
 fn retry_after(headers: &HeaderMap, now: SystemTime) -> Option<Duration> {
     let text = headers.get(RETRY_AFTER)?.to_str().ok()?.trim();
     match text.parse() {

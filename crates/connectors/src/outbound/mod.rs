@@ -1,10 +1,11 @@
-//! Parts that the clients of all connectors share. They know no connector and no protocol but HTTP.
+//! Client code shared by all connectors. It depends on no particular connector, and on no protocol
+//! other than HTTP.
 //!
 //! # Layout
-//! - `tls`: Kafka's `ssl.…` keys behind a connector's prefix
-//! - `socket`: connections over TCP, with or without TLS
-//! - `backoff`: pauses between attempts, and their end
-//! - `failure`: failures of one attempt, and the rule which answers and errors of HTTP pass by themselves
+//! - `tls`: Kafka's `ssl.*` settings under a connector-specific prefix
+//! - `socket`: TCP connections, with or without TLS
+//! - `backoff`: exponential backoff with a retry limit
+//! - `failure`: classifies HTTP failures as transient or permanent
 
 mod backoff;
 mod failure;

@@ -10,7 +10,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// Bytes to and from a server.
+/// A bidirectional byte stream to a server.
 pub trait Socket: AsyncRead + AsyncWrite + Unpin + Send {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket for S {}
@@ -37,10 +37,10 @@ impl Address {
         is_valid.then(|| Address { host: host.to_owned(), port })
     }
 
-    /// Opens a connection. The caller sets the time limit.
+    /// Opens a connection. The caller is responsible for the timeout.
     ///
     /// # Errors
-    /// The server does not answer, or TLS refuses the connection.
+    /// Fails if the server is unreachable or the TLS handshake fails.
     pub async fn connect(&self, tls: Option<&ClientTls>) -> io::Result<Box<dyn Socket>> {
         self.connect_to(&[], tls).await
     }
@@ -78,7 +78,8 @@ impl fmt::Display for Address {
     }
 }
 
-/// The failure of a connection to `server`. It is retriable unless TLS has refused the connection.
+/// Converts an I/O error on a connection to `server`. The result is retriable unless it is a TLS
+/// failure.
 pub fn connection_failure(server: &str, error: &io::Error) -> ConnectError {
     match TlsFailure::of(error) {
         Some(failure) => ConnectError::connect(format!("TLS with {server} failed: {failure}")),
@@ -89,10 +90,10 @@ pub fn connection_failure(server: &str, error: &io::Error) -> ConnectError {
     }
 }
 
-/// Waits for a step on a connection to `server`.
+/// Runs an I/O operation on a connection to `server`, with the timeout `patience`.
 ///
 /// # Errors
-/// As [`connection_failure`], also when `patience` is over.
+/// I/O errors and timeouts are converted with [`connection_failure`].
 pub async fn within<T>(
     server: &str,
     patience: Duration,

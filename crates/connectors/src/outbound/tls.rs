@@ -1,33 +1,34 @@
-//! TLS of a connector's client, by Kafka's `ssl.…` keys behind a prefix.
+//! Configures a connector's TLS client from Kafka's `ssl.*` settings under a connector-specific
+//! prefix.
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{ConfigKey, ConfigType, Importance, Settings};
 use ottla_tls::ClientTls;
 
-/// Keys without their `ssl.`, each with its documentation.
+/// The setting names without the `ssl.` prefix, each with its documentation.
 const KEYS: [(&str, &str); 14] = [
-    ("truststore.location", "File with trusted certificates; without any, the system's count."),
+    ("truststore.location", "File with trusted certificates. Defaults to the system's certificates."),
     ("truststore.password", "Password of the trust store."),
     ("truststore.type", "Format of the trust store: JKS, PKCS12 or PEM."),
-    ("truststore.certificates", "Trusted certificates in PEM, in place of a file."),
-    ("keystore.location", "File with the client's own key and certificate."),
+    ("truststore.certificates", "Trusted certificates in PEM format, as an alternative to a file."),
+    ("keystore.location", "File with the client's private key and certificate."),
     ("keystore.password", "Password of the key store."),
     ("keystore.type", "Format of the key store: JKS, PKCS12 or PEM."),
-    ("keystore.key", "The client's key in PEM, in place of a file."),
-    ("keystore.certificate.chain", "The client's certificates in PEM, in place of a file."),
+    ("keystore.key", "The client's private key in PEM format, as an alternative to a file."),
+    ("keystore.certificate.chain", "The client's certificate chain in PEM format, as an alternative to a file."),
     ("key.password", "Password of the client's key."),
-    ("protocol", "Java's name of the TLS context; the newest enabled version is used."),
+    ("protocol", "Java name of the TLS context. The newest enabled version is always used."),
     ("enabled.protocols", "Versions of TLS that may be used: TLSv1.2, TLSv1.3."),
-    ("cipher.suites", "Cipher suites that may be used, by Java's names."),
-    ("endpoint.identification.algorithm", "Empty to accept a certificate that names another host."),
+    ("cipher.suites", "Java names of the allowed cipher suites."),
+    ("endpoint.identification.algorithm", "Set to an empty string to disable host name verification."),
 ];
 
-/// The keys of TLS that begin with this in place of `ssl.`: `TlsKeys("https.ssl.")`.
+/// The TLS settings with this prefix instead of `ssl.`, as in `TlsKeys("https.ssl.")`.
 #[derive(Clone, Copy, Debug)]
 pub struct TlsKeys(pub &'static str);
 
 impl TlsKeys {
-    /// Definitions for the connector's table. All are null by default, which stands for Kafka's defaults.
+    /// Returns the setting definitions. They all default to null, which selects Kafka's default.
     pub fn keys(self) -> Vec<ConfigKey> {
         let keys = KEYS.iter().map(|(end, documentation)| {
             let name = format!("{}{end}", self.0);
@@ -37,15 +38,16 @@ impl TlsKeys {
         keys.map(|key| key.or_null().importance(Importance::Low)).collect()
     }
 
-    /// Reads the stores that `settings` name, whose table has [`keys`](Self::keys).
+    /// Loads the configured trust store and key store. The definition of `settings` must include
+    /// [`keys`](Self::keys).
     ///
     /// # Errors
-    /// As [`client_tls`].
+    /// The same as for [`client_tls`].
     pub fn load(self, settings: &Settings) -> Result<ClientTls, ConnectError> {
         let value_of = |key: &str| {
             let end = key.strip_prefix("ssl.")?;
             let value = settings.text(&format!("{}{end}", self.0))?;
-            // Forms send empty texts for keys that are not filled in.
+            // Web forms submit empty strings for fields that were left blank.
             let is_given = !value.is_empty() || end == "endpoint.identification.algorithm";
             is_given.then(|| value.to_owned())
         };
@@ -53,11 +55,12 @@ impl TlsKeys {
     }
 }
 
-/// TLS for a connector whose keys have names of their own. `value_of` is asked for Kafka's: `ssl.truststore.location`.
-/// `prefix` is the beginning of the connector's, for messages. Without `verifies` any certificate of a server is accepted.
+/// Configures TLS for a connector with custom setting names. `value_of` is called with Kafka's
+/// names, such as `ssl.truststore.location`, and `prefix` identifies the connector's settings in
+/// error messages. If `verifies` is false, any server certificate is accepted.
 ///
 /// # Errors
-/// A setting is invalid, or a store can't be read.
+/// Fails if a setting is invalid or a store cannot be read.
 pub fn client_tls(
     prefix: &str,
     value_of: &dyn Fn(&str) -> Option<String>,

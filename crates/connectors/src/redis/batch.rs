@@ -69,10 +69,10 @@ pub async fn write_transaction(
     }
 }
 
-/// The reason why the server has rejected a record, from the errors among the replies to its commands.
+/// Returns why the server rejected a record, given the error replies to its commands.
 ///
 /// # Errors
-/// One of the errors is not caused by the record.
+/// Fails if any of the errors was not caused by the record.
 pub fn refusal(
     connection: &Connection,
     errors: &[String],

@@ -17,9 +17,9 @@ use super::server::Server;
 use crate::outbound::Address;
 
 const SLOT_COUNT: usize = 16_384;
-/// Most rounds for one batch. A slot that is being migrated takes three.
+/// The maximum number of rounds per batch. A migrating slot takes three.
 const ROUNDS_MAX: usize = 8;
-/// Most nodes that a task knows, which is the size for which Redis Cluster is designed.
+/// The maximum number of nodes that a task tracks, which is the design limit of Redis Cluster.
 const NODES_MAX: usize = 1000;
 
 /// The primary of each slot, and the connections that have been needed so far.
@@ -32,10 +32,10 @@ pub struct Cluster {
     written: BTreeSet<Address>,
 }
 
-/// A record on its way to a node.
+/// A record that has been routed to a node.
 struct Routed {
     write: Write,
-    /// True if the node is importing the slot, and takes a command only after `ASKING`.
+    /// Whether the node is importing the slot, so that each command must be preceded by `ASKING`.
     is_asking: bool,
 }
 
@@ -111,7 +111,7 @@ impl Cluster {
         Err(ConnectError::retriable("the nodes of the Redis Cluster keep redirecting a key"))
     }
 
-    /// The connections to which the last batch was sent.
+    /// Returns the connections on which the last batch was sent.
     pub fn written(&self) -> Vec<&Connection> {
         self.written.iter().map(|address| &self.connections[address]).collect()
     }
@@ -146,7 +146,7 @@ impl Cluster {
         Some(())
     }
 
-    /// Groups records by node. `importers` has the keys that have left a slot that is being migrated.
+    /// Groups records by node. `importers` maps keys that have already migrated to their new node.
     fn route(
         &self,
         writes: Vec<Write>,

@@ -1,4 +1,4 @@
-//! Pure. The commands that write one record.
+//! Pure. Builds the Redis commands for a record.
 
 use std::borrow::Cow;
 
@@ -29,10 +29,10 @@ impl Commands {
     }
 }
 
-/// Commands for a record; none for one that changes nothing.
+/// Builds the commands for a record. The list is empty if the record changes nothing.
 ///
 /// # Errors
-/// Its key or value does not fit the kind of key in Redis.
+/// Fails if the key or value is incompatible with the Redis data type.
 pub fn commands(
     config: &SinkConfig,
     marks: &Marks,
@@ -59,7 +59,7 @@ pub fn commands(
             _ => {
                 return Err(unfit(
                     "value",
-                    "a text or bytes, as StringConverter and ByteArrayConverter give",
+                    "a string or bytes, as produced by StringConverter or ByteArrayConverter",
                 ));
             }
         },
@@ -67,7 +67,7 @@ pub fn commands(
         Target::List(command) => commands.push(command, &[key, &member(record)?]),
         Target::Set => commands.push("SADD", &[key, &member(record)?]),
         Target::SortedSet => commands.push("ZADD", &[key, &number(value)?, &member(record)?]),
-        // A sample that comes again after a crash would be refused otherwise.
+        // Without ON_DUPLICATE, a sample redelivered after a crash would be rejected.
         Target::TimeSeries => commands
             .push("TS.ADD", &[key, &time(record)?, &number(value)?, b"ON_DUPLICATE", b"LAST"]),
         Target::Deletion => {}
@@ -89,15 +89,15 @@ fn key(config: &SinkConfig, record: &ConnectRecord) -> Result<Vec<u8>, ConnectEr
     Ok(key)
 }
 
-/// The key of a record, as a member of a collection or the end of a key in Redis.
+/// Returns the record key, for use as a collection member or as the suffix of a Redis key.
 fn member(record: &ConnectRecord) -> Result<Text<'_>, ConnectError> {
     match &record.key.value {
-        Value::Null => Err(unfit("key", "other than null")),
+        Value::Null => Err(unfit("key", "non-null")),
         key => Ok(text(key)),
     }
 }
 
-/// Bytes as they are, and everything else as Java prints it.
+/// Returns bytes unchanged, and formats any other value as Java does.
 fn text(value: &Value) -> Text<'_> {
     match value {
         Value::String(text) => Cow::Borrowed(text.as_bytes()),
@@ -137,7 +137,8 @@ fn json(record: &ConnectRecord) -> Result<Text<'_>, ConnectError> {
     Ok(Cow::Owned(json.to_string().into_bytes()))
 }
 
-/// Names and values of a struct or map, without the fields that have one of the `marks`. Null is `None`.
+/// Returns the fields of a struct or map, except for unavailable-value placeholders (`marks`). Null
+/// becomes `None`.
 fn fields<'a>(
     value: &'a Value,
     marks: Option<&Marks>,
@@ -158,7 +159,7 @@ fn fields<'a>(
                 .filter(|(_, value)| marks.is_none() || value.as_str() != Some(PLACEHOLDER));
             Ok(sent.map(|(name, value)| (text(name), present(value))).collect())
         }
-        _ => Err(unfit("value", "a struct or a map, as Avro and objects of JSON give")),
+        _ => Err(unfit("value", "a struct or a map, such as an Avro record or a JSON object")),
     }
 }
 
@@ -186,13 +187,14 @@ fn write_entry(
     let pairs = fields.iter().filter_map(|(name, value)| Some([&name[..], value.as_deref()?]));
     let arguments: Vec<&[u8]> = [key, &b"*"[..]].into_iter().chain(pairs.flatten()).collect();
     if arguments.len() == 2 {
-        return Err(unfit("value", "one with a field that is not null"));
+        return Err(unfit("value", "a struct or map with at least one field that is not null"));
     }
     commands.push("XADD", &arguments);
     Ok(())
 }
 
-/// Seconds in the record's header; one that holds no positive number does not count.
+/// Returns the TTL in seconds from the record's header. A header that is not a positive number is
+/// ignored.
 fn time_to_live(record: &ConnectRecord) -> Option<i64> {
     let mut headers = record.headers.iter().filter(|header| header.key == TIME_TO_LIVE);
     let seconds = headers
@@ -212,7 +214,7 @@ mod tests {
     use super::super::config::definition;
     use super::*;
 
-    /// Words of the commands for a record of the topic `t`, or the message that refuses it.
+    /// Returns the commands for a record from the topic `t` as words, or the error message.
     fn words(settings: &str, key: Value, value: Value) -> String {
         let pairs = settings.split(' ').filter_map(|pair| pair.split_once('='));
         let properties: Properties =

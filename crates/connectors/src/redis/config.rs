@@ -1,4 +1,4 @@
-//! Pure. Settings of the sink, with the names and defaults of Redis's own.
+//! Pure. The sink's settings, with the names and defaults of Redis's official connector.
 
 use std::time::Duration;
 
@@ -9,22 +9,22 @@ use ottla_connect_api::config::{
 
 use super::server::{Server, URI};
 
-/// Key of the setting, and of the header that goes before it.
+/// The name of the TTL setting, and of the header that overrides it.
 pub const TIME_TO_LIVE: &str = "redis.key.ttl";
 
-/// Kind of key that records are written to.
+/// The Redis data type that records are written to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
     Hash,
     Json,
     String,
     Stream,
-    /// With the command that adds to it.
+    /// A list, with its push command.
     List(&'static str),
     Set,
     SortedSet,
     TimeSeries,
-    /// None: each record deletes its key.
+    /// Each record deletes its key instead of writing it.
     Deletion,
 }
 
@@ -52,7 +52,7 @@ const COMMANDS: [(&str, Target); 10] = [
     ("DEL", Target::Deletion),
 ];
 
-/// All keys but `redis.uri`.
+/// Returns the definitions of all settings except `redis.uri`.
 pub fn definition() -> ConfigDef {
     ConfigDef::new(server_keys().into_iter().chain(writing_keys()))
 }
@@ -67,32 +67,33 @@ fn flag(name: &'static str, documentation: &'static str) -> ConfigKey {
 
 fn server_keys() -> Vec<ConfigKey> {
     vec![
-        text("redis.host", "Host of the server, unless redis.uri is redis[s]://[[USER:]PASSWORD@]HOST[:PORT][/DATABASE].").or("localhost").check(checks::non_empty),
-        ConfigKey::new("redis.port", ConfigType::Int, "Port of the server, without redis.uri.")
+        text("redis.host", "Host of the server. Ignored if redis.uri is set, which has the form \
+             redis[s]://[[USER:]PASSWORD@]HOST[:PORT][/DATABASE].").or("localhost").check(checks::non_empty),
+        ConfigKey::new("redis.port", ConfigType::Int, "Port of the server. Ignored if redis.uri is set.")
             .or("6379")
             .check(checks::at_least_one),
-        ConfigKey::new("redis.database", ConfigType::Int, "Number of the database, in place of that in redis.uri or 0.")
+        ConfigKey::new("redis.database", ConfigType::Int, "Database number. Defaults to the database in redis.uri, or 0.")
             .or_null(),
-        text("redis.username", "User of the server, in place of that in redis.uri.").or(""),
-        text("redis.password", "Password, in place of that in redis.uri.").or(""),
-        ConfigKey::new("redis.timeout", ConfigType::Long, "Longest wait for the server, in seconds.")
+        text("redis.username", "Username. Overrides the username in redis.uri.").or(""),
+        text("redis.password", "Password. Overrides the password in redis.uri.").or(""),
+        ConfigKey::new("redis.timeout", ConfigType::Long, "How long to wait for the server, in seconds.")
             .or("60")
             .check(checks::at_least_one),
         flag("redis.cluster", "Write to a Redis Cluster, which is found through the nodes in redis.uri, or redis.host."),
-        text("redis.sentinel.username", "User of the sentinels, with redis-sentinel:// in redis.uri.").or(""),
-        text("redis.sentinel.password", "Password of the sentinels, if they require one.").or(""),
+        text("redis.sentinel.username", "Username for the sentinels, if redis.uri uses redis-sentinel://.").or(""),
+        text("redis.sentinel.password", "Password for the sentinels, if they require one.").or(""),
         flag("redis.tls", "Encrypt the connection, as rediss:// does."),
-        flag("redis.insecure", "Accept any certificate of the server."),
-        text("redis.cacert", "File with trusted certificates in PEM; without it, the system's count.").or(""),
-        text("redis.key.file", "File with the client's own key in PEM.").or(""),
-        text("redis.key.cert", "File with the client's own certificates in PEM.").or(""),
+        flag("redis.insecure", "Accept any server certificate."),
+        text("redis.cacert", "PEM file with trusted certificates. Defaults to the system's certificates.").or(""),
+        text("redis.key.file", "PEM file with the client's private key.").or(""),
+        text("redis.key.cert", "PEM file with the client's certificate chain.").or(""),
         text("redis.key.password", "Password of the client's key.").or(""),
     ]
 }
 
 fn writing_keys() -> Vec<ConfigKey> {
     vec![
-        text("redis.type", "Kind of key to write: STREAM, HASH, STRING, JSON, LIST, SET, ZSET or TIMESERIES.")
+        text("redis.type", "Redis data type to write: STREAM, HASH, STRING, JSON, LIST, SET, ZSET or TIMESERIES.")
             .or("STREAM")
             .importance(Importance::High)
             .check(|name, value| checks::one_of_any_case(name, value, &TYPES.map(|(name, _)| name))),
@@ -103,25 +104,27 @@ fn writing_keys() -> Vec<ConfigKey> {
                 ConfigValue::Null => Ok(()),
                 _ => checks::one_of_any_case(name, value, &COMMANDS.map(|(name, _)| name)),
             }),
-        text("redis.push.direction", "End at which redis.type=LIST adds: LEFT or RIGHT.")
+        text("redis.push.direction", "End of the list to push to, for redis.type=LIST: LEFT or RIGHT.")
             .or("RIGHT")
             .importance(Importance::Low)
             .check(|name, value| checks::one_of_any_case(name, value, &["LEFT", "RIGHT"])),
-        text("redis.keyspace", "Key of a collection, or the beginning of a record's own key; ${topic} is the topic's name.")
+        text("redis.keyspace", "Redis key of the collection, or the prefix of each record's Redis key. ${topic} is \
+             replaced with the topic name.")
             .or("${topic}"),
         text("redis.key", "Older name of redis.keyspace.").or_null().importance(Importance::Low),
-        text("redis.separator", "Text between the keyspace and the key of a record.").or(":"),
-        text("redis.charset", "Encoding of texts, which must be UTF-8.")
+        text("redis.separator", "Separator between the keyspace and the record key.").or(":"),
+        text("redis.charset", "Character encoding, which must be UTF-8.")
             .or("UTF-8")
             .importance(Importance::Low)
             .check(|name, value| checks::one_of_any_case(name, value, &["UTF-8", "UTF8"])),
-        ConfigKey::new(TIME_TO_LIVE, ConfigType::Long, "Seconds from its last write until a key expires; -1 for never. A header of this name goes first.")
+        ConfigKey::new(TIME_TO_LIVE, ConfigType::Long, "Seconds after its last write until a key expires, or -1 for no expiration. A record \
+             header with this name takes precedence.")
             .or("-1"),
         flag("redis.multiexec", "Write each batch between MULTI and EXEC."),
-        ConfigKey::new("redis.wait.replicas", ConfigType::Int, "Replicas that must have a batch before it counts as written.")
+        ConfigKey::new("redis.wait.replicas", ConfigType::Int, "Number of replicas that must acknowledge a batch before it is considered written.")
             .or("0")
             .check(checks::at_least_zero),
-        ConfigKey::new("redis.wait.timeout", ConfigType::Long, "Milliseconds of one wait for the replicas, which is repeated.")
+        ConfigKey::new("redis.wait.timeout", ConfigType::Long, "Timeout in milliseconds for each attempt to wait for the replicas.")
             .or("1000")
             .check(checks::at_least_zero),
     ]
@@ -142,10 +145,11 @@ pub struct SinkConfig {
 }
 
 impl SinkConfig {
-    /// Reads the `settings` that [`definition`] has made of the `properties`.
+    /// Builds the configuration from `properties` and the `settings` that [`definition`] parsed
+    /// from them.
     ///
     /// # Errors
-    /// The address is invalid, or an older key contradicts the newer one.
+    /// Fails if the address is invalid, or a legacy setting conflicts with its replacement.
     pub fn new(properties: &Properties, settings: &Settings) -> Result<SinkConfig, ConnectError> {
         let number = |key: &str| settings.number(key).unwrap_or_default();
         let named = |key: &str, targets: &[(&str, Target)]| {
@@ -176,7 +180,7 @@ impl SinkConfig {
             is_transactional: settings.flag("redis.multiexec"),
             replicas: number("redis.wait.replicas"),
             replicas_timeout: match number("redis.wait.timeout") {
-                // Redis would wait for ever, and the task could not be stopped.
+                // Redis would wait forever, and the task could not be stopped.
                 0 => timeout,
                 ms => Duration::from_millis(ms.unsigned_abs()),
             },
@@ -184,7 +188,7 @@ impl SinkConfig {
     }
 }
 
-/// The value of a key, or that of its older name if only this is given.
+/// Returns a setting's value, or the value of its legacy name if only that is set.
 fn either<T: PartialEq>(
     properties: &Properties,
     (key, value): (&str, T),

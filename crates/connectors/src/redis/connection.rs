@@ -17,7 +17,8 @@ use super::server::Credentials;
 use super::stream::{LimitedStream, StreamState};
 use crate::outbound::{Address, within};
 
-/// Largest size of the replies to a pipeline, plus [`BYTES_PER_REPLY`] for each command. The largest reply is a cluster's slot map.
+/// The maximum size of the replies to a pipeline, plus [`BYTES_PER_REPLY`] for each command. The
+/// largest reply is a cluster's slot map.
 const REPLY_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Replies to the sink's writes are numbers, ids and error messages.
 const BYTES_PER_REPLY: usize = 1024;
@@ -26,7 +27,7 @@ const BYTES_PER_REPLY: usize = 1024;
 #[derive(Clone)]
 pub struct Transport {
     pub tls: Option<ClientTls>,
-    /// Longest wait for a connection or for the replies to a pipeline.
+    /// The timeout for connecting and for the replies to a pipeline.
     pub timeout: Duration,
 }
 
@@ -75,7 +76,8 @@ impl Connection {
         } else if !password.reveal().is_empty() {
             connection.run(cmd("AUTH").arg(password.reveal())).await?;
         } else {
-            // Only a single command shows an invalid reply, or the error with which a server closes the connection at once.
+            // Unlike a pipeline, a single command surfaces an invalid reply, or the error that a
+            // server sends just before disconnecting.
             let error = error_of(&connection.request(&cmd("PING")).await?).unwrap_or_default();
             if error.starts_with("DENIED") || cause(&error) == Cause::Transient {
                 return Err(connection.server_error(&error));
@@ -125,7 +127,7 @@ impl Connection {
         }
     }
 
-    /// Converts an error of the server to an error of the task.
+    /// Converts a server error to a task error.
     pub fn server_error(&self, error: &str) -> ConnectError {
         let message = format!("Redis at {} answered: {error}", self.address);
         match cause(error) {
@@ -135,9 +137,9 @@ impl Connection {
         }
     }
 
-    /// The error for a reply that Redis would not give.
+    /// Builds the error for a reply that is not valid Redis protocol.
     pub fn malformed(&self) -> ConnectError {
-        let hint = "hint: the port may be one with TLS, or that of another program";
+        let hint = "hint: the port may require TLS or belong to another program";
         ConnectError::connect(format!("Redis at {} sent an invalid reply; {hint}", self.address))
     }
 

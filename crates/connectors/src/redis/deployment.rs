@@ -1,4 +1,4 @@
-//! The servers that a task writes to: a single server, the primary that sentinels name, or a cluster.
+//! The servers that a task writes to: a single server, a primary managed by Sentinel, or a cluster.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ use crate::outbound::Address;
 /// Open connections. They are dropped after any error, and the servers are then looked up again.
 pub enum Deployment {
     Single(Connection),
-    /// A primary, and the sentinel that named it last.
+    /// A primary, and the sentinel that last reported it.
     Monitored {
         primary: Connection,
         sentinel: Box<Connection>,
@@ -27,10 +27,11 @@ pub enum Deployment {
 }
 
 impl Deployment {
-    /// Finds the servers. `known_nodes` remembers the nodes of a cluster, for the time when those in the settings are gone.
+    /// Discovers and connects to the servers. `known_nodes` caches a cluster's nodes in case the
+    /// configured nodes go away.
     ///
     /// # Errors
-    /// No server is reachable, or it rejects the connection.
+    /// Fails if no server is reachable or the connection is rejected.
     pub async fn connect(
         transport: &Transport,
         server: &Server,
@@ -82,10 +83,11 @@ impl Deployment {
         }
     }
 
-    /// Waits for the replicas that the settings ask for. Returns a primary at which too few have the last batch, and their number.
+    /// Waits for the configured number of replicas. If too few have acknowledged the last batch,
+    /// returns their primary and their count.
     ///
     /// # Errors
-    /// A connection is lost, or a server is no longer a primary.
+    /// Fails if a connection is lost or a server is no longer a primary.
     pub async fn await_replicas(
         &self,
         config: &SinkConfig,
@@ -102,12 +104,13 @@ impl Deployment {
         Ok(try_join_all(waits).await?.into_iter().find(|(_, count)| *count < config.replicas))
     }
 
-    /// Returns the new primary if a sentinel names another one than the server that is written to.
+    /// Returns the new primary if a sentinel reports that the primary has changed.
     ///
-    /// After `SENTINEL FAILOVER`, the old primary accepts writes for several seconds, and discards them when it becomes a replica.
+    /// After `SENTINEL FAILOVER`, the old primary accepts writes for several seconds, and discards
+    /// them when it becomes a replica.
     ///
     /// # Errors
-    /// No sentinel names a primary.
+    /// Fails if no sentinel reports a primary.
     pub async fn new_primary(
         &mut self,
         transport: &Transport,
@@ -198,7 +201,8 @@ async fn primary_address(asked: &Connection, sentinel: &Sentinel) -> Result<Addr
     Ok(Address { host, port })
 }
 
-/// Runs attempts concurrently, so that a server that does not respond delays no other. The error is retriable if any attempt's is.
+/// Runs attempts concurrently, so that an unresponsive server does not delay the others. The error
+/// is retriable if any attempt's error is.
 fn first_success<T>(
     attempts: impl Iterator<Item = impl Future<Output = Result<T, ConnectError>>>,
 ) -> impl Future<Output = Result<T, ConnectError>> {

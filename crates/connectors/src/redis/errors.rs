@@ -1,10 +1,10 @@
-//! The meaning of the errors that Redis replies with. Pure.
+//! Classifies Redis error replies. Performs no I/O.
 
 use redis::Value;
 
 use crate::outbound::Address;
 
-/// Codes of errors that end without a change of record or settings.
+/// Codes of errors that clear up without any change to the record or the settings.
 const TRANSIENT: [&str; 11] = [
     "BUSY",
     "CLUSTERDOWN",
@@ -38,10 +38,11 @@ pub struct Redirection {
     pub is_temporary: bool,
 }
 
-/// The text of a reply that is an error.
+/// Returns the text of an error reply.
 pub fn error_of(reply: &Value) -> Option<String> {
     let Value::ServerError(error) = reply else { return None };
-    // The server repeats the arguments of an unknown command, which are a password or the data of a record.
+    // The server echoes the arguments of an unknown command, which may include a password or record
+    // data.
     let details = error.details().and_then(|details| details.split(", with args").next());
     Some(format!("{} {}", error.code(), details.unwrap_or_default()))
 }
@@ -61,7 +62,7 @@ pub fn cause(error: &str) -> Cause {
             "check redis.username and redis.password, or redis.uri; a sentinel gets redis.sentinel.username and redis.sentinel.password",
         ),
         "NOPERM" if sentence.contains(" to run ") => {
-            Cause::Settings("allow the command to the user with ACL SETUSER")
+            Cause::Settings("grant the command to the user with ACL SETUSER")
         }
         _ if sentence.contains("cluster support disabled") => {
             Cause::Settings("set redis.cluster=false for a server that is not part of a cluster")
@@ -88,7 +89,7 @@ pub fn redirection(error: &str, sender: &Address) -> Option<Redirection> {
     Some(Redirection { address, is_temporary: code == "ASK" })
 }
 
-/// The address of a node as the node at `sender` announces it. An unknown host stands for the sender's.
+/// Returns the address of a node that `sender` announced. An unknown host means the sender's host.
 pub fn announced(host: &str, port: u16, sender: &Address) -> Address {
     let host = if matches!(host, "" | "?") { &sender.host } else { host };
     Address { host: host.to_owned(), port }

@@ -1,4 +1,5 @@
-//! Address, login and TLS of the server, from `redis.uri` and the keys beside it. No message quotes the URI.
+//! The server's address, credentials and TLS configuration, from `redis.uri` and related settings.
+//! Error messages never quote the URI.
 
 use std::collections::BTreeMap;
 
@@ -79,7 +80,8 @@ impl Server {
             match parameter.split_once('=') {
                 Some(("database" | "db", number)) => database = number,
                 Some(("sentinelMasterId", name)) => primary_name = name,
-                // Neither changes the data, and `redis.timeout` overrides the first in the original too.
+                // Neither affects the data, and `redis.timeout` overrides `timeout` in the Java
+                // connector too.
                 Some(("timeout" | "clientName", _)) => {}
                 _ => {
                     return Err(refused(

@@ -1,4 +1,5 @@
-//! The connector, and its task: a batch is one pipeline for each server, and is written when all replies have been read.
+//! The Redis sink connector and its task. A batch is sent as one pipeline per server, and is
+//! complete once all replies have been read.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -41,7 +42,8 @@ impl Connector for RedisSink {
         definition()
     }
 
-    /// The URI may hold a password, and answers about a configuration show the values of listed keys.
+    /// The URI is left out of the definition because it may contain a password, which validation
+    /// responses would expose.
     fn has_key(&self, name: &str) -> bool {
         name == URI
     }
@@ -90,8 +92,9 @@ struct RedisTask {
     known_nodes: BTreeSet<Address>,
     backoff: Backoff,
     refused: Refused,
-    /// True while the batch is written over the open connections, and only replicas or a sentinel have yet to confirm it.
-    /// Writing it at each attempt would fill streams and lists with copies.
+    /// Whether the batch has been written on the open connections and only awaits confirmation from
+    /// replicas or a sentinel. Rewriting it on every attempt would fill streams and lists with
+    /// duplicates.
     awaits_confirmation: bool,
 }
 
@@ -117,7 +120,7 @@ impl SinkTask for RedisTask {
         _: &'a [SinkPartition],
         taken: &'a [SinkPartition],
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
-        // Without the records of these partitions the next batch is another one.
+        // The retried batch will lack the revoked partitions' records, so it must be written again.
         self.awaits_confirmation &= taken.is_empty();
         Box::pin(std::future::ready(Ok(())))
     }

@@ -1,4 +1,5 @@
-//! The socket under a connection of the `redis` crate, which buffers replies of any size and does not keep the cause of a failure.
+//! A socket wrapper for the `redis` crate, which would otherwise buffer replies of any size and
+//! discard the cause of a failure.
 
 use std::io;
 use std::pin::Pin;

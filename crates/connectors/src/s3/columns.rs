@@ -1,4 +1,5 @@
-//! Pure. Connect's data as Parquet's, with the types that they get on Confluent's way through Avro.
+//! Pure. Converts Connect data to Parquet, with the types that Confluent's conversion through Avro
+//! produces.
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::{Schema, SchemaType, Value, logical};
@@ -6,13 +7,13 @@ use ottla_data_files::parquet::{self, Field, Primitive, TimeUnit, Type};
 use ottla_java::calendar::DAY_MS;
 
 const PRECISION: &str = "connect.decimal.precision";
-/// Digits of a decimal whose schema does not say.
+/// The precision of a decimal whose schema does not specify it.
 const PRECISION_DEFAULT: u32 = 64;
 
 pub fn schema(schema: Option<&Schema>) -> Result<parquet::Schema, ConnectError> {
     let Some(schema) = schema.filter(|schema| schema.kind == SchemaType::Struct) else {
         return Err(ConnectError::data(
-            "Parquet takes structs with a schema, and the record has none",
+            "Parquet requires structs with a schema, and the record has none",
         ));
     };
     let name = schema.name.as_deref().unwrap_or("io.confluent.connect.avro.ConnectDefault");
@@ -27,12 +28,12 @@ fn fields(schema: &Schema) -> Result<Vec<Field>, ConnectError> {
 
 fn field(name: &str, schema: Option<&Schema>) -> Result<Field, ConnectError> {
     let refused = |reason| {
-        ConnectError::data(format!("field {name} cannot be a column of Parquet: {reason}"))
+        ConnectError::data(format!("field {name} cannot be a Parquet column: {reason}"))
     };
     let schema = schema.ok_or_else(|| refused("it has no schema"))?;
     let (unit, is_utc) = (TimeUnit::Milliseconds, true);
     let kind = match (schema.kind, schema.name.as_deref()) {
-        _ if schema.repeats().is_some() => return Err(refused("its struct holds itself")),
+        _ if schema.repeats().is_some() => return Err(refused("its struct is recursive")),
         (SchemaType::Int32, Some(logical::DATE)) => Primitive::Date.into(),
         (SchemaType::Int32, Some(logical::TIME)) => Primitive::Time { unit, is_utc }.into(),
         (SchemaType::Int64, Some(logical::TIMESTAMP)) => {
@@ -74,16 +75,16 @@ fn field(name: &str, schema: Option<&Schema>) -> Result<Field, ConnectError> {
     Ok(Field { name: name.to_owned(), id: None, is_optional: schema.optional, kind })
 }
 
-/// True for a map that is one in Avro too; others are lists of entries.
+/// Returns whether a map is also a map in Avro. Other maps become lists of entries.
 fn has_text_keys(schema: &Schema) -> bool {
     schema.key.as_ref().is_some_and(|key| key.kind == SchemaType::String && !key.optional)
 }
 
-/// The fields of a struct. Whether they fit their columns is not checked here.
+/// Converts a struct to a row, without checking the values against their columns.
 pub fn row(value: &Value) -> Result<Vec<parquet::Value>, ConnectError> {
     let Value::Struct(fields) = value else {
         return Err(ConnectError::data(
-            "Parquet takes structs with a schema, and the record has none",
+            "Parquet requires structs with a schema, and the record has none",
         ));
     };
     fields.fields().map(|(field, value)| cell(Some(&field.schema), value)).collect()
@@ -116,7 +117,7 @@ fn cell(schema: Option<&Schema>, value: &Value) -> Result<parquet::Value, Connec
         Value::Decimal(decimal)
             if decimal.unscaled != 0 && schema.scale() != Some(decimal.scale) =>
         {
-            return Err(ConnectError::data("a decimal has another scale than its schema"));
+            return Err(ConnectError::data("a decimal's scale differs from its schema"));
         }
         Value::Decimal(decimal) => Cell::Decimal(decimal.unscaled),
         Value::Date(ms) if schema.is(logical::DATE) => Cell::Int(int(ms.div_euclid(DAY_MS))?),

@@ -1,4 +1,4 @@
-//! Pure. Settings of a task, and of its store.
+//! Pure. The configuration of a task and its object storage client.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use super::projection::Compatibility;
 use super::shape::Part;
 use crate::zone::Zone;
 
-/// Fate of a record without a value.
+/// How to handle a record with a null value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnNull {
     Refuse,
@@ -22,7 +22,7 @@ pub enum OnNull {
 }
 
 pub struct SinkConfig {
-    /// The objects of a file.
+    /// The objects that make up a file, and their formats.
     pub parts: Vec<(Part, Format)>,
     pub partitioner: Partitioner,
     pub rotation: Rotation,
@@ -35,7 +35,7 @@ pub struct SinkConfig {
     pub is_conditional: bool,
 }
 
-/// Rules for the end of a round.
+/// The conditions that end a round.
 pub struct Rotation {
     pub records_max: u64,
     pub files_max: usize,
@@ -45,10 +45,10 @@ pub struct Rotation {
 }
 
 impl SinkConfig {
-    /// Reads the `settings` that the table of keys has made of the `properties`.
+    /// Builds the configuration from `properties` and the `settings` parsed from them.
     ///
     /// # Errors
-    /// Settings contradict each other, or one that another needs is missing.
+    /// Fails if settings conflict or a dependent setting is missing.
     pub fn new(properties: &Properties, settings: &Settings) -> Result<Self, ConnectError> {
         let number = |key| settings.number(key).unwrap_or_default();
         let positive = |key| settings.number(key).filter(|number| *number > 0);
@@ -89,7 +89,7 @@ impl SinkConfig {
         })
     }
 
-    /// Key of the objects whose first record has this offset, without their extensions.
+    /// Returns the object key, without its extension, for a file that starts at `offset`.
     pub fn stem(&self, prefix: &str, offset: i64) -> String {
         format!("{prefix}{offset:0width$}", width = self.offset_digits)
     }
@@ -110,10 +110,12 @@ fn on_null(properties: &Properties, settings: &Settings) -> Result<OnNull, Conne
     }
 }
 
-/// The bucket, always over HTTP: no setting leads to the worker's disk.
+/// Builds the bucket settings. Access is always over HTTP, so no setting can reach the worker's
+/// disk.
 ///
 /// # Errors
-/// The name of the bucket is a path, half of an access key is missing, or the keys about encryption contradict each other.
+/// Fails if the bucket name is a path, only half of an access key is given, or the encryption
+/// settings conflict.
 pub fn store_settings(
     properties: &Properties,
     settings: &Settings,
@@ -123,7 +125,7 @@ pub fn store_settings(
     let bucket = settings.string("s3.bucket.name");
     if bucket.contains('/') {
         return Err(ConnectError::config(
-            "s3.bucket.name is the name alone; a folder belongs into topics.dir",
+            "s3.bucket.name must be a bucket name without a path; set the directory in topics.dir",
         ));
     }
     let mut store = StoreSettings::new(&format!("s3://{bucket}"), environment.clone());
@@ -137,7 +139,7 @@ pub fn store_settings(
         (None, None) => None,
         _ => {
             return Err(ConnectError::config(
-                "aws.access.key.id and aws.secret.access.key are given together",
+                "aws.access.key.id and aws.secret.access.key must be set together",
             ));
         }
     };
@@ -156,7 +158,8 @@ pub fn store_settings(
         }
         _ => {
             return Err(ConnectError::config(format!(
-                "s3.sse.kms.key.id goes with s3.ssea.name=aws:kms, and {CUSTOMER_KEY} with AES256"
+                "s3.sse.kms.key.id requires s3.ssea.name=aws:kms, and {CUSTOMER_KEY} requires \
+                 AES256"
             )));
         }
     };

@@ -1,4 +1,4 @@
-//! The connector.
+//! The S3 sink connector, which validates its configuration and starts tasks.
 
 use ottla_connect_api::config::{ConfigDef, Properties};
 use ottla_connect_api::{BoxFuture, ConnectError, Connector, SinkConnector, SinkTask};
@@ -14,7 +14,7 @@ pub struct S3Sink {
 }
 
 impl S3Sink {
-    /// A sink that takes from the worker's environment what its settings do not say, such as credentials.
+    /// Creates a sink that falls back to the worker's environment for values such as credentials.
     #[must_use]
     pub fn new(environment: Environment) -> Self {
         Self { environment }
@@ -38,14 +38,16 @@ impl Connector for S3Sink {
         definition()
     }
 
-    /// Answers about a configuration show the values of listed keys, and this name is not known as that of a secret.
+    /// The customer key is left out of the definition because its name is not recognized as a
+    /// secret, so validation responses would expose it.
     fn has_key(&self, name: &str) -> bool {
         name == CUSTOMER_KEY
     }
 
     fn validate(&self, properties: &Properties) -> Vec<(String, String)> {
         let Err(error) = self.task_configs(properties, 1) else { return Vec::new() };
-        // Each message names its setting: after Kafka's words for an invalid value, or else before any other setting.
+        // The offending setting is the first one that the message names, ignoring Kafka's "Invalid
+        // value" prefix.
         let message = error.message;
         let named = message.split_once(" for configuration ").map_or(&*message, |(_, rest)| rest);
         let keys = definition().keys;

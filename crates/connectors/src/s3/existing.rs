@@ -1,4 +1,4 @@
-//! Names that the bucket has already for the records of a partition that are still to come.
+//! Finds existing objects for offsets that the task has not written yet.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -6,22 +6,25 @@ use ottla_object_store::{ObjectStore, StoreError};
 
 use super::config::SinkConfig;
 
-/// Folders, and names in all of them, beyond which all is forgotten and listed again as it is needed.
+/// Limits on cached directories and object names. Beyond them, the cache is cleared and refilled on
+/// demand.
 const FOLDERS_MAX: usize = 10_000;
 const NAMES_MAX: usize = 100_000;
-/// Most records that a task is taken to have written beyond its committed offset.
+/// The assumed maximum number of records that a task has written past its committed offset.
 const RECORDS_AHEAD_MAX: i64 = 100_000_000;
 
-/// Each folder is listed once: from then on only this task writes such names there.
+/// A cache of listings. Each directory is listed once, because afterward only this task writes the
+/// partition's objects there.
 #[derive(Default)]
 pub struct Existing {
-    /// Offsets in the names that are ahead, by the key up to the offset.
+    /// The start offsets of upcoming objects, by key prefix.
     offsets: HashMap<String, BTreeSet<i64>>,
     name_count: usize,
 }
 
 impl Existing {
-    /// True if an object begins with the record at this offset. Offsets of a prefix are asked for in their order.
+    /// Returns whether an existing object starts at `offset`. Each prefix must be queried in offset
+    /// order.
     pub async fn has(
         &mut self,
         store: &dyn ObjectStore,
@@ -39,7 +42,7 @@ impl Existing {
         }
         let offsets = &self.offsets[prefix];
         let has = offsets.contains(&offset);
-        // A listing that was cut short goes on behind its last name.
+        // A truncated listing must be continued after its last name.
         if offsets.len() >= NAMES_MAX && offsets.last() <= Some(&offset) {
             *self = Self::default();
         }
@@ -53,7 +56,7 @@ async fn list(
     prefix: &str,
     first: i64,
 ) -> Result<BTreeSet<i64>, StoreError> {
-    // Names are in the order of their offsets only while these have the same number of digits.
+    // Names sort in offset order only while the offsets have the same number of digits.
     let stem = config.stem(prefix, first);
     let is_in_order =
         stem.len() == config.stem(prefix, first.saturating_add(RECORDS_AHEAD_MAX)).len();

@@ -1,4 +1,5 @@
-//! Pure. Bytes of objects. A record is encoded before any of it is appended, so one that is refused leaves no trace.
+//! Pure. The output formats. A record is fully encoded before it is appended, so a rejected record
+//! leaves no partial data.
 
 use std::io::Write as _;
 use std::mem;
@@ -16,7 +17,7 @@ use ottla_registry_converters::AvroEncoder;
 
 use super::{columns, keys};
 
-/// Estimates of the memory of a compressor, and of a column of Parquet apart from its values.
+/// The estimated memory use of a compressor, and of a Parquet column excluding its values.
 const GZIP_BYTES: usize = 400 << 10;
 const COLUMN_BYTES: usize = 1 << 10;
 
@@ -33,7 +34,7 @@ enum Kind {
     Parquet(parquet::Codec),
 }
 
-/// A format, for the values of one schema.
+/// A format bound to one schema.
 pub enum Encoder {
     Json(Box<JsonConverter>, Option<Compression>),
     Bytes(String, Option<Compression>),
@@ -41,13 +42,13 @@ pub enum Encoder {
     Parquet(parquet::Schema, parquet::Codec),
 }
 
-/// A value that a writer of the same encoder takes.
+/// An encoded value, for a writer created by the same encoder.
 pub enum Datum {
     Bytes(Vec<u8>),
     Row(Vec<parquet::Value>),
 }
 
-/// An object that is being made.
+/// Builds the contents of one object.
 pub enum Writer {
     Plain(Vec<u8>),
     Gzip(Box<GzEncoder<Vec<u8>>>),
@@ -56,7 +57,7 @@ pub enum Writer {
 }
 
 impl Format {
-    /// The format whose class is the value of `key`.
+    /// Creates the format whose class the setting `key` names.
     pub fn new(
         key: &str,
         properties: &Properties,
@@ -73,7 +74,7 @@ impl Format {
                 (compressed(".json"), Kind::Json { has_numeric_decimals, gzip })
             }
             keys::BYTES => {
-                // Settings are trimmed, and a separator may be white space.
+                // Parsed settings are trimmed, but a separator may be whitespace.
                 let separator = properties
                     .get("format.bytearray.separator")
                     .map_or("\n", String::as_str)
@@ -111,8 +112,10 @@ impl Format {
         matches!(self.kind, Kind::Parquet(_))
     }
 
+    /// Creates an encoder for a schema.
+    ///
     /// # Errors
-    /// The format has no form for the schema.
+    /// Fails if the format cannot represent the schema.
     pub fn encoder(&self, schema: Option<&Arc<Schema>>) -> Result<Encoder, ConnectError> {
         Ok(match &self.kind {
             Kind::Json { has_numeric_decimals, gzip } => {
@@ -141,8 +144,10 @@ fn avro_kind(settings: &Settings) -> Kind {
 }
 
 impl Encoder {
+    /// Encodes a value.
+    ///
     /// # Errors
-    /// The value does not fit its schema or the format.
+    /// Fails if the value does not match its schema or the format.
     pub fn encode(&self, value: &SchemaAndValue) -> Result<Datum, ConnectError> {
         Ok(match (self, &value.value) {
             (Self::Json(converter, _), _) => {
@@ -154,7 +159,8 @@ impl Encoder {
             }
             (Self::Bytes(..), other) => {
                 return Err(ConnectError::data(format!(
-                    "ByteArrayFormat takes bytes, as ByteArrayConverter gives them, and not {}",
+                    "ByteArrayFormat requires bytes, as produced by ByteArrayConverter, and \
+                     not {}",
                     other.java_class()
                 )));
             }
@@ -167,7 +173,7 @@ impl Encoder {
         })
     }
 
-    /// Begins the object with this key. Its bytes follow from the key and the datums alone.
+    /// Starts the object with the given key. Its bytes depend only on the key and the data.
     pub fn writer(&self, key: &str) -> Result<Writer, ConnectError> {
         Ok(match self {
             Self::Json(_, None) | Self::Bytes(_, None) => Writer::Plain(Vec::new()),
@@ -191,8 +197,10 @@ impl Encoder {
 }
 
 impl Writer {
+    /// Appends an encoded value.
+    ///
     /// # Errors
-    /// A compressor has failed, and the object is lost.
+    /// Fails if compression fails, which leaves the object unusable.
     pub fn append(&mut self, datum: &Datum) -> Result<(), ConnectError> {
         match (self, datum) {
             (Self::Plain(out), Datum::Bytes(bytes)) => out.write_all(bytes).map_err(fault),
@@ -203,7 +211,7 @@ impl Writer {
         }
     }
 
-    /// Hands out the bytes that are finished.
+    /// Removes and returns the bytes that are ready to upload.
     pub fn take(&mut self) -> Vec<u8> {
         match self {
             Self::Plain(out) => mem::take(out),
@@ -213,7 +221,7 @@ impl Writer {
         }
     }
 
-    /// Ends the object and hands out the rest of it.
+    /// Finishes the object and returns its remaining bytes.
     pub fn finish(self) -> Result<Vec<u8>, ConnectError> {
         match self {
             Self::Plain(out) => Ok(out),
@@ -234,5 +242,5 @@ impl Writer {
 }
 
 fn fault(error: impl std::fmt::Display) -> ConnectError {
-    ConnectError::connect(format!("an object cannot be made: {error}"))
+    ConnectError::connect(format!("cannot encode an object: {error}"))
 }

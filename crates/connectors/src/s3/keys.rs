@@ -1,4 +1,4 @@
-//! Pure. Keys of the sink, with the names and defaults of Confluent's.
+//! Pure. The sink's settings, with the names and defaults of Confluent's connector.
 
 use std::ops::RangeInclusive;
 
@@ -7,7 +7,7 @@ use ottla_connect_api::config::{
 };
 use ottla_object_store::PART_BYTES_MIN;
 
-/// The one key that is not in the table: the customer's key of encryption, in Base64.
+/// The base64-encoded customer encryption key, the only setting that is not in the definition.
 pub const CUSTOMER_KEY: &str = "s3.sse.customer.key";
 
 pub const JSON: &str = "io.confluent.connect.s3.format.json.JsonFormat";
@@ -23,7 +23,7 @@ const PARTITIONERS: [&str; 5] = [
     "io.confluent.connect.storage.partitioner.HourlyPartitioner",
     "io.confluent.connect.storage.partitioner.DailyPartitioner",
 ];
-/// Classes of both of Amazon's libraries that look for credentials in the usual places.
+/// The default credential provider classes of both AWS SDK versions.
 const USUAL_CREDENTIALS: [&str; 2] = [
     "software.amazon.awssdk.auth.credentials.DefaultCredentialsProvider",
     "com.amazonaws.auth.DefaultAWSCredentialsProviderChain",
@@ -62,24 +62,28 @@ fn bucket_keys() -> Vec<ConfigKey> {
         text("s3.bucket.name", "Name of the bucket.").importance(Importance::High).check(checks::non_empty),
         text("s3.region", "Region of the bucket.").or("us-west-2"),
         text("store.url", "Address of a server that is compatible with S3, such as http://localhost:9000.").or_null(),
-        flag("s3.path.style.access.enabled", "Name the bucket in the path of store.url, and not in front of its host.").or("true"),
-        text("aws.access.key.id", "Id of an access key; without it the worker's variables, profile file or role count.").or(""),
-        text("aws.secret.access.key", "Secret of the access key.").or(""),
-        text("s3.ssea.name", "Encryption by the server: AES256, also with a key in s3.sse.customer.key, or aws:kms.")
+        flag("s3.path.style.access.enabled", "Put the bucket name in the path of store.url instead of in the host name.").or("true"),
+        text("aws.access.key.id", "Access key ID. By default, the worker's environment variables, profile file or role \
+             are used.").or(""),
+        text("aws.secret.access.key", "Secret access key.").or(""),
+        text("s3.ssea.name", "Server-side encryption: AES256 (optionally with s3.sse.customer.key) or aws:kms.")
             .or("")
             .check(|name, value| checks::one_of(name, value, &["", "AES256", "aws:kms"])),
-        text("s3.sse.kms.key.id", "Key of KMS that the server encrypts with.").or(""),
-        int("s3.part.size", "Bytes of a part of an upload, from 5 MiB on.")
+        text("s3.sse.kms.key.id", "ID of the KMS key for server-side encryption.").or(""),
+        int("s3.part.size", "Part size for multipart uploads, in bytes. At least 5 MiB.")
             .or("26214400")
             .check(|name, value| within(name, value, PART_BYTES_MIN as i64..=i32::MAX.into())),
-        long("s3.buffer.memory", "Bytes that the open files of a task may hold; beyond them, those of the partition with most end.")
+        long("s3.buffer.memory", "Maximum bytes buffered in a task's open files. Above this, the files of the largest \
+             partition are rotated.")
             .or("268435456")
             .check(checks::at_least_one),
-        long("s3.retry.backoff.ms", "First pause after a failed request; pauses double, and attempts never end.")
+        long("s3.retry.backoff.ms", "Initial backoff after a failed request. The backoff doubles, and requests are retried \
+             indefinitely.")
             .or("200")
             .check(checks::at_least_zero),
-        flag("enable.conditional.writes", "Fail where an object would replace a larger one that another task has written meanwhile.").or("true"),
-        text("storage.class", "Confluent's class for S3; there is no other.")
+        flag("enable.conditional.writes", "Fail instead of overwriting a larger object that another task has written in the \
+             meantime.").or("true"),
+        text("storage.class", "Storage implementation. Only Confluent's S3 class is supported.")
             .or(STORAGE)
             .check(|name, value| checks::one_of(name, value, &[STORAGE])),
     ]
@@ -96,28 +100,28 @@ fn format_keys() -> Vec<ConfigKey> {
         text("s3.compression.type", "Compression of JSON and bytes: none or gzip.")
             .or("none")
             .check(|name, value| checks::one_of(name, value, &["none", "gzip"])),
-        int("s3.compression.level", "Level of gzip, from 0 to 9; -1 is 6.")
+        int("s3.compression.level", "Gzip compression level, from 0 to 9. -1 selects level 6.")
             .or("-1")
             .check(|name, value| within(name, value, -1..=9)),
         text("json.decimal.format", "Decimals in JSON: BASE64 or NUMERIC.")
             .or("BASE64")
             .check(|name, value| checks::one_of_any_case(name, value, &["BASE64", "NUMERIC"])),
-        text("avro.codec", "Compression within Avro's files: null, deflate, snappy or zstandard.")
+        text("avro.codec", "Compression codec for Avro files: null, deflate, snappy or zstandard.")
             .or("null")
             .check(|name, value| {
                 checks::one_of(name, value, &["null", "deflate", "snappy", "zstandard"])
             }),
         flag(
             "enhanced.avro.schema.support",
-            "Keep enums and the packages of names in Avro's schemas.",
+            "Preserve enums and package names in Avro schemas.",
         )
         .or("true"),
         flag(
             "connect.meta.data",
-            "Keep names, versions and parameters of Connect's schemas in those of Avro.",
+            "Include Connect schema names, versions and parameters in Avro schemas.",
         )
         .or("true"),
-        text("parquet.codec", "Compression within Parquet's files: none, snappy, gzip or zstd.")
+        text("parquet.codec", "Compression codec for Parquet files: none, snappy, gzip or zstd.")
             .or("snappy")
             .check(|name, value| {
                 checks::one_of_any_case(
@@ -126,10 +130,10 @@ fn format_keys() -> Vec<ConfigKey> {
                     &["none", "uncompressed", "snappy", "gzip", "zstd"],
                 )
             }),
-        text("format.bytearray.extension", "End of the names of objects with bytes.").or(".bin"),
+        text("format.bytearray.extension", "File extension for ByteArrayFormat.").or(".bin"),
         text(
             "format.bytearray.separator",
-            "Text behind the bytes of each record, in place of a line feed.",
+            "Separator written after each record by ByteArrayFormat. Defaults to a line feed.",
         )
         .or_null(),
     ]
@@ -137,19 +141,22 @@ fn format_keys() -> Vec<ConfigKey> {
 
 fn record_keys() -> Vec<ConfigKey> {
     vec![
-        flag("store.kafka.keys", "Write the keys of records into an object beside that of their values.").or("false"),
+        flag("store.kafka.keys", "Write record keys to a separate object alongside the values.").or("false"),
         text("keys.format.class", "Format of keys.")
             .or(AVRO)
             .check(|name, value| checks::one_of(name, value, &[JSON, AVRO, PARQUET, BYTES])),
-        flag("store.kafka.headers", "Write the headers of records into an object beside that of their values.").or("false"),
-        text("headers.format.class", "Format of headers, other than bytes.")
+        flag("store.kafka.headers", "Write record headers to a separate object alongside the values.").or("false"),
+        text("headers.format.class", "Format of headers. ByteArrayFormat is not supported.")
             .or(AVRO)
             .check(|name, value| checks::one_of(name, value, &[JSON, AVRO, PARQUET])),
-        text("behavior.on.null.values", "Fate of a record without a value: fail, ignore, or write its key into a folder for tombstones.")
+        text("behavior.on.null.values", "How to handle a record with a null value: fail, ignore, or write (which stores its \
+             key in the tombstone directory).")
             .or("fail")
             .check(|name, value| checks::one_of_any_case(name, value, &["fail", "ignore", "write"])),
-        flag("report.null.values.to.dlq", "Make dead letters of ignored records, where errors are tolerated and there is a topic for them.").or("true"),
-        text("schema.compatibility", "Versions of a schema that are written under that of an open file: NONE, older ones with BACKWARD and FULL, newer ones with FORWARD.")
+        flag("report.null.values.to.dlq", "Send ignored records to the dead-letter queue, if one is configured and errors are \
+             tolerated.").or("true"),
+        text("schema.compatibility", "Which schema versions are projected onto an open file's schema: none with NONE, older \
+             versions with BACKWARD or FULL, newer versions with FORWARD.")
             .or("NONE")
             .check(|name, value| checks::one_of_any_case(name, value, &["NONE", "BACKWARD", "FORWARD", "FULL"])),
     ]
@@ -157,25 +164,26 @@ fn record_keys() -> Vec<ConfigKey> {
 
 fn name_keys() -> Vec<ConfigKey> {
     vec![
-        text("topics.dir", "Folder of the bucket that has a folder for each topic.").or("topics"),
-        text("directory.delim", "Text between folders.").or("/").check(checks::non_empty),
-        text("file.delim", "Text between topic, partition and offset in a name.").or("+").check(checks::non_empty),
-        int("filename.offset.zero.pad.width", "Least number of digits of the offset in a name.")
+        text("topics.dir", "Top-level directory in the bucket, which contains one directory per topic.").or("topics"),
+        text("directory.delim", "Directory delimiter.").or("/").check(checks::non_empty),
+        text("file.delim", "Delimiter between the topic, partition and offset in a file name.").or("+").check(checks::non_empty),
+        int("filename.offset.zero.pad.width", "Width to which the offset in a file name is zero-padded.")
             .or("10")
             .check(|name, value| within(name, value, 0..=100)),
-        text("partitioner.class", "Folders within that of a topic: Confluent's class for partitions, fields, times, hours or days.")
+        text("partitioner.class", "Confluent partitioner class that lays out each topic's directories: by partition, \
+             field, time, hour or day.")
             .or(PARTITIONERS[0])
             .importance(Importance::High)
             .check(|name, value| checks::one_of(name, value, &PARTITIONERS)),
-        ConfigKey::new("partition.field.name", ConfigType::List, "Fields of FieldPartitioner; a dot leads into a struct or map.").or(""),
-        long("partition.duration.ms", "Time that a folder of TimeBasedPartitioner stands for.").or("-1"),
-        text("path.format", "Folders of TimeBasedPartitioner in Joda's letters, such as 'year'=YYYY/'month'=MM.").or(""),
+        ConfigKey::new("partition.field.name", ConfigType::List, "Fields that FieldPartitioner partitions by. Use dots for nested fields.").or(""),
+        long("partition.duration.ms", "Time span covered by each TimeBasedPartitioner directory.").or("-1"),
+        text("path.format", "Joda-Time pattern for TimeBasedPartitioner directories, such as 'year'=YYYY/'month'=MM.").or(""),
         text("locale", "Language of the names of months and days in path.format, which must be English.").or(""),
-        text("timezone", "Zone of folders and of rotate.schedule.interval.ms; UTC if it is empty.").or(""),
-        text("timestamp.extractor", "Time of a record: Wallclock, Record or RecordField.").or("Wallclock"),
-        text("timestamp.field", "Field of RecordField, with milliseconds or a text of ISO 8601.").or("timestamp"),
-        text("tombstone.encoded.partition", "Folder for the keys of records without a value.").or("tombstone"),
-        text("s3.schema.partition.affix.type", "Place of a folder with the name of the value's schema: NONE, PREFIX or SUFFIX.")
+        text("timezone", "Time zone for directory names and rotate.schedule.interval.ms. Defaults to UTC.").or(""),
+        text("timestamp.extractor", "Source of a record's timestamp: Wallclock, Record or RecordField.").or("Wallclock"),
+        text("timestamp.field", "Field that RecordField reads. It must contain epoch milliseconds or an ISO 8601 string.").or("timestamp"),
+        text("tombstone.encoded.partition", "Directory for the keys of tombstones.").or("tombstone"),
+        text("s3.schema.partition.affix.type", "Where to add a directory named after the value's schema: NONE, PREFIX or SUFFIX.")
             .or("NONE")
             .check(|name, value| checks::one_of_any_case(name, value, &["NONE", "PREFIX", "SUFFIX"])),
     ]
@@ -183,15 +191,19 @@ fn name_keys() -> Vec<ConfigKey> {
 
 fn rotation_keys() -> Vec<ConfigKey> {
     vec![
-        int("flush.size", "Records of a partition after which its files end.").importance(Importance::High).check(checks::at_least_one),
-        long("rotate.interval.ms", "Span of the records' times, or time without a record, after which files end; -1 for none.").or("-1"),
-        long("rotate.schedule.interval.ms", "Files end at each multiple of this since midnight, by the clock; -1 for never.").or("-1"),
-        flag("rotate.file.on.partition.change", "With rotate.interval.ms and folders by time, end files at a record for another folder.").or("true"),
-        int("partitioner.max.open.files", "Open files of a partition at which they end before another begins; -1 for any number.").or("-1"),
+        int("flush.size", "Number of records per partition after which its files are rotated.").importance(Importance::High).check(checks::at_least_one),
+        long("rotate.interval.ms", "Rotate files once their record timestamps span this interval, or no record has \
+             arrived for this long. -1 disables this.").or("-1"),
+        long("rotate.schedule.interval.ms", "Rotate files at every multiple of this interval since midnight, by the wall clock. -1 \
+             disables this.").or("-1"),
+        flag("rotate.file.on.partition.change", "With rotate.interval.ms and time-based partitioning, rotate files when a record \
+             belongs to a different directory.").or("true"),
+        int("partitioner.max.open.files", "Maximum number of open files per partition before they are rotated, or -1 for no limit.").or("-1"),
     ]
 }
 
-/// Keys that say who may read objects, or which way and in whose name they are sent.
+/// Returns the unsupported settings that cannot safely be ignored, such as those for access
+/// control, proxies and credentials.
 fn unserved_keys() -> Vec<ConfigKey> {
     let keys = [
         text("s3.acl.canned", "Must be empty or private: no ACL is sent.").or("").check(
@@ -200,19 +212,20 @@ fn unserved_keys() -> Vec<ConfigKey> {
                     name,
                     value,
                     &["", "private"],
-                    "no ACL is sent: give access by the bucket's policy",
+                    "no ACL is sent: grant access with a bucket policy",
                 )
             },
         ),
-        flag("s3.object.tagging", "Must be false: objects get no tags.")
+        flag("s3.object.tagging", "Must be false: object tagging is not supported.")
             .or("false")
-            .check(|name, value| only(name, value, &["false"], "objects get no tags")),
-        text("s3.proxy.url", "Must be empty: proxies are not served.")
+            .check(|name, value| only(name, value, &["false"], "object tagging is not supported")),
+        text("s3.proxy.url", "Must be empty: proxies are not supported.")
             .or("")
-            .check(|name, value| only(name, value, &[""], "proxies are not served")),
+            .check(|name, value| only(name, value, &[""], "proxies are not supported")),
         text(
             "s3.credentials.provider.class",
-            "Must be Amazon's usual chain: no role is assumed for one connector.",
+            "Must be the default AWS credentials provider chain: a connector cannot assume its \
+             own role.",
         )
         .or(USUAL_CREDENTIALS[0])
         .check(|name, value| {
@@ -220,7 +233,8 @@ fn unserved_keys() -> Vec<ConfigKey> {
                 name,
                 value,
                 &USUAL_CREDENTIALS,
-                "credentials are aws.access.key.id and its secret, or the worker's own",
+                "credentials come from aws.access.key.id and its secret, or from the worker's \
+                 environment",
             )
         }),
         flag(
@@ -245,7 +259,8 @@ fn within(name: &str, value: &ConfigValue, range: RangeInclusive<i64>) -> Result
     }
 }
 
-/// The sentence does not quote the value: the address of a proxy may hold a login.
+/// Accepts only the supported values. The error omits the value, because a proxy URL may contain
+/// credentials.
 fn only(name: &str, value: &ConfigValue, served: &[&str], reason: &str) -> Result<(), String> {
     match served.contains(&value.to_string().as_str()) {
         true => Ok(()),

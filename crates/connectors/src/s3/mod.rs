@@ -1,17 +1,28 @@
-//! `S3Sink`: records as objects in a bucket, with the settings, names and formats of Confluent's sink.
+//! `S3Sink`, which writes records to a bucket with the settings, object names and formats of
+//! Confluent's sink.
 //!
-//! The records of a partition are gathered in a *round* of files. All files of a round end together, and offsets are
-//! committed up to the first round that is not uploaded. A task that reads records again begins a file at each name that the
-//! bucket has already, so it replaces every object of its predecessor, wherever that one has ended its rounds.
+//! A partition's records are collected in a *round*: a set of files that are closed together.
+//! Offsets are committed only up to the start of the first round that is not fully uploaded, so a
+//! crash never loses records.
+//!
+//! After a crash, the next task rereads records that may already be in the bucket, and it may
+//! rotate files at different points. An object's name contains its first offset, and the task
+//! starts a new file at every offset for which an object already exists. It therefore overwrites
+//! each of its predecessor's uncommitted objects instead of duplicating their records, as long as
+//! each record maps to the same directory as before.
 //!
 //! # Layout
-//! - `connector`; `keys`, `config`: its settings
-//! - `task`: batches, failures of the store, the bound on memory
-//! - `partition`: the rounds of one partition, and their ends; `round`: the files of one
-//! - `existing`: names that the bucket has already; `object`: one upload
-//! - `partitioner`, `time`: pure: the folder of a record
-//! - `shape`: pure: value, key and headers of records with the same schemas; `projection`: a value under another schema
-//! - `format`: pure: bytes of objects; `columns`: Connect's data as Parquet's
+//! - `connector`, `keys`, `config`: the connector and its settings
+//! - `task`: batches, storage failures and the memory limit
+//! - `partition`: the rounds of one partition, and rotation
+//! - `round`: the files of one round
+//! - `existing`: objects that are already in the bucket
+//! - `object`: one upload
+//! - `partitioner`, `time`: choose a record's directory; no I/O
+//! - `shape`: encoders for records with the same schemas; no I/O
+//! - `projection`: converts a value to another schema version
+//! - `format`: the output formats; no I/O
+//! - `columns`: converts Connect data to Parquet
 
 mod columns;
 mod config;

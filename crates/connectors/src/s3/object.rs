@@ -1,4 +1,4 @@
-//! One object on its way to the bucket. After a retriable error each call may be repeated.
+//! The upload of one object. Every call can be retried after a retriable error.
 
 use std::sync::Arc;
 
@@ -8,27 +8,28 @@ use ottla_object_store::{ObjectStore, StoreError, Upload};
 use super::config::SinkConfig;
 use super::format::{Datum, Encoder, Writer};
 
-/// Parts at which an object ends, with room for a last row group below the 10,000 that S3 takes.
+/// The part count at which an object is closed. This leaves room for a final row group below S3's
+/// limit of 10,000 parts.
 const PARTS_MAX: u64 = 9_000;
-/// Estimate of the memory of an empty object, with its names.
+/// The estimated memory use of an empty object, including its names.
 const EMPTY_BYTES: usize = 8 << 10;
 
-/// Traces that an earlier task may have left under a key.
+/// The leftovers that a previous task may have under an object key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Earlier {
     Nothing,
     Upload,
-    /// An upload too.
+    /// A complete object, and possibly an unfinished upload too.
     Object,
 }
 
 pub struct Object {
     store: Arc<dyn ObjectStore>,
     key: String,
-    /// `None` once the last byte is with the upload.
+    /// `None` once all bytes have been passed to the upload.
     writer: Option<Writer>,
     upload: Upload,
-    /// Bytes that the upload was given.
+    /// The number of bytes passed to the upload.
     bytes: u64,
     part_bytes: u64,
     earlier: Earlier,
@@ -37,7 +38,7 @@ pub struct Object {
     is_stored: bool,
 }
 
-/// The error for the worker, which repeats the call if the failure may pass.
+/// Converts a storage error to a task error, which is retriable if the failure is transient.
 pub fn store_failure(error: StoreError) -> ConnectError {
     match error {
         StoreError::Failed { .. } => ConnectError::retriable(error.to_string()),
@@ -101,18 +102,20 @@ impl Object {
         if let Some(writer) = self.writer.take() {
             self.send(&writer.finish()?).await?;
         }
-        // A task that has lost its partition without knowing it yet may hold fewer records than the next one has stored.
+        // A zombie task that has lost its partition may hold fewer records than its successor has
+        // already stored.
         if self.is_conditional
             && self.stored_bytes().await?.is_some_and(|stored| stored > self.bytes)
         {
             return Err(ConnectError::connect(format!(
-                "another task has written {} meanwhile, with more records; restart this one",
+                "another task has written {} in the meantime, with more records; restart this \
+                 task",
                 self.store.url(&self.key)
             )));
         }
         match self.upload.finish().await {
             Ok(()) => {}
-            // The store forgets an upload that is complete, as it is if only the answer was lost.
+            // If only the response was lost, the upload is complete and its ID no longer exists.
             Err(StoreError::NotFound { .. }) if self.stored_bytes().await? == Some(self.bytes) => {}
             Err(error) => return Err(upload_failure(error)),
         }
@@ -133,7 +136,8 @@ impl Object {
         Ok(())
     }
 
-    /// Asks by a listing: that needs no right to read objects, and its refusal has a reason, which that of a HEAD has not.
+    /// Returns the stored object's size. A listing needs no read permission and, unlike HEAD,
+    /// explains why it was denied.
     async fn stored_bytes(&mut self) -> Result<Option<u64>, ConnectError> {
         let listed = self.store.list(&self.key, None).await.map_err(store_failure)?;
         Ok(listed.iter().find(|object| object.key == self.key).map(|object| object.bytes))
@@ -143,7 +147,8 @@ impl Object {
 fn upload_failure(error: StoreError) -> ConnectError {
     match error {
         StoreError::NotFound { url } => ConnectError::connect(format!(
-            "the upload of {url} was aborted by the store or by another task; restart this one, and it reads the records again"
+            "the upload of {url} was aborted by object storage or by another task; restart \
+             this task to read the records again"
         )),
         error => store_failure(error),
     }

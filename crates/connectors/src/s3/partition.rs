@@ -1,4 +1,4 @@
-//! The rounds of one partition: the file that a record goes to, and the end of a round.
+//! The rounds of one partition: chooses each record's file and decides when a round ends.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,24 +14,25 @@ use super::object::{Earlier, Object};
 use super::round::{Arrival, File, Round};
 use super::shape::Shape;
 
-/// Shapes that a partition remembers.
+/// The maximum number of cached shapes per partition.
 const SHAPES_MAX: usize = 100;
 
 #[derive(Default)]
 pub struct Partition {
     pub existing: Existing,
     open: Option<Round>,
-    /// Rounds that are not uploaded yet, oldest first. No record is taken meanwhile, so there are at most two.
+    /// Ended rounds that are waiting for upload, oldest first. No records are accepted in the
+    /// meantime, so there are at most two.
     ended: VecDeque<Round>,
-    /// Shapes that records have had, newest first.
+    /// Previously seen shapes, newest first.
     shapes: VecDeque<Arc<Shape>>,
-    /// Offset behind the last record.
+    /// The offset after the last record.
     next_offset: i64,
-    /// True behind a round that has replaced nothing: an earlier task has not come further.
+    /// True after a round that overwrote nothing, which shows that no previous task got further.
     is_beyond_earlier: bool,
 }
 
-/// A record that is encoded, and its file.
+/// An encoded record and its destination file.
 pub struct Placed {
     ends_round: bool,
     /// Index in the open round; `None` for a new file.
@@ -41,7 +42,7 @@ pub struct Placed {
 }
 
 impl Partition {
-    /// Starts anew if offsets begin again, as they do when the topic is deleted and created.
+    /// Resets the state if offsets go backward, as they do when the topic is recreated.
     pub fn follow(&mut self, offset: i64) {
         if offset < self.next_offset {
             self.end_round();
@@ -49,10 +50,10 @@ impl Partition {
         }
     }
 
-    /// Chooses the file of a record and encodes it. No file changes.
+    /// Chooses a record's file and encodes the record, without modifying any file.
     ///
     /// # Errors
-    /// The record is refused.
+    /// Fails if the record is rejected.
     pub fn place(
         &mut self,
         config: &SinkConfig,
@@ -80,9 +81,11 @@ impl Partition {
                         datums,
                     });
                 }
-                // Within a longer object the record would be in the bucket twice.
+                // An existing object starts at this record, so appending it to the open file would
+                // store it twice.
                 Some(_) => true,
-                // A new schema ends the round. One that returns gets a file beside the other, or each turn would make one.
+                // A new schema ends the round. A previously seen schema gets a parallel file, or
+                // alternating schemas would rotate on every change.
                 None => {
                     let is_new_schema =
                         known.is_none() && round.files_in(&arrival.prefix).next().is_some();
@@ -100,7 +103,7 @@ impl Partition {
         Ok(Placed { ends_round, file: None, shape, datums })
     }
 
-    /// Adds a record to its file, and returns the memory that files hold more than before.
+    /// Appends a record to its file, and returns the increase in memory use in bytes.
     pub fn append(
         &mut self,
         store: &Arc<dyn ObjectStore>,
@@ -143,7 +146,7 @@ impl Partition {
         Ok(opened_bytes + grown_bytes)
     }
 
-    /// Ends the open round if the clock says so.
+    /// Ends the open round if a wall-clock rotation is due.
     pub fn tick(&mut self, config: &SinkConfig, now_ms: i64) {
         let is_by_clock = config.partitioner.is_by_clock();
         if self
@@ -166,12 +169,12 @@ impl Partition {
         !self.ended.is_empty()
     }
 
-    /// Memory of the open round.
+    /// Returns the memory used by the open round.
     pub fn memory_bytes(&self) -> usize {
         self.open.as_ref().map_or(0, Round::memory_bytes)
     }
 
-    /// Offset of the first round that is not uploaded.
+    /// Returns the first offset of the oldest round that is not fully uploaded.
     pub fn unstored_offset(&self) -> Option<i64> {
         self.ended.front().or(self.open.as_ref()).map(|round| round.first_offset)
     }

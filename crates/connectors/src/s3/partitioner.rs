@@ -1,4 +1,4 @@
-//! Pure. The folder of a record, and the beginning of the names in it.
+//! Pure. Computes a record's directory and object key prefix.
 
 use ottla_connect_api::config::{Settings, invalid};
 use ottla_connect_api::data::Value;
@@ -9,13 +9,13 @@ use ottla_java::calendar::DAY_MS;
 use super::time::{PathFormat, ms_of};
 use crate::zone::Zone;
 
-/// Longest key of S3, less room for the offset and the extension.
+/// S3's maximum key length, minus room for the offset and extension.
 const PREFIX_BYTES_MAX: usize = 1024 - 140;
-const INVALID_FOLDER: &str = "a folder cannot be . or .., or contain control characters";
+const INVALID_FOLDER: &str = "a directory name cannot be . or .., or contain control characters";
 const EXTRACTOR_CLASSES: &str = "io.confluent.connect.storage.partitioner.TimeBasedPartitioner$";
 
 pub struct Partitioner {
-    /// Empty, or with the delimiter at its end.
+    /// The top-level directory, which is either empty or ends with the delimiter.
     top: String,
     folder_delimiter: String,
     name_delimiter: String,
@@ -35,7 +35,8 @@ struct TimeFolders {
     duration_ms: i64,
     format: PathFormat,
     zone: Zone,
-    /// Local beginning and name of the folder that the last record had, as most of the next have too.
+    /// The local start time and name of the last record's directory, cached because the next record
+    /// usually shares it.
     last: Option<(i64, String)>,
 }
 
@@ -69,7 +70,7 @@ impl Partitioner {
             "RecordField" => Extractor::Field(settings.string("timestamp.field")),
             _ => {
                 return Err(ConnectError::config(
-                    "timestamp.extractor is Wallclock, Record or RecordField",
+                    "timestamp.extractor must be Wallclock, Record or RecordField",
                 ));
             }
         };
@@ -96,7 +97,7 @@ impl Partitioner {
         matches!(self.folders, Folders::Times(_))
     }
 
-    /// True if the time of a record is that at which the task takes it.
+    /// Returns whether record timestamps come from the wall clock.
     pub fn is_by_clock(&self) -> bool {
         matches!(self.extractor, Extractor::Wallclock)
     }
@@ -110,15 +111,16 @@ impl Partitioner {
             Extractor::Field(path) => {
                 field(&record.value.value, path).and_then(ms_of).ok_or_else(|| {
                     ConnectError::data(format!(
-                        "the field {path} has neither milliseconds nor a time of ISO 8601"
+                        "the field {path} contains neither milliseconds nor an ISO 8601 timestamp"
                     ))
                 })
             }
         }
     }
 
-    /// The key of the record's object up to the offset: `topics/t/partition=0/t+0+`. The folder is that of the topic which
-    /// transforms have left. The name has the topic that was read: only there are offsets unique.
+    /// Returns the object key up to the offset, such as `topics/t/partition=0/t+0+`. The directory
+    /// uses the topic after transforms. The file name uses the original topic, because offsets are
+    /// unique only there.
     pub fn prefix(
         &mut self,
         record: &ConnectRecord,
@@ -135,7 +137,8 @@ impl Partitioner {
             format!("{top}{}{slash}{folder}{slash}{topic}{plus}{partition}{plus}", record.topic);
         if prefix.len() > PREFIX_BYTES_MAX || !is_key(&prefix) {
             return Err(ConnectError::data(
-                "the folder of the record is too long, has control characters, or has a part that is empty, . or ..",
+                "the record's directory path is too long, has control characters, or has a \
+                 segment that is empty, . or ..",
             ));
         }
         Ok(prefix)
@@ -199,7 +202,7 @@ impl Folders {
         let example = without_empty_folders(&format.format(0, zone).unwrap_or_default());
         if example.is_empty() {
             return Err(ConnectError::config(
-                "path.format must name at least one folder for TimeBasedPartitioner",
+                "path.format must name at least one directory for TimeBasedPartitioner",
             ));
         }
         if !is_key(&example) {
@@ -238,12 +241,13 @@ fn field_folder(value: &Value, path: &str) -> Result<String, ConnectError> {
             | Value::String(_)),
         ) => Ok(format!("{path}={found}")),
         _ => Err(ConnectError::data(format!(
-            "the value has no field {path} with an integer, a text or a boolean"
+            "the value has no field {path} with an integer, a string or a boolean"
         ))),
     }
 }
 
-/// The value at a path with dots. An entry that a map lacks is null, as is all within a null.
+/// Returns the value at a dotted path. A missing map entry is null, as is anything nested in a
+/// null.
 fn field<'a>(value: &'a Value, path: &str) -> Option<&'a Value> {
     const NULL: &Value = &Value::Null;
     path.split('.').try_fold(value, |outer, name| match outer {
@@ -253,13 +257,13 @@ fn field<'a>(value: &'a Value, path: &str) -> Option<&'a Value> {
     })
 }
 
-/// Removes leading, trailing and repeated slashes. Confluent's sink keeps them as folders without a name, which the store's client
-/// and most query engines cannot address.
+/// Removes leading, trailing and repeated slashes. Confluent's sink keeps them as unnamed
+/// directories, which the storage client and most query engines cannot address.
 fn without_empty_folders(path: &str) -> String {
     path.split('/').filter(|folder| !folder.is_empty()).collect::<Vec<_>>().join("/")
 }
 
-/// True for a text that stores take as a key, and that names no other folder than it seems to.
+/// Returns whether `text` is a valid object key that cannot resolve to a different directory.
 fn is_key(text: &str) -> bool {
     !text.contains(char::is_control) && !text.split('/').any(|part| matches!(part, "" | "." | ".."))
 }

@@ -1,10 +1,10 @@
-//! Pure. A value under another version of its schema.
+//! Pure. Projects a value onto another version of its schema.
 
 use std::sync::Arc;
 
 use ottla_connect_api::data::{Schema, SchemaAndValue, SchemaType, Struct, Value};
 
-/// Versions that are written under the schema of an open file.
+/// The schema versions that can be projected onto an open file's schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Compatibility {
     None,
@@ -21,7 +21,8 @@ impl Compatibility {
         }
     }
 
-    /// The value with the fields of `to` alone; `None` if its version does not belong there, or it does not fit.
+    /// Projects a value onto `to`. Returns `None` if its version is not allowed or the schemas are
+    /// incompatible.
     pub fn project(self, value: &SchemaAndValue, to: &Arc<Schema>) -> Option<SchemaAndValue> {
         let from = value.schema.as_ref()?;
         let belongs = match self {
@@ -35,7 +36,7 @@ impl Compatibility {
 }
 
 fn project(value: &Value, from: &Schema, to: &Arc<Schema>) -> Option<Value> {
-    // Scales must be the same, and an enum may have more symbols. Comments mean nothing for the data.
+    // Scales must match, but an enum may gain symbols. Documentation does not affect the data.
     let is_kept = |parameter: &(String, String)| {
         parameter.0.contains(".doc") || to.parameters.contains(parameter)
     };
@@ -46,7 +47,7 @@ fn project(value: &Value, from: &Schema, to: &Arc<Schema>) -> Option<Value> {
     match (value, to.kind) {
         (Value::Null, _) if to.optional => Some(Value::Null),
         (Value::Null, _) => to.default.clone(),
-        // The fields of a struct that holds itself are not at hand here.
+        // The fields of a recursive struct are not available here.
         _ if to.repeats().is_some() => None,
         (Value::Struct(fields), SchemaType::Struct) => project_struct(fields, to),
         (Value::Array(items), SchemaType::Array) => {

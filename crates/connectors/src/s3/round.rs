@@ -1,4 +1,4 @@
-//! The files of a partition that end together.
+//! A round: the files of a partition that are closed together.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -11,22 +11,22 @@ use super::format::Datum;
 use super::object::Object;
 use super::shape::Shape;
 
-/// Objects that are finished at the same time.
+/// The maximum number of uploads that are completed concurrently.
 const UPLOADS_MAX: usize = 8;
 
-/// A record, and where it belongs.
+/// The destination and timing of an incoming record.
 pub struct Arrival {
-    /// Key of its object up to the offset.
+    /// The object key up to the offset.
     pub prefix: String,
     pub offset: i64,
-    /// Its time, where folders or rotation ask for it; a tombstone has none.
+    /// The record's timestamp, if partitioning or rotation needs it. `None` for a tombstone.
     pub time_ms: Option<i64>,
     pub now_ms: i64,
-    /// True if the bucket has an object that begins with it.
+    /// Whether the bucket already has an object that starts at this record.
     pub has_name: bool,
 }
 
-/// Records of one folder and one shape: an object for each of its views.
+/// The records of one directory and shape, stored as one object per view.
 pub struct File {
     pub shape: Arc<Shape>,
     pub objects: Vec<Object>,
@@ -34,7 +34,7 @@ pub struct File {
 
 pub struct Round {
     pub first_offset: i64,
-    /// True if one of its objects replaces one of an earlier task.
+    /// Whether the round overwrites an object that a previous task wrote.
     pub replaces: bool,
     files: Vec<File>,
     /// Indexes of the files, by the prefix of their keys.
@@ -43,9 +43,9 @@ pub struct Round {
     last_file: usize,
     record_count: u64,
     first_time_ms: Option<i64>,
-    /// Prefix of the last record that had a time.
+    /// The prefix of the last record that had a timestamp.
     timed_prefix: Option<String>,
-    /// Times of the clock at the last record, and at the end by the schedule.
+    /// The wall-clock times of the last append and of the scheduled rotation.
     appended_ms: i64,
     scheduled_end_ms: Option<i64>,
 }
@@ -72,13 +72,13 @@ impl Round {
         self.files.len()
     }
 
-    /// Index and shape of each file in a folder.
+    /// Iterates over the index and shape of each file in a directory.
     pub fn files_in(&self, prefix: &str) -> impl Iterator<Item = (usize, &Arc<Shape>)> + Clone {
         let indexes = self.folders.get(prefix).map_or(&[][..], Vec::as_slice);
         indexes.iter().map(|index| (*index, &self.files[*index].shape))
     }
 
-    /// True if the time of a record, or of the clock, keeps the record out of this round.
+    /// Returns whether the record's timestamp or the wall clock requires a new round.
     pub fn ends_before(&self, rotation: &Rotation, next: &Arrival) -> bool {
         let is_other_folder = self.timed_prefix.as_ref().is_some_and(|last| *last != next.prefix);
         self.is_past_schedule(next.now_ms)
@@ -107,7 +107,7 @@ impl Round {
         self.files.len() - 1
     }
 
-    /// Adds a record to a file, and returns the memory that the file holds more than before.
+    /// Appends a record to a file, and returns the increase in memory use in bytes.
     pub fn append(
         &mut self,
         index: usize,
@@ -142,7 +142,7 @@ impl Round {
         Ok(())
     }
 
-    /// Finishes some objects of a round that has ended. True when all are stored.
+    /// Completes some uploads of an ended round. Returns `true` once all objects are stored.
     pub async fn finish_some(&mut self) -> Result<bool, ConnectError> {
         let first = self.files.len().saturating_sub(UPLOADS_MAX);
         let objects = self.files[first..].iter_mut().flat_map(|file| &mut file.objects);
@@ -160,7 +160,7 @@ impl Round {
     }
 }
 
-/// True if `rotate.interval.ms` lies between two times.
+/// Returns whether at least `rotate.interval.ms` has passed between two times.
 fn is_past(rotation: &Rotation, since_ms: Option<i64>, time_ms: i64) -> bool {
     let times = rotation.interval_ms.zip(since_ms);
     times.is_some_and(|(interval_ms, since_ms)| time_ms.saturating_sub(since_ms) >= interval_ms)

@@ -1,4 +1,5 @@
-//! Pure. Value, key and headers of records with the same schemas, as the objects of a file have them.
+//! Pure. Encodes the value, key and headers of records that have the same schemas and can share a
+//! file.
 
 use std::borrow::Cow;
 use std::sync::{Arc, LazyLock};
@@ -31,11 +32,11 @@ pub struct Shape {
     pub views: Vec<View>,
 }
 
-/// One part of such records, in its format.
+/// The encoder for one part of a record.
 pub struct View {
     part: Part,
     schema: Option<Arc<Schema>>,
-    /// A struct with the part as its only field, where the format wants one.
+    /// A single-field wrapper struct, if the format requires one.
     envelope: Option<Arc<Schema>>,
     /// Such as `.keys.avro`.
     pub extension: String,
@@ -43,10 +44,10 @@ pub struct View {
 }
 
 impl Shape {
-    /// The shape of a record. That of a tombstone has no view of the value.
+    /// Builds the shape of a record. A tombstone's shape has no value view.
     ///
     /// # Errors
-    /// A format has no form for one of its schemas.
+    /// Fails if a format cannot represent one of the record's schemas.
     pub fn of(record: &ConnectRecord, parts: &[(Part, Format)]) -> Result<Self, ConnectError> {
         let parts =
             parts.iter().filter(|(part, _)| *part != Part::Value || !record.value.value.is_null());
@@ -59,7 +60,7 @@ impl Shape {
             && self.views.iter().all(|view| view.fits(record))
     }
 
-    /// The record's value under this shape's schema, if that is all which keeps the record from fitting.
+    /// Projects the record's value onto this shape's schema, if only the value's schema differs.
     pub fn project(
         &self,
         record: &ConnectRecord,
@@ -75,10 +76,10 @@ impl Shape {
         }
     }
 
-    /// A datum for each view. `value` stands for the record's own.
+    /// Encodes one datum per view, using `value` instead of the record's value.
     ///
     /// # Errors
-    /// A part does not fit its schema or its format.
+    /// Fails if a part does not match its schema or format.
     pub fn encode(
         &self,
         record: &ConnectRecord,
@@ -153,7 +154,7 @@ fn headers(headers: &[Header]) -> Result<SchemaAndValue, ConnectError> {
     let entry = |Header { key, value }: &Header| {
         if value.value.is_null() {
             return Err(ConnectError::data(format!(
-                "the header {key} is null, and objects of headers hold texts"
+                "the header {key} is null, but header files can hold only strings"
             )));
         }
         let values = vec![Value::String(key.clone()), Value::String(to_text(&value.value))];

@@ -1,6 +1,7 @@
-//! The task: batches, failures of the store, and the bound on memory.
+//! The S3 sink task, which handles batches, storage failures and the memory limit.
 //!
-//! A batch that a failure breaks off comes again whole. Its records that are in files by then are skipped.
+//! A batch that is interrupted by a failure is redelivered in full. Records that were already
+//! appended to files are skipped.
 
 use std::collections::BTreeMap;
 use std::future::ready;
@@ -21,7 +22,7 @@ use crate::outbound::Backoff;
 
 /// Time after which a call begins no further upload, so that the task stays in its group and can be stopped.
 const CALL_TIME_MAX: Duration = Duration::from_secs(20);
-/// Number of times that memory is added up while it grows from nothing to its bound.
+/// How many times memory use is recomputed as it grows from zero to the limit.
 const MEMORY_CHECKS: usize = 64;
 
 pub struct S3Task {
@@ -31,7 +32,7 @@ pub struct S3Task {
     /// Progress in the current batch.
     batch: BTreeMap<SinkPartition, Progress>,
     refused: Vec<(usize, ConnectError)>,
-    /// Growth of memory since it was added up.
+    /// The growth in memory use since it was last computed.
     grown_bytes: usize,
     has_warned_of_memory: bool,
     backoff: Backoff,
@@ -41,7 +42,7 @@ pub struct S3Task {
 
 #[derive(Default)]
 struct Progress {
-    /// Offset behind the records that are in files, ignored or refused.
+    /// The offset after the records that have been appended, ignored or rejected.
     next_offset: i64,
     refused: BTreeMap<i64, ConnectError>,
 }
@@ -70,7 +71,7 @@ impl S3Task {
         }
     }
 
-    /// Takes a batch and uploads the rounds that have ended.
+    /// Writes a batch and uploads the rounds that have ended.
     async fn attempt(
         &mut self,
         records: &[ConnectRecord],
@@ -86,7 +87,7 @@ impl S3Task {
         }
     }
 
-    /// False if time is up before all is done.
+    /// Returns `false` if the deadline passes before the work is done.
     async fn write(
         &mut self,
         records: &[ConnectRecord],
@@ -117,7 +118,8 @@ impl S3Task {
         Ok(true)
     }
 
-    /// Adds a record to its file. The inner error refuses the record; after the outer one it is not taken.
+    /// Appends a record to its file. The inner error rejects the record; the outer error means that
+    /// it was not processed.
     async fn take(
         &mut self,
         record: &ConnectRecord,
@@ -140,7 +142,8 @@ impl S3Task {
         Ok(Ok(()))
     }
 
-    /// Ends the largest rounds until the others are within the bound, and returns their partitions.
+    /// Ends the largest rounds until the rest fit in the memory limit, and returns their
+    /// partitions.
     fn end_rounds_beyond_memory(&mut self) -> Vec<SinkPartition> {
         let (bytes_max, mut ended) = (self.config.memory_bytes_max, Vec::new());
         if self.grown_bytes < bytes_max / MEMORY_CHECKS {
@@ -164,7 +167,8 @@ impl S3Task {
         if !ended.is_empty() && !std::mem::replace(&mut self.has_warned_of_memory, true) {
             tracing::warn!(
                 bucket = self.store.url(""),
-                "open files hold more than s3.buffer.memory, so objects end before flush.size; raise it, or lower s3.part.size"
+                "open files hold more than s3.buffer.memory, so they are rotated before \
+                 flush.size; raise s3.buffer.memory or lower s3.part.size"
             );
         }
         ended
@@ -174,7 +178,8 @@ impl S3Task {
 impl SinkTask for S3Task {
     fn put<'a>(&'a mut self, _: &'a [ConnectRecord]) -> BoxFuture<'a, Result<(), ConnectError>> {
         Box::pin(ready(Err(ConnectError::connect(
-            "objects are named by the places of their records, which put does not tell",
+            "objects are named after the original positions of their records, which put does \
+             not provide",
         ))))
     }
 
@@ -185,7 +190,8 @@ impl SinkTask for S3Task {
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
         Box::pin(async move {
             self.attempt(records, places).await?;
-            // Indexes are known only now: the batch loses the records of partitions that are taken between attempts.
+            // Indexes are final only now, because revoking a partition between attempts removes
+            // records from the batch.
             let mut batch = std::mem::take(&mut self.batch);
             let refused = places.iter().enumerate().filter_map(|(index, place)| {
                 Some((index, batch.get_mut(&partition_of(place))?.refused.remove(&place.offset)?))
@@ -199,7 +205,8 @@ impl SinkTask for S3Task {
         std::mem::take(&mut self.refused)
     }
 
-    /// Uploads of dropped rounds stay: the partition's next task may have begun its own under the same keys, and aborts them.
+    /// Drops revoked partitions without aborting their uploads. The new owner may have started
+    /// uploads under the same keys, and aborts stale uploads itself.
     fn assigned<'a>(
         &'a mut self,
         _: &'a [SinkPartition],
@@ -227,7 +234,8 @@ impl SinkTask for S3Task {
         &'a mut self,
         reached: &'a SinkOffsets,
     ) -> BoxFuture<'a, Result<SinkOffsets, ConnectError>> {
-        // Objects may reach into a batch that was broken off, so the offset before it may lie within one.
+        // Objects may extend into an interrupted batch, so the offset before that batch may fall
+        // inside an object.
         let whole = reached.iter().filter(|(key, _)| !self.batch.contains_key(key));
         let offsets = whole.map(|(key, reached)| {
             (
@@ -243,7 +251,7 @@ fn partition_of(place: &RecordPlace) -> SinkPartition {
     SinkPartition { topic: Arc::clone(&place.topic), partition: place.partition }
 }
 
-/// Folder and time of a record; `None` if it is ignored.
+/// Computes a record's directory and timestamp. Returns `None` if the record is ignored.
 fn arrival(
     config: &mut SinkConfig,
     record: &ConnectRecord,
@@ -263,7 +271,8 @@ fn arrival(
     Ok(Some(Arrival { prefix, offset: place.offset, time_ms, now_ms, has_name: false }))
 }
 
-/// Uploads the rounds that have ended, and the full parts of the open one. False if time is up before that.
+/// Uploads the ended rounds and the open round's full parts. Returns `false` if the deadline passes
+/// first.
 async fn upload(partition: &mut Partition, end: Instant) -> Result<bool, ConnectError> {
     while partition.has_ended_rounds() {
         if Instant::now() >= end {

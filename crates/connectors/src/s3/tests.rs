@@ -1,4 +1,4 @@
-//! Tasks against a store in memory, driven as the worker drives them.
+//! Tests that drive tasks against in-memory object storage the way the worker does.
 
 use std::collections::BTreeMap;
 use std::io::Read as _;
@@ -26,7 +26,7 @@ mod settings;
 
 const PARTITIONER: &str = "partitioner.class=io.confluent.connect.storage.partitioner";
 
-/// Settings separated by spaces, behind those that every sink needs.
+/// Adds space-separated settings to the settings that every sink requires.
 fn properties(more: &str) -> Properties {
     let all =
         format!("s3.bucket.name=b format.class={JSON} flush.size=3 s3.retry.backoff.ms=0 {more}");
@@ -39,7 +39,7 @@ struct Sink {
     task: S3Task,
     store: Arc<MemoryStore>,
     now_ms: Arc<AtomicI64>,
-    /// Offset behind the batches that the task has taken.
+    /// The offset after the batches that the task has accepted.
     reached: i64,
 }
 
@@ -60,7 +60,8 @@ impl Sink {
         Self { task, store: Arc::clone(store), now_ms, reached }
     }
 
-    /// One attempt. Gives the offsets of the refused records, or `None` after a failure that passes.
+    /// Makes one attempt. Returns the offsets of rejected records, or `None` after a transient
+    /// failure.
     async fn attempt(&mut self, records: &[ConnectRecord]) -> Option<Vec<i64>> {
         let place = |offset| RecordPlace { topic: "t".into(), partition: 0, offset };
         let places: Vec<_> = (self.reached..).take(records.len()).map(place).collect();
@@ -96,7 +97,8 @@ impl Sink {
         String::from_utf8_lossy(&bytes).into_owned()
     }
 
-    /// Each object as its key without the usual parts, and the first number of each line: `partition=0/3: 3 4`.
+    /// Summarizes each object as its shortened key and the first number on each line:
+    /// `partition=0/3: 3 4`.
     async fn objects(&self) -> Vec<String> {
         let mut objects = Vec::new();
         for key in self.store.keys() {
@@ -125,7 +127,7 @@ fn text(text: &str) -> Value {
     Value::String(text.to_owned())
 }
 
-/// A record whose value is a struct of these fields.
+/// Builds a record whose value is a struct with the given fields.
 fn record_of(version: i32, fields: Vec<(&str, Schema, Value)>) -> ConnectRecord {
     let (fields, values) =
         fields.into_iter().map(|(name, schema, value)| (Field::new(name, schema), value)).unzip();
@@ -137,7 +139,7 @@ fn record_of(version: i32, fields: Vec<(&str, Schema, Value)>) -> ConnectRecord 
     )
 }
 
-/// A record with the fields `id` and `kind`; from version 2 on, `id` is wider and there is a `note`.
+/// Builds a record with the fields `id` and `kind`. Version 2 widens `id` and adds `note`.
 fn record(id: i64, version: i32, kind: &str) -> ConnectRecord {
     let kind = ("kind", Schema::new(SchemaType::String), text(kind));
     let note = Schema { default: Some(text("none")), ..Schema::optional(SchemaType::String) };

@@ -1,4 +1,4 @@
-//! Pure. Times of records, and the folders that stand for them.
+//! Pure. Parses record timestamps and formats them as directory names.
 
 use jiff::tz::Offset;
 use jiff::{Timestamp, civil};
@@ -9,7 +9,8 @@ use ottla_java::date_pattern;
 
 use crate::zone::Zone;
 
-/// Milliseconds since 1970 in a number, or in a text of digits or of ISO 8601, which is in UTC unless it says otherwise.
+/// Reads epoch milliseconds from a number, a numeric string or an ISO 8601 string, which defaults
+/// to UTC.
 pub fn ms_of(value: &Value) -> Option<i64> {
     let of_iso = |text: &str| {
         let without_offset = || Offset::UTC.to_timestamp(text.parse::<civil::DateTime>()?);
@@ -24,15 +25,16 @@ pub fn ms_of(value: &Value) -> Option<i64> {
     }
 }
 
-/// A pattern in Joda's letters, as runs of one letter and the texts between them.
+/// A parsed Joda-Time pattern.
 #[derive(Debug)]
 pub struct PathFormat(Vec<Piece>);
 
 #[derive(Debug)]
 enum Piece {
-    /// Letters or text as `SimpleDateFormat` has them.
+    /// A fragment in `SimpleDateFormat` syntax.
     Simple(String),
-    /// With the least number of digits. Joda's weeks are those of ISO 8601, and `SimpleDateFormat`'s are not.
+    /// The week number, with its minimum width. Joda uses ISO 8601 weeks, but `SimpleDateFormat`
+    /// does not.
     Week(usize),
     YearOfWeek(usize),
     Century(usize),
@@ -59,7 +61,8 @@ impl PathFormat {
                 _ if is_quoted || !letter.is_ascii_alphabetic() => Piece::Simple(run.to_owned()),
                 ('E' | 'a' | 'G', _) | ('M', 3..) if !is_english => {
                     return Err(refused(
-                        "names of months and days are English here, and locale is not",
+                        "month and day names are available only in English, but locale selects \
+                         another language",
                     ));
                 }
                 ('w', digits) => Piece::Week(digits),
@@ -96,7 +99,7 @@ impl PathFormat {
         }
     }
 
-    /// The text for a time on the clocks of a zone; `None` beyond the year 9999.
+    /// Formats a local time in `zone`. Returns `None` after the year 9999.
     pub fn format(&self, local_ms: i64, zone: &Zone) -> Option<String> {
         let local = Offset::UTC.to_datetime(Timestamp::from_millisecond(local_ms).ok()?);
         let week = local.iso_week_date();

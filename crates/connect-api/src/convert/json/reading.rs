@@ -24,7 +24,7 @@ pub struct Reading {
 }
 
 impl Reading {
-    /// Starts reading a text of this `length`, if it is known.
+    /// Starts reading an input of `length` bytes, if the length is known.
     pub fn new(replace_null: bool, length: Option<usize>) -> Self {
         let scaled = length.unwrap_or(usize::MAX).saturating_mul(BYTES_PER_INPUT_BYTE);
         let limit = scaled.saturating_add(BASE_BYTES).min(BYTES_MAX);
@@ -49,7 +49,7 @@ impl Reading {
 /// The text has too many values.
 pub fn check_json_size(text: &[u8]) -> Result<(), ConnectError> {
     let parsing = Reading::new(false, Some(text.len()));
-    // A value takes at least two bytes with its separator, so short texts need no count.
+    // A value takes at least two bytes with its separator, so short inputs cannot exceed the limit.
     if text.len().saturating_mul(VALUE_BYTES / 2 + 1) <= parsing.limit {
         return Ok(());
     }

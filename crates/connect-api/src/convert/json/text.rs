@@ -1,4 +1,4 @@
-//! The text of [`JsonConverter::to_json`], without its tree for the values that rows mostly have.
+//! A fast path for [`JsonConverter::to_json`] that serializes common types without building a tree.
 
 use std::fmt::{Display, Write as _};
 
@@ -7,7 +7,7 @@ use crate::data::{Schema, SchemaType, Value};
 use crate::error::ConnectError;
 use crate::json::Json;
 
-/// First byte of the characters that Java holds as two, and that are written as escapes.
+/// The lowest UTF-8 lead byte of characters that are escaped as surrogate pairs, as in Java.
 const FOUR_BYTES: u8 = 0xf0;
 
 impl JsonConverter {

@@ -1,4 +1,5 @@
-//! ByLogicalTableRouter: tables that hold parts of one, such as shards, on one topic.
+//! ByLogicalTableRouter, which routes the physical tables of one logical table, such as shards, to
+//! a single topic.
 
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ pub fn config() -> ConfigDef {
     config_with("__dbz__physicalTableIdentifier")
 }
 
-/// Keys of ToLogicalTopicRouter, the later name of the same transform.
+/// Returns the settings of ToLogicalTopicRouter, the newer name for the same transform.
 pub fn topic_config() -> ConfigDef {
     config_with("__dbz__sourceIdentifier")
 }
@@ -24,28 +25,29 @@ pub fn topic_config() -> ConfigDef {
 fn config_with(field: &'static str) -> ConfigDef {
     let key = |name, text| ConfigKey::new(name, ConfigType::String, text);
     ConfigDef::new([
-        key("topic.regex", "Expression that the whole name of the topic has to match.")
+        key("topic.regex", "Regular expression that must match the entire topic name.")
             .importance(Importance::High)
             .check(checks::regex),
-        key("topic.replacement", "New name; $1 is the first group.").importance(Importance::High),
+        key("topic.replacement", "New topic name; $1 is the first capture group.").importance(Importance::High),
         ConfigKey::new(
             "key.enforce.uniqueness",
             ConfigType::Boolean,
-            "Add the former topic to the key, as two tables may have equal keys.",
+            "Whether to add the original topic to the key, since two tables may contain the \
+             same key.",
         )
         .or("true"),
-        key("key.field.name", "Name of this field.").or(field),
-        key("key.field.regex", "Expression for the former topic in it.")
+        key("key.field.name", "Name of the field that is added to the key.").or(field),
+        key("key.field.regex", "Regular expression applied to the original topic to derive the added key field.")
             .or("")
             .check(checks::regex),
-        key("key.field.replacement", "Text in place of the former topic.").or(""),
+        key("key.field.replacement", "Replacement string for key.field.regex.").or(""),
     ])
 }
 
 struct LogicalTable {
     regex: Regex,
     replacement: String,
-    /// Name of the field that keeps keys apart.
+    /// The name of the field that makes keys unique across tables.
     field: Option<String>,
     field_value: Option<(Regex, String)>,
 }
@@ -89,13 +91,13 @@ fn replaced(regex: &Regex, replacement: &str, text: &str) -> Result<Option<Strin
     found.map(|captures| expand(replacement, &captures)).transpose()
 }
 
-/// A topic as `schema.name.adjustment.mode=avro` has it in names of schemas.
+/// Sanitizes a topic name as `schema.name.adjustment.mode=avro` does in schema names.
 fn adjusted(topic: &str) -> String {
     let is_valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '.');
     topic.chars().map(|c| if is_valid(c) { c } else { '_' }).collect()
 }
 
-/// The schema with names that begin with the new topic in place of the former one, inside too.
+/// Recursively replaces the original topic with the new topic at the start of schema names.
 fn renamed(schema: &Arc<Schema>, former: &str, topic: &str) -> Arc<Schema> {
     let own = schema.name.as_deref();
     let replaced = |former: &str, topic: &str| {
@@ -114,7 +116,7 @@ fn renamed(schema: &Arc<Schema>, former: &str, topic: &str) -> Arc<Schema> {
     Arc::new(Schema { name: name.or_else(|| schema.name.clone()), fields, ..(**schema).clone() })
 }
 
-/// The value with these schemas.
+/// Rebuilds a value with the renamed schemas.
 fn under(schema: &Arc<Schema>, value: Value) -> Value {
     match value {
         Value::Struct(record) => {
@@ -190,7 +192,7 @@ mod tests {
             routed(&[("key.enforce.uniqueness", "false")]).key.value.to_string(),
             "Struct{id=1}"
         );
-        // One text for all would make the rows of two tables one.
+        // The same identifier for every table would make rows from different tables collide.
         let same =
             [("topic.regex", "a(.*)"), ("topic.replacement", "a"), ("key.field.regex", "a(.*)")];
         assert!(create(CLASS, &same).is_err());

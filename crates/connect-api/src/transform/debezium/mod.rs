@@ -1,10 +1,10 @@
-//! Transforms of Debezium, for the events of its connectors.
+//! Debezium's transforms for change events.
 //!
 //! # Layout
-//! - `new_state`: ExtractNewRecordState: rows in place of events
-//! - `outbox`: EventRouter: what applications write into an outbox table
-//! - `logical_table`: ByLogicalTableRouter, also ToLogicalTopicRouter: tables that are one
-//! - `payload`: JSON of an outbox as values with a schema
+//! - `new_state`: ExtractNewRecordState, which replaces an event with its row
+//! - `outbox`: EventRouter, for the outbox pattern
+//! - `logical_table`: ByLogicalTableRouter and ToLogicalTopicRouter, for sharded tables
+//! - `payload`: schema inference for JSON outbox payloads
 
 mod logical_table;
 mod new_state;
@@ -22,18 +22,18 @@ use crate::config::{ConfigKey, ConfigType, ConfigValue, invalid};
 use crate::data::{Schema, Struct, Value};
 use crate::record::ConnectRecord;
 
-/// The event that a record has; heartbeats, changes of schemas and rows are none.
+/// Returns the record's change event, or `None` for heartbeats, schema changes and plain rows.
 fn event(record: &ConnectRecord) -> Option<&Struct> {
     let Value::Struct(event) = &record.value.value else { return None };
     event.schema.name.as_deref().is_some_and(|name| name.ends_with(".Envelope")).then_some(event)
 }
 
-/// Letter of an event's operation.
+/// Returns the event's one-letter operation code.
 fn operation(event: &Struct) -> &str {
     event.get("op").and_then(Value::as_str).unwrap_or_default()
 }
 
-/// A row of an event; `None` for null.
+/// Returns a struct field of an event, or `None` if it is null.
 fn row<'a>(event: &'a Struct, name: &str) -> Option<&'a Struct> {
     match event.get(name) {
         Some(Value::Struct(row)) => Some(row),
@@ -41,18 +41,19 @@ fn row<'a>(event: &'a Struct, name: &str) -> Option<&'a Struct> {
     }
 }
 
-/// A field with its schema.
+/// Returns the schema and value of a field.
 fn field<'a>(row: &'a Struct, name: &str) -> Option<(&'a Schema, &'a Value)> {
     let (index, schema) = row.schema.field(name)?;
     Some((schema, row.values.get(index)?))
 }
 
-/// A key of Debezium that is not served, and without which records would have other contents.
+/// Defines an unsupported Debezium setting that is rejected, because ignoring it would change the
+/// records.
 fn unserved(name: &'static str) -> ConfigKey {
-    ConfigKey::new(name, ConfigType::String, "Not served.").or("").check(
+    ConfigKey::new(name, ConfigType::String, "Not supported.").or("").check(
         |name, value| match value {
             ConfigValue::Text(text) if !text.is_empty() => {
-                Err(invalid(name, text, "it is not served"))
+                Err(invalid(name, text, "it is not supported"))
             }
             _ => Ok(()),
         },
@@ -69,14 +70,14 @@ mod tests {
     use crate::error::ConnectError;
     use crate::transform::{Found, Transform, find};
 
-    /// A transform by its class.
+    /// Creates a transform by class name.
     pub fn create(class: &str, pairs: &[(&str, &str)]) -> Result<Box<dyn Transform>, ConnectError> {
         let Found::Transform(plugin) = find(class) else { panic!("{class} is missing") };
         let pairs = pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
         plugin.create(&pairs.collect::<Properties>())
     }
 
-    /// An event with rows of these columns and texts.
+    /// Builds a change event with the given rows.
     pub fn record(
         operation: &str,
         before: Option<[&str; 2]>,
@@ -143,7 +144,7 @@ mod tests {
         record
     }
 
-    /// Text of a value, and `None` for a record that was dropped.
+    /// Returns the transformed value as a string, or `None` if the record was dropped.
     pub fn shown(transform: &dyn Transform, record: ConnectRecord) -> Option<String> {
         transform.apply(record).expect("transformed").map(|record| record.value.value.to_string())
     }

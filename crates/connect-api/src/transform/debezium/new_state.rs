@@ -1,4 +1,4 @@
-//! ExtractNewRecordState: the row behind a change, in place of the event.
+//! ExtractNewRecordState, which replaces a change event with the row's state after the change.
 
 use std::sync::Arc;
 
@@ -18,30 +18,30 @@ pub fn config() -> ConfigDef {
     let key = |name, text| ConfigKey::new(name, ConfigType::String, text);
     let list = |name, text| ConfigKey::new(name, ConfigType::List, text).or("");
     ConfigDef::new([
-        key("delete.tombstone.handling.mode", "Records for a deletion and its tombstone.")
+        key("delete.tombstone.handling.mode", "How to handle delete events and their tombstones.")
             .or("tombstone")
             .check(|name, value| checks::one_of(name, value, &DELETIONS)),
-        list("add.fields", "Fields of the event for the row: op, table, source.ts_ms, lsn:place."),
-        key("add.fields.prefix", "In front of their names.").or("__"),
-        list("add.headers", "Fields of the event for headers."),
-        key("add.headers.prefix", "In front of their names.").or("__"),
-        key("route.by.field", "Column whose text is the topic.").or(""),
+        list("add.fields", "Event fields to add to the row, such as op, table, source.ts_ms or lsn:position."),
+        key("add.fields.prefix", "Prefix for the names of added fields.").or("__"),
+        list("add.headers", "Event fields to add as headers."),
+        key("add.headers.prefix", "Prefix for the names of added headers.").or("__"),
+        key("route.by.field", "Column whose value is used as the topic name.").or(""),
         ConfigKey::new(
             "replace.null.with.default",
             ConfigType::Boolean,
-            "Write the default of a column in place of null, where __deleted is added.",
+            "Whether to replace null with the column's default in the modes that add __deleted.",
         )
         .or("true"),
         unserved("drop.fields.header.name"),
-        key("delete.handling.mode", "Former name: drop, rewrite or none.")
+        key("delete.handling.mode", "Superseded by delete.tombstone.handling.mode: drop, rewrite or none.")
             .or("")
             .importance(Importance::Low)
             .check(|name, value| checks::one_of(name, value, &["", "drop", "rewrite", "none"])),
-        key("drop.tombstones", "Former name.").or("").importance(Importance::Low),
+        key("drop.tombstones", "Superseded by delete.tombstone.handling.mode.").or("").importance(Importance::Low),
     ])
 }
 
-/// Record for a deletion.
+/// The output for a delete event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Deletion {
     Dropped,
@@ -49,13 +49,13 @@ enum Deletion {
     Null,
     /// Null without a schema.
     Tombstone,
-    /// The former row, marked.
+    /// The old row, marked with `__deleted`.
     Row,
 }
 
-/// A field of the event that a row or the headers get.
+/// An event field to add to the row or the headers.
 struct Added {
-    /// Part of the event; `None` for the event itself.
+    /// The nested struct that contains the field; `None` for a top-level field.
     part: Option<String>,
     field: String,
     name: String,
@@ -78,7 +78,7 @@ impl Added {
         Added { part, field: field.to_owned(), name: format!("{prefix}{name}") }
     }
 
-    /// Schema and value; `None` where events have no such field.
+    /// Returns the field's schema and value, or `None` if the event has no such field.
     fn of(&self, event: &Struct) -> Option<(Schema, Value)> {
         let part = self.part.as_deref();
         let schema = match part {
@@ -140,7 +140,7 @@ pub fn create(_side: Side, properties: &Properties) -> Result<Box<dyn Transform>
 }
 
 impl NewState {
-    /// The row with fields behind its own.
+    /// Returns the row with the added fields appended.
     fn extended(&self, row: &Struct, event: &Struct, is_deleted: bool) -> SchemaAndValue {
         let mut more: Vec<(String, Schema, Value)> = Vec::new();
         if self.deletion == Deletion::Row {
@@ -157,7 +157,7 @@ impl NewState {
             return SchemaAndValue { schema, value: Value::Struct(row.clone()) };
         }
         let mut schema = (*row.schema).clone();
-        // As in Debezium, other fields leave nulls alone.
+        // As in Debezium, adding fields other than `__deleted` does not replace nulls.
         let replace_null = self.replace_null && self.deletion == Deletion::Row;
         let mut values: Vec<Value> = row
             .fields()
@@ -275,7 +275,7 @@ mod tests {
         let row = row.expect("transformed").expect("a record");
         assert_eq!(row.value.value.to_string(), "Struct{id=1,__op=u,__before_note=old}");
         assert_eq!(row.headers.len(), 1);
-        // So do rows that are marked, if they are told to.
+        // In rewrite mode, the setting decides whether nulls are preserved.
         let rewrite = ("delete.tombstone.handling.mode", "rewrite");
         for (replaces, note) in [("true", "note=new,"), ("false", "")] {
             let pairs = [rewrite, ("replace.null.with.default", replaces)];
@@ -307,7 +307,7 @@ mod tests {
                 transform.apply(deletion()).expect("transformed").and_then(|one| one.value.schema);
             assert_eq!(schema.is_some(), has_schema, "{mode}");
         }
-        // As people still paste it.
+        // The legacy settings still appear in copied configurations.
         let former = [("delete.handling.mode", "rewrite"), ("drop.tombstones", "false")];
         let former = create(CLASS, &former).expect("valid");
         assert_eq!(shown(&*former, tombstone()), text("null"));

@@ -1,4 +1,5 @@
-//! EventRouter: rows of an outbox table as the messages of an application, each on the topic of its kind.
+//! EventRouter, which turns the rows of an outbox table into application messages and routes them
+//! to topics by type.
 
 use std::sync::Arc;
 
@@ -18,46 +19,47 @@ pub fn config() -> ConfigDef {
     let key = |name, text| ConfigKey::new(name, ConfigType::String, text);
     let flag = |name, text| ConfigKey::new(name, ConfigType::Boolean, text).or("false");
     ConfigDef::new([
-        key("table.field.event.id", "Column with the id of the event, which is a header.").or("id"),
-        key("table.field.event.key", "Column with the key.").or("aggregateid"),
-        key("table.field.event.payload", "Column with the value.").or("payload"),
-        key("table.field.event.timestamp", "Column with the time, in ms; else that of the change.")
+        key("table.field.event.id", "Column that contains the event ID, which is written as a header.").or("id"),
+        key("table.field.event.key", "Column that contains the record key.").or("aggregateid"),
+        key("table.field.event.payload", "Column that contains the record value.").or("payload"),
+        key("table.field.event.timestamp", "Column that contains the timestamp in milliseconds. Defaults to the time of the \
+             change event.")
             .or(""),
-        key("route.by.field", "Column whose text decides on the topic.").or("aggregatetype"),
-        key("route.topic.regex", "Expression that this text has to match.")
+        key("route.by.field", "Column whose value determines the topic.").or("aggregatetype"),
+        key("route.topic.regex", "Regular expression applied to the value of route.by.field.")
             .or("(?<routedByValue>.*)")
             .check(checks::regex),
         key("route.topic.replacement", "Name of the topic.").or("outbox.event.${routedByValue}"),
         ConfigKey::new(
             "table.fields.additional.placement",
             ConfigType::List,
-            "More columns: COLUMN:header:NAME, COLUMN:envelope:NAME, COLUMN:partition.",
+            "Additional columns: COLUMN:header:NAME, COLUMN:envelope:NAME, COLUMN:partition.",
         )
         .or("")
         .check(placements),
-        key("table.field.additional.missing", "Where such a column is missing: error or ignore.")
+        key("table.field.additional.missing", "How to handle a missing additional column: error or ignore.")
             .or("error")
             .check(|name, value| checks::one_of(name, value, &["error", "ignore"])),
-        key("table.fields.additional.error.on.missing", "Former name: true or false.").or("true"),
-        flag("table.expand.json.payload", "Read JSON in the payload."),
+        key("table.fields.additional.error.on.missing", "Superseded by table.field.additional.missing: true or false.").or("true"),
+        flag("table.expand.json.payload", "Whether to parse the payload as JSON."),
         key(
             "table.json.payload.null.behavior",
-            "Null in it: ignore, or optional_bytes to keep it.",
+            "How to handle nulls in a JSON payload: ignore, or optional_bytes to keep them.",
         )
         .or("ignore")
         .check(|name, value| checks::one_of(name, value, &["ignore", "optional_bytes"])),
-        key("table.json.payload.empty.array.behavior", "The same for []: ignore, optional_string.")
+        key("table.json.payload.empty.array.behavior", "How to handle empty arrays in a JSON payload: ignore or optional_string.")
             .or("ignore")
             .check(|name, value| checks::one_of(name, value, &["ignore", "optional_string"])),
         flag("route.tombstone.on.empty.payload", "Write a tombstone for an empty payload."),
-        key("table.op.invalid.behavior", "After an update: warn, error or fatal.")
+        key("table.op.invalid.behavior", "How to handle an update to the outbox table: warn, error or fatal.")
             .or("warn")
             .check(|name, value| checks::one_of(name, value, &["warn", "error", "fatal"])),
         unserved("table.field.event.schema.version"),
     ])
 }
 
-/// Place of a column beside the payload.
+/// Where an additional column goes in the output record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Placement {
     Header(String),
@@ -83,7 +85,7 @@ fn placements(name: &str, value: &ConfigValue) -> Result<(), String> {
     let ConfigValue::List(items) = value else { return Ok(()) };
     let wrong = items.iter().find(|item| !item.is_empty() && placement(item).is_none());
     match wrong {
-        Some(item) => Err(invalid(name, item, "it has the form COLUMN:header:NAME")),
+        Some(item) => Err(invalid(name, item, "expected the form COLUMN:header:NAME")),
         None => Ok(()),
     }
 }
@@ -135,7 +137,7 @@ fn part(found: (&Schema, &Value)) -> SchemaAndValue {
     SchemaAndValue::new(found.0.clone(), found.1.clone())
 }
 
-/// Milliseconds of a column with a time; `None` for null.
+/// Returns a timestamp column in milliseconds, or `None` if it is null.
 fn time_ms(name: &str, (schema, value): (&Schema, &Value)) -> Result<Option<i64>, ConnectError> {
     let unit = match schema.name.as_deref() {
         Some("io.debezium.time.MicroTimestamp") => 1_000,
@@ -146,12 +148,13 @@ fn time_ms(name: &str, (schema, value): (&Schema, &Value)) -> Result<Option<i64>
         Value::Null => Ok(None),
         Value::Int64(time) | Value::Date(time) => Ok(Some(time.div_euclid(unit))),
         other => Err(ConnectError::data(format!(
-            "column {name} has no number of a time, but {other}: timestamp without time zone has one"
+            "column {name} must contain a numeric timestamp, found {other}: use the type \
+             timestamp without time zone"
         ))),
     }
 }
 
-/// Name of a message's schema: that of the row, with the route in it.
+/// Returns the message's schema name, which is the row's schema name with the route inserted.
 fn message_name(row: &Schema, route: &str) -> String {
     match row.name.as_deref().map(|name| (name, name.rsplit_once('.'))) {
         Some((_, Some((before, last)))) => format!("{before}.{route}.{last}"),
@@ -172,7 +175,7 @@ impl Outbox {
         let column = |name: &str| field(row, name).ok_or_else(|| missing(name));
         let route = match column(&self.route)?.1 {
             Value::Null => {
-                let message = format!("column {} is null, and decides on the topic", self.route);
+                let message = format!("column {} is null, so the topic cannot be determined", self.route);
                 return Err(ConnectError::data(message));
             }
             route => route.to_string(),
@@ -222,7 +225,7 @@ impl Outbox {
                         Value::Int16(partition) => Some(partition.into()),
                         other => {
                             return Err(ConnectError::data(format!(
-                                "{name} is no partition: {other}"
+                                "{name} is not a valid partition: {other}"
                             )));
                         }
                     };
@@ -256,7 +259,8 @@ impl Outbox {
 
 impl Transform for Outbox {
     fn apply(&self, record: ConnectRecord) -> Result<Option<ConnectRecord>, ConnectError> {
-        // Applications delete what they have written: neither deletions nor their tombstones are messages.
+        // Applications clean up their outbox rows, so deletes and their tombstones are not
+        // messages.
         if record.value.value.is_null() {
             return Ok(None);
         }
@@ -267,7 +271,7 @@ impl Transform for Outbox {
                 "Unexpected update message received in {}",
                 record.topic
             ))),
-            // The row was a message already.
+            // The row was already published when it was inserted.
             _ => Ok(None),
         }
     }

@@ -1,10 +1,11 @@
-//! JSON in the payload of an outbox, as a value whose schema fits it.
+//! Parses a JSON outbox payload and infers its schema.
 
 use crate::convert::check_json_size;
 use crate::data::{Field, Schema, SchemaAndValue, SchemaType, Struct, Value};
 use crate::json::Json;
 
-/// Reads payloads. Connect has no type for null and for empty arrays, so that members with them are left out unless asked for.
+/// Parses payloads. Connect has no type for null or an empty array, so such members are omitted
+/// unless the configuration keeps them.
 #[derive(Clone, Copy, Debug)]
 pub struct PayloadReader {
     pub keeps_nulls: bool,
@@ -12,7 +13,8 @@ pub struct PayloadReader {
 }
 
 impl PayloadReader {
-    /// The payload of a column with JSON; other texts, and JSON above the limit on decoding, stay as they are.
+    /// Expands a JSON payload. Other strings, and JSON that exceeds the decoding limit, are
+    /// returned unchanged.
     pub fn read(self, column: &str, payload: SchemaAndValue) -> SchemaAndValue {
         let text = payload.value.as_str().filter(|text| check_json_size(text.as_bytes()).is_ok());
         let json = text.and_then(|text| Json::parse(text.as_bytes()).ok());
@@ -23,7 +25,7 @@ impl PayloadReader {
         }
     }
 
-    /// Schema that fits a value; `None` for one that is left out.
+    /// Infers the schema of a value. Returns `None` if the value is omitted.
     fn inferred(self, name: &str, json: &Json) -> Option<(Schema, Value)> {
         let plain = |kind, value| Some((Schema::optional(kind), value));
         match json {
@@ -76,7 +78,7 @@ impl PayloadReader {
     }
 }
 
-/// Schema for values of both; `None` if there is none.
+/// Returns a schema that accepts the values of both schemas, or `None` if they are incompatible.
 fn merged(left: &Schema, right: &Schema) -> Option<Schema> {
     use SchemaType::{Array, Bytes, Float64, Int32, Int64, Struct};
     match (left.kind, right.kind) {
@@ -104,7 +106,7 @@ fn merged(left: &Schema, right: &Schema) -> Option<Schema> {
     }
 }
 
-/// The value under a schema that was merged from its own.
+/// Converts a value to the merged schema.
 fn under(schema: &Schema, value: Value) -> Value {
     match value {
         Value::Struct(row) => {

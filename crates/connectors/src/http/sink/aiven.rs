@@ -1,4 +1,5 @@
-//! Aiven's `HttpSinkConnector`: its keys, and the settings of the task that they stand for.
+//! Aiven's `HttpSinkConnector`: defines its settings and maps them to the shared task
+//! configuration.
 
 use std::time::Duration;
 
@@ -72,41 +73,41 @@ impl SinkConnector for AivenHttpSink {
 fn own_keys() -> Vec<ConfigKey> {
     let list = |name, documentation| ConfigKey::new(name, ConfigType::List, documentation);
     vec![
-        required("http.url", "Address that gets the records.").check(url_rule),
-        required("http.authorization.type", "Login: none, static or oauth2.").check(
+        required("http.url", "URL to send records to.").check(url_rule),
+        required("http.authorization.type", "Authentication type: none, static or oauth2.").check(
             |name, value| checks::one_of_any_case(name, value, &["none", "static", "oauth2"]),
         ),
-        text("http.headers.authorization", "Value of the header Authorization, for static."),
-        text("http.headers.content.type", "Value of the header Content-Type."),
-        list("http.headers.additional", "More headers, each as NAME:VALUE.").or(""),
-        number("http.timeout", "Seconds to wait for an answer.")
+        text("http.headers.authorization", "Value of the Authorization header, for static authentication."),
+        text("http.headers.content.type", "Value of the Content-Type header."),
+        list("http.headers.additional", "Additional headers, each as NAME:VALUE.").or(""),
+        number("http.timeout", "Response timeout, in seconds.")
             .or("30")
             .check(checks::at_least_one),
-        flag("http.ssl.trust.all.certs", "Accept any certificate of the server."),
-        refused!("http.proxy.host", "requests go through no proxy"),
-        text("oauth2.access.token.url", "Address of the issuer of tokens.").check(url_rule),
+        flag("http.ssl.trust.all.certs", "Accept any server certificate."),
+        refused!("http.proxy.host", "proxies are not supported"),
+        text("oauth2.access.token.url", "URL of the token endpoint.").check(url_rule),
         text(
             "oauth2.client.authorization.mode",
-            "Place of id and secret: HEADER, or URL for the form.",
+            "How to send the client ID and secret: HEADER, or URL to send them in the form body.",
         )
         .or("HEADER")
         .check(|name, value| checks::one_of_any_case(name, value, &["HEADER", "URL"])),
-        text("oauth2.client.scope", "Scope that tokens are asked for."),
-        text("oauth2.grant.type", "Grant that tokens are asked by.").or("client_credentials"),
-        text("oauth2.request.grant.type.property", "Name of the grant in the form.")
+        text("oauth2.client.scope", "Scope to request."),
+        text("oauth2.grant.type", "Grant type to request.").or("client_credentials"),
+        text("oauth2.request.grant.type.property", "Name of the form field for the grant type.")
             .or("grant_type"),
-        text("oauth2.request.client.id.property", "Name of the id in the form.").or("client_id"),
-        text("oauth2.request.client.secret.property", "Name of the secret in the form.")
+        text("oauth2.request.client.id.property", "Name of the form field for the client ID.").or("client_id"),
+        text("oauth2.request.client.secret.property", "Name of the form field for the client secret.")
             .or("client_secret"),
-        text("oauth2.response.token.property", "Member of the issuer's answer with the token.")
+        text("oauth2.response.token.property", "Field of the token response that contains the access token.")
             .or("access_token"),
-        list(RENEW_ON, "Answers after which a new token is asked for.").or("401"),
+        list(RENEW_ON, "HTTP status codes that trigger a token refresh.").or("401"),
         flag("batching.enabled", "Send several records in one request."),
-        number("batch.max.size", "Records in one request at most.")
+        number("batch.max.size", "Maximum number of records per request.")
             .or("500")
             .check(checks::at_least_one),
         text("batch.separator", "Text between the records of a batch; by default a line break."),
-        text("decimal.format", "Form of decimals in JSON: BASE64 or NUMERIC.")
+        text("decimal.format", "Format of decimals in JSON: BASE64 or NUMERIC.")
             .or("BASE64")
             .check(|name, value| checks::one_of_any_case(name, value, &["BASE64", "NUMERIC"])),
     ]
@@ -155,7 +156,7 @@ fn tokens(settings: &Settings) -> Result<Tokens, ConnectError> {
 }
 
 fn format(settings: &Settings, properties: &Properties) -> Format {
-    // Settings lose the white space around them, and these may be nothing else.
+    // Parsed settings are trimmed, but these values may consist entirely of whitespace.
     let untrimmed =
         |name: &str, default: &str| properties.get(name).map_or(default, String::as_str).to_owned();
     let frame = Frame {

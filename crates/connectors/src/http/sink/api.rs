@@ -1,4 +1,5 @@
-//! The server of the sink, with a fixed login or with tokens of OAuth 2's grant of client credentials.
+//! The sink's HTTP client, which authenticates with static credentials or the OAuth 2 client
+//! credentials grant.
 
 use std::time::Duration;
 
@@ -14,47 +15,48 @@ use crate::http::text::{StatusCodes, encoded, header_value, request, server};
 use crate::keys::{given, needed};
 use crate::outbound::Failure;
 
-/// Part of a token's lifetime after which the next one is asked for.
+/// The fraction of a token's lifetime after which it is refreshed.
 const TOKEN_USE: f64 = 0.9;
 
-/// A server, and what all requests to it have.
+/// The HTTP client and the state common to all requests.
 pub struct Api {
     pub client: HttpClient,
     pub timeout: Duration,
-    /// With the login, if it is a fixed one.
+    /// The headers for every request, including any static credentials.
     pub headers: HeaderMap,
     pub tokens: Option<Tokens>,
 }
 
-/// Names and values in the request for a token and in its answer, which the two tables keep under different keys.
+/// The parameters of the token exchange, which the Aiven and Confluent connectors configure under
+/// different names.
 pub struct Grant<'a> {
     pub url: &'a str,
     pub headers: HeaderMap,
     /// Such as `grant_type` and `client_credentials`.
     pub grant_type: (&'a str, &'a str),
-    /// Names of the client's id and secret in the form; `None` sends them as a header.
+    /// The form field names for the client ID and secret; `None` sends them in a header.
     pub login_names: Option<(&'a str, &'a str)>,
     pub token_name: &'a str,
-    /// Answers of the API after which a token is replaced.
+    /// The status codes that trigger a token refresh.
     pub renew_on: StatusCodes,
 }
 
-/// The issuer of tokens, and the last one.
+/// Fetches and caches access tokens.
 pub struct Tokens {
     url: String,
     headers: HeaderMap,
     form: Bytes,
     token_name: String,
     renew_on: StatusCodes,
-    /// Value of `Authorization`, and the time from which it is not used.
+    /// The `Authorization` value and the time at which it must be refreshed.
     current: Option<(HeaderValue, Option<Instant>)>,
 }
 
 impl Api {
-    /// Sends a request; a second time with a new token if the server does not take the last one.
+    /// Sends a request, and retries once with a new token if the server rejects the current token.
     ///
     /// # Errors
-    /// There is no answer, or no token.
+    /// Fails if there is no response or no token can be obtained.
     pub async fn send(
         &mut self,
         method: &Method,
@@ -85,10 +87,11 @@ impl Api {
 }
 
 impl Tokens {
-    /// Tokens for `oauth2.client.id`, `oauth2.client.secret` and `oauth2.client.scope`.
+    /// Creates a token source from `oauth2.client.id`, `oauth2.client.secret` and
+    /// `oauth2.client.scope`.
     ///
     /// # Errors
-    /// Id or secret is missing.
+    /// Fails if the client ID or secret is missing.
     pub fn new(settings: &Settings, grant: Grant<'_>) -> Result<Tokens, ConnectError> {
         let id = needed(settings, "oauth2.client.id")?;
         let secret = needed(settings, "oauth2.client.secret")?;
@@ -127,17 +130,17 @@ impl Tokens {
         let answer = client.exchange(request.map_err(ConnectError::config)?, timeout).await?;
         let json = Json::parse_as_texts(answer.body()).unwrap_or(Json::Null);
         let member = |name: &str| json.get(name).and_then(Json::as_str);
-        let issuer = format!("the issuer of tokens at {}", server(&self.url));
+        let issuer = format!("the token endpoint at {}", server(&self.url));
         if !answer.status().is_success() {
-            // The rest of the answer may repeat the secret.
+            // Report only the error code, because the rest of the response may echo the secret.
             let code = Bytes::from(member("error").unwrap_or_default().to_owned());
             return Err(Failure::of_answer(&issuer, &answer.map(|_| code)));
         }
         let Some(token) = member(&self.token_name) else {
-            let message = format!("the answer of {issuer} has no {}", self.token_name);
+            let message = format!("the response from {issuer} has no {}", self.token_name);
             return Err(ConnectError::connect(message).into());
         };
-        // Issuers may write the type in small letters, while many servers take only this form.
+        // Issuers may return the type in lowercase, but many servers accept only "Bearer".
         let kind = member("token_type").filter(|kind| !kind.eq_ignore_ascii_case("bearer"));
         let token = header_value(&format!("{} {token}", kind.unwrap_or("Bearer")));
         let token = token.map_err(ConnectError::connect)?;

@@ -1,4 +1,4 @@
-//! Settings of the sink's task, whichever table they come from.
+//! The task configuration shared by the Aiven and Confluent connectors.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use super::requests::Format;
 use crate::http::text::StatusCodes;
 use crate::keys::{number, text};
 
-/// Treatment of a record that has failed, beyond the worker's `errors.tolerance`.
+/// How to handle a failed record, in addition to the worker's `errors.tolerance`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnError {
     Fail,
@@ -23,25 +23,25 @@ pub struct SinkConfig {
     pub format: Format,
     pub retry_pause: Duration,
     pub retries_max: Option<u64>,
-    /// Answers that are repeated; `None` for those that pass by themselves.
+    /// The status codes to retry; `None` retries the usual transient errors.
     pub retry_on: Option<StatusCodes>,
     pub on_error: OnError,
     /// `errors.tolerance=all`
     pub tolerates: bool,
 }
 
-/// Keys that both tables have.
+/// Returns the settings that both connectors define.
 pub fn common_keys() -> [ConfigKey; 6] {
     [
-        text("oauth2.client.id", "Name by which the connector asks for tokens."),
-        text("oauth2.client.secret", "Password by which the connector asks for tokens."),
+        text("oauth2.client.id", "OAuth 2 client ID."),
+        text("oauth2.client.secret", "OAuth 2 client secret."),
         text("batch.prefix", "Text before the records of a batch."),
         text("batch.suffix", "Text after the records of a batch; Aiven's default is a line break."),
         number(
             "max.retries",
-            "Attempts after a failure that may pass; without it, there is no end to them.",
+            "Maximum number of retries after a transient failure. Unlimited by default.",
         ),
-        number("retry.backoff.ms", "First pause before another attempt; it doubles up to 30 s.")
+        number("retry.backoff.ms", "Initial retry backoff, which doubles up to 30 seconds.")
             .or("3000"),
     ]
 }

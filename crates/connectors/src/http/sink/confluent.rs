@@ -1,4 +1,5 @@
-//! Confluent's `HttpSinkConnector`: its keys, and the settings of the task that they stand for.
+//! Confluent's `HttpSinkConnector`: defines its settings and maps them to the shared task
+//! configuration.
 
 use ottla_connect_api::config::{ConfigDef, ConfigKey, Properties, Settings, checks};
 use ottla_connect_api::convert::JsonConverter;
@@ -18,7 +19,8 @@ use crate::outbound::TlsKeys;
 const TLS: TlsKeys = TlsKeys("https.ssl.");
 const RETRY_ON: &str = "retry.on.status.codes";
 
-/// Confluent's `max.retries`. It counts with `retry.on.status.codes`, which may name answers that never pass.
+/// Confluent's default for `max.retries`. It applies if `retry.on.status.codes` is set, because
+/// that list may include permanent errors.
 const USUAL_RETRIES_MAX: u64 = 10;
 
 /// Confluent's `HttpSinkConnector`: a request for each record or batch, at an address that may depend on the record.
@@ -80,63 +82,65 @@ impl SinkConnector for ConfluentHttpSink {
 
 fn request_keys() -> Vec<ConfigKey> {
     vec![
-        required("http.api.url", "Address; ${topic}, ${key} and ${FIELD} are those of the record.")
+        required("http.api.url", "URL to send records to. ${topic}, ${key} and ${FIELD} are replaced with values from \
+             the record.")
             .check(url_rule),
         text("request.method", "Method: POST, PUT or PATCH.")
             .or("POST")
             .check(|name, value| checks::one_of_any_case(name, value, &["POST", "PUT", "PATCH"])),
-        text("request.body.format", "Form of values: string or json.")
+        text("request.body.format", "Format of the request body: string or json.")
             .or("string")
             .check(|name, value| checks::one_of_any_case(name, value, &["string", "json"])),
-        text("headers", "Headers of all requests, each as NAME:VALUE."),
-        text("sensitive.headers", "More headers in the same form."),
-        text("header.separator", "Text between these headers.").or("|").check(checks::non_empty),
-        text("behavior.on.null.values", "For a record without value: ignore, log, delete or fail.")
+        text("headers", "Headers to add to every request, each as NAME:VALUE."),
+        text("sensitive.headers", "Additional headers with sensitive values, each as NAME:VALUE."),
+        text("header.separator", "Separator between the entries in headers and sensitive.headers.").or("|").check(checks::non_empty),
+        text("behavior.on.null.values", "How to handle a record with a null value: ignore, log, delete or fail.")
             .or("ignore")
             .check(|name, value| {
                 checks::one_of_any_case(name, value, &["ignore", "log", "delete", "fail"])
             }),
-        text("behavior.on.error", "For a record that the server refuses: fail, log or ignore.")
+        text("behavior.on.error", "How to handle a record that the server rejects: fail, log or ignore.")
             .or("fail")
             .check(|name, value| checks::one_of_any_case(name, value, &["fail", "log", "ignore"])),
-        text(RETRY_ON, "Answers that are repeated, such as 404,500-; without it 408, 429 and 5xx."),
-        number("http.connect.timeout.ms", "Time to connect, added to the time for the answer.")
+        text(RETRY_ON, "HTTP status codes to retry, such as 404,500-. Defaults to 408, 429 and 5xx."),
+        number("http.connect.timeout.ms", "Connection timeout, which is added to the request timeout.")
             .or("30000"),
-        number("http.request.timeout.ms", "Time to wait for an answer.")
+        number("http.request.timeout.ms", "Time to wait for a response.")
             .or("30000")
             .check(checks::at_least_one),
-        number("batch.max.size", "Records in one request at most.").or("1"),
-        text("batch.key.pattern", "Text with the variables of the address that a batch shares."),
+        number("batch.max.size", "Maximum number of records per request.").or("1"),
+        text("batch.key.pattern", "Pattern for the key by which records are batched. It supports the same variables as \
+             the URL."),
         text("batch.separator", "Text between the records of a batch; by default a comma."),
-        flag("batch.json.as.array", "Send the records of the form json as an array.").or("true"),
+        flag("batch.json.as.array", "Send a batch as an array if the body format is json.").or("true"),
         refused!(
             "regex.patterns",
-            "bodies are changed by transforms, batch.prefix and batch.suffix"
+            "use transforms, batch.prefix and batch.suffix to change request bodies"
         ),
     ]
 }
 
 fn login_keys() -> Vec<ConfigKey> {
     vec![
-        text("auth.type", "Login: NONE, BASIC or OAUTH2.").or("NONE").check(|name, value| {
+        text("auth.type", "Authentication type: NONE, BASIC or OAUTH2.").or("NONE").check(|name, value| {
             checks::one_of_any_case(name, value, &["NONE", "BASIC", "OAUTH2"])
         }),
-        text("connection.user", "User for BASIC."),
+        text("connection.user", "Username for BASIC authentication."),
         text("connection.password", "Password of the user."),
-        text("oauth2.token.url", "Address of the issuer of tokens.").check(url_rule),
-        text("oauth2.token.property", "Member of the issuer's answer with the token.")
+        text("oauth2.token.url", "URL of the token endpoint.").check(url_rule),
+        text("oauth2.token.property", "Field of the token response that contains the access token.")
             .or("access_token"),
-        text("oauth2.client.auth.mode", "Place of id and secret: header, or url for the form.")
+        text("oauth2.client.auth.mode", "How to send the client ID and secret: header, or url to send them in the form body.")
             .or("header")
             .check(|name, value| checks::one_of_any_case(name, value, &["header", "url"])),
-        text("oauth2.client.scope", "Scope that tokens are asked for; empty for none.").or("any"),
-        text("oauth2.client.headers", "Headers of requests for tokens, each as NAME:VALUE."),
-        text("oauth2.client.header.separator", "Text between these headers.")
+        text("oauth2.client.scope", "Scope to request, or empty for none.").or("any"),
+        text("oauth2.client.headers", "Headers to add to token requests, each as NAME:VALUE."),
+        text("oauth2.client.header.separator", "Separator between the entries in oauth2.client.headers.")
             .or("|")
             .check(checks::non_empty),
-        refused!("oauth2.jwt.enabled", "tokens are asked for by id and secret alone"),
-        refused!("http.proxy.host", "requests go through no proxy"),
-        flag("https.host.verifier.enabled", "Demand that the server's certificate names its host.")
+        refused!("oauth2.jwt.enabled", "tokens can be requested only with a client ID and secret"),
+        refused!("http.proxy.host", "proxies are not supported"),
+        flag("https.host.verifier.enabled", "Whether to verify the host name in the server's certificate.")
             .or("true"),
     ]
 }
@@ -199,7 +203,7 @@ fn tokens(settings: &Settings) -> Result<Tokens, ConnectError> {
 }
 
 fn format(settings: &Settings, properties: &Properties) -> Format {
-    // Settings lose the white space around them, and these may be nothing else.
+    // Parsed settings are trimmed, but these values may consist entirely of whitespace.
     let untrimmed = |name: &str| properties.get(name).cloned().unwrap_or_default();
     let (prefix, suffix) = (untrimmed("batch.prefix"), untrimmed("batch.suffix"));
     let separator = properties.get("batch.separator").map_or(",", String::as_str).to_owned();

@@ -1,11 +1,11 @@
-//! The HTTP sink: one task, and two tables of keys for it.
+//! The HTTP sink: one task implementation that accepts either Aiven's or Confluent's settings.
 //!
 //! # Layout
-//! - `aiven`, `confluent`: the connectors, whose keys become a `config`
-//! - `requests`: pure: address and body for records
-//! - `task`: sends in order, repeats, and finds the records that the server refuses
-//! - `api`: the server, with a fixed login or tokens of OAuth 2
-//! - `reporter`: Confluent's topics with the server's answers
+//! - `aiven`, `confluent`: the connectors, which map their settings to `config`
+//! - `requests`: builds URLs and bodies from records; no I/O
+//! - `task`: sends requests in order, retries, and isolates rejected records
+//! - `api`: the HTTP client, with static credentials or OAuth 2 tokens
+//! - `reporter`: writes responses to Confluent's result and error topics
 
 mod aiven;
 mod api;

@@ -1,4 +1,5 @@
-//! Confluent's `reporter.*`: for each record, the server's answer in a topic of results or in one of errors.
+//! Confluent's reporter (`reporter.*`), which writes the server's response for each record to a
+//! result topic or an error topic.
 
 use bytes::Bytes;
 use ottla_client::admin::NewTopic;
@@ -16,10 +17,11 @@ use crate::mirror::internal_topics;
 
 const SERVERS: &str = "reporter.bootstrap.servers";
 
-/// Bytes of an answer or a body that a report holds, so that brokers take it whatever JSON makes of them.
+/// The size at which a reported body is truncated, so that brokers accept the report even after
+/// JSON escaping.
 const REPORTED_BYTES_MAX: usize = 100 * 1024;
 
-/// Keys of the reporter.
+/// Returns the reporter's settings.
 pub fn keys() -> Vec<ConfigKey> {
     let format = |name, documentation| text(name, documentation).or("json").check(is_format);
     let count = |name, documentation| number(name, documentation).check(checks::at_least_one);
@@ -27,25 +29,25 @@ pub fn keys() -> Vec<ConfigKey> {
         ConfigKey::new(name, ConfigType::Short, documentation).or("3").check(checks::at_least_one)
     };
     vec![
-        text(SERVERS, "Brokers that get the reports; without any, nothing is reported."),
+        text(SERVERS, "Bootstrap servers for the report topics. If not set, nothing is reported."),
         text(
             "reporter.result.topic.name",
-            "Topic for answers to accepted records; empty for none.",
+            "Topic for responses to accepted records. Leave empty to disable.",
         )
         .or("${connector}-success"),
-        replicas("reporter.result.topic.replication.factor", "Replicas of the topic of results."),
-        count("reporter.result.topic.partitions", "Partitions of the topic of results.").or("1"),
-        format("reporter.result.topic.key.format", "Form of the keys of results: json or string."),
-        format("reporter.result.topic.value.format", "Form of results: json or string."),
-        text("reporter.error.topic.name", "Topic for answers to refused records; empty for none.")
+        replicas("reporter.result.topic.replication.factor", "Replication factor of the result topic."),
+        count("reporter.result.topic.partitions", "Number of partitions in the result topic.").or("1"),
+        format("reporter.result.topic.key.format", "Key format of the result topic: json or string."),
+        format("reporter.result.topic.value.format", "Value format of the result topic: json or string."),
+        text("reporter.error.topic.name", "Topic for responses to rejected records. Leave empty to disable.")
             .or("${connector}-error"),
-        replicas("reporter.error.topic.replication.factor", "Replicas of the topic of errors."),
-        count("reporter.error.topic.partitions", "Partitions of the topic of errors.").or("1"),
-        format("reporter.error.topic.key.format", "Form of the keys of errors: json or string."),
-        format("reporter.error.topic.value.format", "Form of errors: json or string."),
+        replicas("reporter.error.topic.replication.factor", "Replication factor of the error topic."),
+        count("reporter.error.topic.partitions", "Number of partitions in the error topic.").or("1"),
+        format("reporter.error.topic.key.format", "Key format of the error topic: json or string."),
+        format("reporter.error.topic.value.format", "Value format of the error topic: json or string."),
         text(
             "report.errors.as",
-            "Value of an error: error_string, or http_response for the answer.",
+            "Content of an error report: error_string, or http_response for the response body.",
         )
         .or("error_string")
         .check(|name, value| {
@@ -58,7 +60,7 @@ fn is_format(name: &str, value: &ConfigValue) -> Result<(), String> {
     checks::one_of_any_case(name, value, &["json", "string"])
 }
 
-/// True for keys of the reporter's clients and converters.
+/// Returns whether `name` is a setting of the reporter's clients or converters.
 pub fn has_key(name: &str) -> bool {
     name.strip_prefix("reporter.").is_some_and(|rest| {
         rest.starts_with("producer.") || rest.starts_with("admin.") || rest.contains(".format.")
@@ -82,7 +84,7 @@ pub struct Reporter {
     results: Option<ReportTopic>,
     errors: Option<ReportTopic>,
     reports_errors_as_answers: bool,
-    /// One for each record of the task's batch at most.
+    /// In-flight reports, at most one per record in the current batch.
     unacknowledged: Vec<Delivery>,
 }
 
@@ -93,10 +95,10 @@ struct ReportTopic {
 }
 
 impl Reporter {
-    /// Creates the topics where they are missing. `None` if nothing is to be reported.
+    /// Creates the topics if necessary. Returns `None` if reporting is disabled.
     ///
     /// # Errors
-    /// A setting is invalid or missing, or the cluster can't be reached.
+    /// Fails if a setting is invalid or missing, or the cluster is unreachable.
     pub async fn open(
         settings: &Settings,
         properties: &Properties,
@@ -136,10 +138,10 @@ impl Reporter {
         }))
     }
 
-    /// Begins to write a report.
+    /// Sends a report without waiting for its acknowledgment.
     ///
     /// # Errors
-    /// The record's key has not the topic's form, or the producer does not take the report.
+    /// Fails if the record's key cannot be converted or the producer rejects the report.
     pub async fn report(&mut self, outcome: Outcome<'_>) -> Result<(), ConnectError> {
         let Some(report) = self.record(&outcome)? else { return Ok(()) };
         let delivery = self.producer.send(report).await.map_err(failed)?;
@@ -147,10 +149,10 @@ impl Reporter {
         Ok(())
     }
 
-    /// Waits until the brokers have all reports.
+    /// Waits until all reports have been acknowledged.
     ///
     /// # Errors
-    /// One could not be written.
+    /// Fails if a report could not be written.
     pub async fn flush(&mut self) -> Result<(), ConnectError> {
         for delivery in std::mem::take(&mut self.unacknowledged) {
             delivery.await.map_err(failed)?;
@@ -199,7 +201,7 @@ impl Reporter {
 }
 
 impl ReportTopic {
-    /// The topic whose keys begin with `prefix`; `None` if its name is empty.
+    /// Reads the topic settings under `prefix`. Returns `None` if the topic name is empty.
     fn new(
         prefix: &str,
         settings: &Settings,
@@ -228,7 +230,7 @@ impl ReportTopic {
     }
 }
 
-/// Properties with this prefix, without it.
+/// Returns the properties that start with `prefix`, with the prefix removed.
 fn behind(prefix: &str, properties: &Properties) -> Properties {
     let own = properties.iter().filter_map(|(key, value)| Some((key.strip_prefix(prefix)?, value)));
     own.map(|(key, value)| (key.to_owned(), value.clone())).collect()

@@ -1,4 +1,4 @@
-//! Pure. Address and body of the request for records.
+//! Pure. Builds request URLs and bodies from records.
 
 use bytes::Bytes;
 use ottla_connect_api::ConnectError;
@@ -9,17 +9,17 @@ use ottla_http_client::Method;
 
 use crate::http::text::encoded;
 
-/// Form of a value in a body. Bytes are sent as they are, but in JSON.
+/// How a value is serialized in a body. Bytes are sent unchanged, except with `Json`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BodyFormat {
     /// Java's `toString()`.
     Text,
     Json,
-    /// A text as it is, all else as JSON.
+    /// Strings are sent unchanged, and everything else as JSON.
     TextOrJson,
 }
 
-/// Treatment of a record without value.
+/// How to handle a record with a null value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnNull {
     Fail,
@@ -28,7 +28,7 @@ pub enum OnNull {
     Delete,
 }
 
-/// Texts around and between the values of a batch.
+/// The strings around and between the values of a batch.
 #[derive(Clone, Debug, Default)]
 pub struct Frame {
     pub prefix: String,
@@ -42,7 +42,8 @@ pub struct Format {
     pub url: String,
     /// True if `${topic}`, `${key}` and `${FIELD}` in the address are replaced.
     pub has_variables: bool,
-    /// Text with the same variables, which the records of a batch have in common.
+    /// A template with the same variables. Records share a batch only if it expands to the same
+    /// key.
     pub batch_key: String,
     pub batch_max: usize,
     pub frame: Frame,
@@ -51,7 +52,7 @@ pub struct Format {
     pub on_null: OnNull,
 }
 
-/// Share of one record in a request.
+/// One record's contribution to a request.
 #[derive(Debug)]
 pub struct Part {
     pub url: String,
@@ -69,10 +70,11 @@ impl Part {
 }
 
 impl Format {
-    /// Share of a record; `None` for one that is not sent.
+    /// Converts a record to a request part. Returns `None` if the record is skipped.
     ///
     /// # Errors
-    /// The record lacks a value or a part of its address, or its value has no such form.
+    /// Fails if the value is null and nulls are not allowed, a URL variable is missing, or the
+    /// value cannot be serialized.
     pub fn part(&self, record: &ConnectRecord) -> Result<Option<Part>, ConnectError> {
         let value = match (&record.value.value, self.on_null) {
             (Value::Null, OnNull::Fail) => {
@@ -83,13 +85,13 @@ impl Format {
             _ => Some(self.value(record)?),
         };
         let in_url = |name: &str| match variable(record, name) {
-            // Servers read these as steps to another resource, whether they are encoded or not.
+            // These segments would address a different resource, even if percent-encoded.
             Some(text) if ["", ".", ".."].contains(&text.as_str()) => {
-                Err(ConnectError::data(format!("${{{name}}} is \"{text}\", which names nothing")))
+                Err(ConnectError::data(format!("${{{name}}} is \"{text}\", which is not a valid path segment")))
             }
             Some(text) => Ok(encoded(&text)),
             None => {
-                Err(ConnectError::data(format!("the record has no ${{{name}}} for the address")))
+                Err(ConnectError::data(format!("the record has no ${{{name}}} for the URL")))
             }
         };
         let url = if self.has_variables { filled(&self.url, in_url)? } else { self.url.clone() };
@@ -109,7 +111,7 @@ impl Format {
         })
     }
 
-    /// Method and body for parts that go with each other.
+    /// Builds the method and body for a batch of compatible parts.
     pub fn method_and_body(&self, parts: &[Part]) -> (Method, Bytes) {
         let values: Vec<&[u8]> = parts.iter().filter_map(|part| part.value.as_deref()).collect();
         if values.is_empty() {
@@ -122,7 +124,7 @@ impl Format {
     }
 }
 
-/// Text of the topic, the key or a field of the value.
+/// Returns the topic, the key or a field of the value as a string.
 fn variable(record: &ConnectRecord, name: &str) -> Option<String> {
     let value = match (name, &record.value.value) {
         ("topic", _) => return Some(record.topic.clone()),
@@ -137,7 +139,7 @@ fn variable(record: &ConnectRecord, name: &str) -> Option<String> {
     }
 }
 
-/// A text with the value of each `${NAME}` in its place.
+/// Replaces each `${NAME}` in a template with its value.
 fn filled(
     mut rest: &str,
     value_of: impl Fn(&str) -> Result<String, ConnectError>,

@@ -1,7 +1,7 @@
-//! The sink's task: one request at a time, in the order of the records.
+//! The HTTP sink task, which sends one request at a time in record order.
 //!
-//! After a failure that may pass, the worker offers the same records again. The task remembers how far it has come in each
-//! partition, so the server gets nothing twice that it has answered.
+//! After a transient failure, the worker redelivers the same batch. The task tracks its progress in
+//! each partition, so it never resends a record for which the server has given a final response.
 
 use std::time::Duration;
 
@@ -19,10 +19,11 @@ use super::requests::{OnNull, Part};
 use crate::http::text::server;
 use crate::outbound::{Backoff, Failure, passes};
 
-/// Time after which a call returns to the worker, whose consumer would otherwise lose its partitions.
+/// The time after which `put` returns to the worker, whose consumer would otherwise lose its
+/// partitions.
 const CALL_MAX: Duration = Duration::from_secs(60);
 
-/// A record with the place that it was read from.
+/// A record and its original position.
 type Placed<'a> = (&'a ConnectRecord, &'a RecordPlace);
 
 /// A task of either HTTP sink.
@@ -30,26 +31,27 @@ pub struct HttpTask {
     config: SinkConfig,
     reporter: Option<Reporter>,
     backoff: Backoff,
-    /// Offsets behind the records of the present batch that are sent, skipped or refused.
+    /// The offsets after the records in the current batch that have been sent, skipped or rejected.
     done: SinkOffsets,
-    /// Number of the next records that are sent alone, since the server has refused them together.
+    /// The number of upcoming records to send individually, because the server rejected them as a
+    /// batch.
     alone: usize,
-    /// Refused records of the present batch.
+    /// The rejected records in the current batch.
     refused: Vec<(RecordPlace, ConnectError)>,
-    /// Refused records of the last batch, by their index.
+    /// The rejected records of the last completed batch, by index.
     for_worker: Vec<(usize, ConnectError)>,
 }
 
-/// End of a request.
+/// The outcome of a request.
 enum Verdict {
     Accepted(Response<Bytes>),
-    /// For a mistake of its records; without an answer if it could not be sent.
+    /// Rejected because of its records. There is no response if the request could not be sent.
     Refused(Option<Response<Bytes>>, ConnectError),
 }
 
 impl SinkTask for HttpTask {
     fn put<'a>(&'a mut self, _: &'a [ConnectRecord]) -> BoxFuture<'a, Result<(), ConnectError>> {
-        Box::pin(async { Err(ConnectError::connect("the HTTP sink needs the places of records")) })
+        Box::pin(async { Err(ConnectError::connect("the HTTP sink requires the original position of each record")) })
     }
 
     fn put_from<'a>(
@@ -69,7 +71,7 @@ impl SinkTask for HttpTask {
             }
             sent?;
             self.done.clear();
-            // Both lists are in the same order, so one pass finds all.
+            // Both lists are in the same order, so a single pass is enough.
             let mut indexed = places.iter().enumerate();
             for (place, error) in std::mem::take(&mut self.refused) {
                 let found = indexed.find(|(_, known)| **known == place);
@@ -95,7 +97,7 @@ impl SinkTask for HttpTask {
 }
 
 impl HttpTask {
-    /// A task that has sent nothing yet.
+    /// Creates a task.
     pub fn new(config: SinkConfig, reporter: Option<Reporter>) -> HttpTask {
         HttpTask {
             backoff: Backoff::new(config.retry_pause, config.retries_max),
@@ -110,10 +112,10 @@ impl HttpTask {
 
     async fn send_all(&mut self, mut open: &[Placed<'_>]) -> Result<(), ConnectError> {
         let begun = Instant::now();
-        // A refusal that is not tolerated ends the task, and no later record may overtake it.
+        // A rejection that is not tolerated fails the task, so no later record may be sent.
         while !open.is_empty() && (self.config.tolerates || self.refused.is_empty()) {
             if begun.elapsed() > CALL_MAX {
-                let message = format!("the server is slow: {} records still wait", open.len());
+                let message = format!("the server is slow: {} records are still waiting", open.len());
                 return Err(ConnectError::retriable(message));
             }
             let count = self.send_first(open).await?;
@@ -126,14 +128,15 @@ impl HttpTask {
         Ok(())
     }
 
-    /// Sends the first record with those that go with it. Returns the number of records that are done.
+    /// Sends the first record along with any that can share its request. Returns the number of
+    /// records completed.
     async fn send_first(&mut self, open: &[Placed<'_>]) -> Result<usize, ConnectError> {
         let (record, place) = open[0];
         let mut parts = match self.config.format.part(record) {
             Ok(Some(part)) => vec![part],
             Ok(None) => {
                 if self.config.format.on_null == OnNull::Log {
-                    tracing::info!(topic = %place.topic, partition = place.partition, offset = place.offset, "record without value skipped");
+                    tracing::info!(topic = %place.topic, partition = place.partition, offset = place.offset, "skipped a record with a null value");
                 }
                 return Ok(1);
             }
@@ -167,16 +170,17 @@ impl HttpTask {
         Ok(parts.len())
     }
 
-    /// Makes one attempt.
+    /// Sends a request once.
     ///
     /// # Errors
-    /// A failure that is not the records' own; retriable while attempts are left.
+    /// Returns failures that the records did not cause. Transient failures are retriable while
+    /// attempts remain.
     async fn request(&mut self, parts: &[Part]) -> Result<Verdict, ConnectError> {
         let (method, body) = self.config.format.method_and_body(parts);
         let url = parts[0].url.as_str();
         let answer = match self.config.api.send(&method, url, &body).await {
             Ok(answer) => answer,
-            // A key can make an address too long.
+            // A record key can make the URL too long.
             Err(Failure { error, .. }) if error.class == ConnectError::data("").class => {
                 return Ok(Verdict::Refused(None, error));
             }
@@ -223,8 +227,9 @@ impl HttpTask {
     }
 }
 
-/// True for an answer that any record would get: a redirect, a refused login, a server that is away or busy. Making dead
-/// letters of these would empty the topic.
+/// Returns whether any record would get this status, as with a redirect, an authentication failure,
+/// or an unavailable or busy server. Treating these as record errors would drain the topic into the
+/// dead-letter queue.
 fn is_about_all_records(status: StatusCode) -> bool {
     matches!(status.as_u16(), 100..=399 | 401 | 407 | 408 | 429 | 502..=504)
 }

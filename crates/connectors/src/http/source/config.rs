@@ -1,4 +1,4 @@
-//! Keys of the source, with the names and defaults of the original, and the settings that they stand for.
+//! The source's settings, with the names and defaults of castorm's connector.
 
 use std::time::Duration;
 
@@ -23,7 +23,8 @@ const PATTERN: &str = "http.response.record.timestamp.parser.pattern";
 const OFFSET_POINTER: &str = "http.response.record.offset.pointer";
 const TEMPLATES: &str = "http.request.template.factory";
 
-/// Keys that name classes of the original, with those that are served; the first is the default.
+/// The settings that name Java classes, each with its supported classes. The first class is the
+/// default.
 const CLASSES: [(&str, &[&str]); 14] = [
     ("http.timer", &["AdaptableIntervalTimer", "FixedIntervalTimer"]),
     ("http.client", &["OkHttpClient"]),
@@ -65,11 +66,11 @@ const CLASSES: [(&str, &[&str]); 14] = [
     ),
 ];
 
-/// All keys.
+/// Returns the definitions of all settings.
 pub fn definition() -> ConfigDef {
     let classes = CLASSES.iter().map(|(name, served)| {
         let documentation =
-            format!("Class of the original, with its package: {}.", served.join(", "));
+            format!("Fully qualified name of a class in castorm's connector: {}.", served.join(", "));
         let key = text(name, "").importance(Importance::Low).check(is_served_class);
         ConfigKey { documentation: documentation.into(), ..key }
     });
@@ -79,23 +80,24 @@ pub fn definition() -> ConfigDef {
 fn request_keys() -> Vec<ConfigKey> {
     const METHODS: [&str; 5] = ["GET", "HEAD", "POST", "PUT", "PATCH"];
     vec![
-        required("kafka.topic", "Topic that gets the records."),
-        required("http.request.url", "Address; ${offset.NAME} is a member of the offset.")
+        required("kafka.topic", "Topic to write the records to."),
+        required("http.request.url", "URL to poll. ${offset.NAME} is replaced with a field of the offset.")
             .check(url_rule),
         text("http.request.method", "Method: GET, HEAD, POST, PUT or PATCH.")
             .or("GET")
             .check(|name, value| checks::one_of(name, value, &METHODS)),
-        text("http.request.params", "Template of the query: NAME=VALUE, separated by &."),
-        text("http.request.headers", "Template of headers: NAME: VALUE, separated by commas."),
-        text("http.request.body", "Template of the body."),
+        text("http.request.params", "Template for the query parameters: NAME=VALUE, separated by &."),
+        text("http.request.headers", "Template for the headers: NAME: VALUE, separated by commas."),
+        text("http.request.body", "Template for the request body."),
         text(
             "http.offset.initial",
             "Offset of the first request: NAME=VALUE, separated by commas.",
         ),
-        number("http.timer.interval.millis", "Pause between requests.").or("60000"),
+        number("http.timer.interval.millis", "Interval between requests.").or("60000"),
         number(
             "http.timer.catchup.interval.millis",
-            "Pause after new records that are older than that.",
+            "Interval between requests while the newest record is older than \
+             http.timer.interval.millis.",
         )
         .or("30000"),
         number("http.throttler.interval.millis", "Older name of http.timer.interval.millis."),
@@ -103,41 +105,42 @@ fn request_keys() -> Vec<ConfigKey> {
             "http.throttler.catchup.interval.millis",
             "Older name of http.timer.catchup.interval.millis.",
         ),
-        text("http.auth.type", "Login: None or Basic.")
+        text("http.auth.type", "Authentication type: None or Basic.")
             .or("None")
             .check(|name, value| checks::one_of_any_case(name, value, &["None", "Basic"])),
-        text("http.auth.user", "User for Basic."),
+        text("http.auth.user", "Username for Basic authentication."),
         text("http.auth.password", "Password of the user."),
         number(
             "http.client.connection.timeout.millis",
-            "Time to connect, added to the first wait.",
+            "Connection timeout, which is added to the timeout for the first read.",
         )
         .or("2000"),
         number(
             "http.client.read.timeout.millis",
-            "Longest wait for the next bytes; 0 is without end.",
+            "Read timeout, or 0 for no timeout.",
         )
         .or("2000"),
-        text("http.client.keystore", "File in PKCS 12 with the client's own key and certificate."),
+        text("http.client.keystore", "PKCS 12 file that contains the client's private key and certificate."),
         text("http.client.keystore.password", "Password of the key store."),
-        refused!("http.client.proxy.host", "requests go through no proxy"),
+        refused!("http.client.proxy.host", "proxies are not supported"),
     ]
 }
 
 fn answer_keys() -> Vec<ConfigKey> {
     let pointer = |name, documentation| text(name, documentation).check(is_pointer);
     vec![
-        pointer("http.response.list.pointer", "JSON pointer to the list in an answer.").or("/"),
+        pointer("http.response.list.pointer", "JSON pointer to the array of records in a response.").or("/"),
         pointer("http.response.record.pointer", "JSON pointer to the value in an element.").or("/"),
         text(
             OFFSET_POINTER,
-            "Members of the offset: NAME=POINTER; key and timestamp are the record's.",
+            "Offset fields, as NAME=POINTER. The fields key and timestamp also set the \
+             record's key and timestamp.",
         ),
         pointer("http.response.record.key.pointer", "JSON pointers to the parts of the key."),
         pointer("http.response.record.timestamp.pointer", "JSON pointer to the timestamp."),
-        text(PATTERN, "Pattern of DateTimeFormatter for timestamps; ISO 8601 is always read.")
+        text(PATTERN, "Java DateTimeFormatter pattern for timestamps. ISO 8601 is always accepted.")
             .or("yyyy-MM-dd'T'HH:mm:ss[.SSS]X"),
-        text("http.response.record.timestamp.parser.zone", "Time zone of timestamps without one.")
+        text("http.response.record.timestamp.parser.zone", "Time zone for timestamps that do not specify a zone.")
             .or("UTC")
             .check(|name, value| checks::one_of(name, value, &["UTC", "Etc/UTC", "GMT", "Z"])),
         text("http.response.list.order.direction", "Order of the list: ASC, DESC or IMPLICIT.")
@@ -145,8 +148,8 @@ fn answer_keys() -> Vec<ConfigKey> {
             .check(|name, value| {
                 checks::one_of_any_case(name, value, &["ASC", "DESC", "IMPLICIT"])
             }),
-        text("http.response.policy.codes.process", "Answers that have records.").or("200..299"),
-        text("http.response.policy.codes.skip", "Answers that have none.").or("300..399"),
+        text("http.response.policy.codes.process", "HTTP status codes of responses to process.").or("200..299"),
+        text("http.response.policy.codes.skip", "HTTP status codes of responses to skip.").or("300..399"),
     ]
 }
 
@@ -157,7 +160,7 @@ fn is_served_class(name: &str, value: &ConfigValue) -> Result<(), String> {
     if class.is_empty() || (class.starts_with(PACKAGE) && served.contains(&simple_name(class))) {
         return Ok(());
     }
-    let reason = format!("Java classes do not run here; served are {}", served.join(", "));
+    let reason = format!("Java classes do not run here; the supported classes are {}", served.join(", "));
     Err(invalid(name, class, &reason))
 }
 
@@ -172,7 +175,7 @@ fn has_class(settings: &Settings, name: &str, class: &str) -> bool {
 fn is_pointer(name: &str, value: &ConfigValue) -> Result<(), String> {
     match value {
         ConfigValue::Text(text) if !text.is_empty() && !text.starts_with('/') => {
-            Err(invalid(name, text, "A JSON pointer begins with /"))
+            Err(invalid(name, text, "A JSON pointer must begin with /"))
         }
         _ => Ok(()),
     }
@@ -264,10 +267,10 @@ fn request_format(settings: &Settings) -> Result<RequestFormat, ConnectError> {
     })
 }
 
-/// Reads the settings about answers.
+/// Parses the settings that describe responses.
 ///
 /// # Errors
-/// A value is invalid.
+/// Fails if a value is invalid.
 pub fn page_format(properties: &Properties) -> Result<PageFormat, ConnectError> {
     let settings = definition().parse(properties)?;
     let offset_pointers = pairs(&settings, OFFSET_POINTER)?;

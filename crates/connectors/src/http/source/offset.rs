@@ -1,4 +1,4 @@
-//! Pure. Offsets of the source, which are those of the original, and the timestamps in them.
+//! Pure. The source's offsets and their timestamps, in the format of castorm's connector.
 
 use std::collections::BTreeMap;
 
@@ -7,25 +7,25 @@ use ottla_connect_api::json::Json;
 
 use crate::instants::read_instant;
 
-/// Member with the record's key.
+/// The offset field that holds the record's key.
 pub const KEY: &str = "key";
-/// Member with the record's time, such as `2020-01-01T00:00:00Z`.
+/// The offset field that holds the record's timestamp, such as `2020-01-01T00:00:00Z`.
 pub const TIMESTAMP: &str = "timestamp";
 
-/// The only partition.
+/// Returns the only source partition.
 pub fn partition() -> Json {
     Json::Object(Vec::new())
 }
 
-/// Texts by their names, taken from the last record.
+/// Named string fields taken from the last record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Offset(pub BTreeMap<String, String>);
 
 impl Offset {
-    /// An offset with these members.
+    /// Creates an offset from its fields.
     ///
     /// # Errors
-    /// Its timestamp is none.
+    /// Fails if the timestamp is invalid.
     pub fn new(members: impl Iterator<Item = (String, String)>) -> Result<Offset, ConnectError> {
         let offset = Offset(members.collect());
         match offset.0.get(TIMESTAMP) {
@@ -36,26 +36,26 @@ impl Offset {
         }
     }
 
-    /// A stored offset.
+    /// Parses a stored offset.
     ///
     /// # Errors
-    /// As [`new`](Self::new).
+    /// The same as for [`new`](Self::new).
     pub fn of_json(json: &Json) -> Result<Offset, ConnectError> {
         Offset::new(json.members().iter().map(|(name, value)| (name.clone(), text_of(value))))
     }
 
-    /// The offset as it is stored.
+    /// Converts the offset to its stored form.
     pub fn to_json(&self) -> Json {
         Json::object(self.0.iter().map(|(name, text)| (name.as_str(), Json::from(text.as_str()))))
     }
 
-    /// Time of the record in milliseconds since 1970.
+    /// Returns the record's timestamp in milliseconds since the Unix epoch.
     pub fn timestamp(&self) -> Option<i64> {
         read_instant(self.0.get(TIMESTAMP)?)
     }
 }
 
-/// A string without its quotes, all else as JSON.
+/// Returns the contents of a string, or the JSON text of any other value.
 pub fn text_of(json: &Json) -> String {
     json.as_str().map_or_else(|| json.to_string(), str::to_owned)
 }

@@ -1,4 +1,5 @@
-//! Pure. The records in an answer: found by JSON pointers, put in order, and without those that were seen before.
+//! Pure. Extracts records from a response with JSON pointers, orders them, and drops records that
+//! were already seen.
 
 use std::sync::Arc;
 
@@ -15,42 +16,42 @@ use crate::instants::{instant_text, read_instant};
 /// Last millisecond of the year 9999.
 const TIMESTAMP_MAX: i64 = 253_402_300_799_999;
 
-/// Order of the list in an answer.
+/// The order of the elements in a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
     Ascending,
     Descending,
-    /// By the timestamps of the first and the last element.
+    /// Inferred from the timestamps of the first and last elements.
     Implicit,
 }
 
-/// Elements that count as new.
+/// Determines which elements are new.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Filter {
-    /// Later than the offset, or behind its element.
+    /// Elements that are newer than the offset, or that follow the offset's element.
     Offset,
-    /// Later than the offset.
+    /// Elements that are newer than the offset.
     Timestamp,
     All,
 }
 
-/// Rules by which an answer becomes records.
+/// Describes how to convert a response to records.
 pub struct PageFormat {
     pub topic: String,
     pub list_pointer: String,
     pub value_pointer: String,
-    /// Parts of the key, which goes before the offset's.
+    /// Pointers to the parts of the key. They take precedence over the offset's `key` pointer.
     pub key_pointers: Vec<String>,
-    /// Goes before the offset's.
+    /// Takes precedence over the offset's `timestamp` pointer.
     pub timestamp_pointer: Option<String>,
-    /// Names of the offset's members, each with its pointer.
+    /// The name and pointer of each offset field.
     pub offset_pointers: Vec<(String, String)>,
-    /// True if a timestamp that is a number counts as milliseconds.
+    /// Whether a numeric timestamp is read as epoch milliseconds.
     pub reads_milliseconds: bool,
     pub timestamp_pattern: Pattern,
     pub order: Order,
     pub filter: Filter,
-    /// Schemas of key and value; `None` if both are plain texts.
+    /// The key and value schemas; `None` if both are plain strings.
     pub schemas: Option<(Arc<Schema>, Arc<Schema>)>,
 }
 
@@ -63,16 +64,16 @@ pub struct Element {
 }
 
 impl PageFormat {
-    /// True if a record that comes again in a later answer is left out, and no other is.
+    /// Returns whether the filter drops exactly the records that were already seen.
     pub fn knows_seen_records(&self) -> bool {
         let is_in_offset = self.offset_pointers.iter().any(|(name, _)| name == TIMESTAMP);
         self.filter == Filter::Offset && (is_in_offset || self.timestamp_pointer.is_some())
     }
 
-    /// Elements of an answer, each or the reason for which it is no record.
+    /// Parses the elements of a response. Each element can fail individually.
     ///
     /// # Errors
-    /// The answer is no JSON, or has no list.
+    /// Fails if the response is not JSON or has nothing at the list pointer.
     pub fn elements(
         &self,
         body: &[u8],
@@ -81,19 +82,19 @@ impl PageFormat {
             return Ok(Vec::new());
         }
         let json = Json::parse_exact(body)
-            .map_err(|reason| ConnectError::data(format!("the answer is no JSON: {reason}")))?;
+            .map_err(|reason| ConnectError::data(format!("the response is not valid JSON: {reason}")))?;
         let list = match at(&json, &self.list_pointer) {
             Some(Json::Array(elements)) => elements.as_slice(),
             Some(Json::Null) => &[],
             Some(only) => std::slice::from_ref(only),
             None => {
-                let message = format!("the answer has nothing at {}", self.list_pointer);
+                let message = format!("the response has nothing at {}", self.list_pointer);
                 return Err(ConnectError::data(message));
             }
         };
         let element = |(index, json): (usize, &Json)| {
             let mistake =
-                |reason| ConnectError::data(format!("element {index} of the answer {reason}"));
+                |reason| ConnectError::data(format!("element {index} of the response {reason}"));
             self.element(json).map_err(mistake)
         };
         Ok(list.iter().enumerate().map(element).collect())
@@ -130,12 +131,12 @@ impl PageFormat {
         let number = text.parse::<i64>().ok().filter(|_| self.reads_milliseconds);
         let by_pattern = || self.timestamp_pattern.parse(text).ok()?.utc_ms();
         let ms = number.or_else(by_pattern).or_else(|| read_instant(text));
-        // Kafka has no time before 1970.
+        // Kafka does not support timestamps before 1970.
         ms.filter(|ms| (0..=TIMESTAMP_MAX).contains(ms))
-            .ok_or_else(|| format!("has the timestamp {text:.50}, which is no time from 1970 on"))
+            .ok_or_else(|| format!("has the timestamp {text:.50}, which is invalid or earlier than 1970"))
     }
 
-    /// The elements behind an offset, the oldest first.
+    /// Returns the elements after an offset, oldest first.
     pub fn unseen(&self, mut elements: Vec<Element>, offset: &Offset) -> Vec<Element> {
         let time = |element: Option<&Element>| element.and_then(|element| element.timestamp);
         let falls = time(elements.first()) > time(elements.last());
@@ -152,7 +153,7 @@ impl PageFormat {
         elements
     }
 
-    /// The record of an element. One without a timestamp gets `now_ms`.
+    /// Converts an element to a record, using `now_ms` if it has no timestamp.
     pub fn record(&self, element: Element, now_ms: i64) -> SourceRecord {
         let Element { offset, timestamp, value } = element;
         let timestamp = timestamp.unwrap_or(now_ms);
@@ -180,7 +181,8 @@ impl PageFormat {
     }
 }
 
-/// The original's schemas of key and value. A registry takes them for the same only with the same descriptions.
+/// Returns the key and value schemas of castorm's connector. The doc strings must match too, or a
+/// registry would treat the schemas as different.
 pub fn schemas() -> (Arc<Schema>, Arc<Schema>) {
     let described = |doc: &str, schema: Schema| Schema { doc: Some(doc.to_owned()), ..schema };
     let field = |name: &str, doc: &str, schema: Schema| Field::new(name, described(doc, schema));
@@ -194,7 +196,7 @@ pub fn schemas() -> (Arc<Schema>, Arc<Schema>) {
     (structure("Key", vec![key.clone()]), structure("Value", vec![value, key, time]))
 }
 
-/// The value at a pointer of RFC 6901. As in the original, `/` is the whole.
+/// Resolves an RFC 6901 JSON pointer. As in castorm's connector, `/` refers to the whole document.
 fn at<'a>(json: &'a Json, pointer: &str) -> Option<&'a Json> {
     if pointer == "/" {
         return Some(json);

@@ -1,4 +1,4 @@
-//! Pure. The request for the records behind an offset.
+//! Pure. Builds the request for the records after an offset.
 
 use bytes::Bytes;
 use ottla_http_client::header::{AUTHORIZATION, HeaderValue};
@@ -21,10 +21,10 @@ pub struct RequestFormat {
 }
 
 impl RequestFormat {
-    /// The request for an offset.
+    /// Builds the request for an offset.
     ///
     /// # Errors
-    /// A template can't be filled, or what it gives is no address or no header.
+    /// Fails if a template cannot be rendered, or produces an invalid URL or header.
     pub fn request(&self, offset: &Offset) -> Result<Request<Bytes>, String> {
         let mut url = self.url.fill(offset)?;
         let parameters = self.parameters.fill(offset)?;
@@ -34,7 +34,7 @@ impl RequestFormat {
             let separator = if url.contains('?') { '&' } else { '?' };
             url = format!("{url}{separator}{}={}", name.trim(), value.trim());
         }
-        // No header has a zero, so it can stand in for escaped commas.
+        // NUL cannot occur in a header, so it can stand in for escaped commas.
         let lines = self.headers.fill(offset)?.replace("\\,", "\0");
         let mut headers = headers(lines.split(',').map(|line| line.replace('\0', ",")))?;
         if let Some(login) = &self.login {

@@ -1,6 +1,7 @@
-//! The source's task: asks for the records behind its offset when it is time.
+//! The HTTP source task, which periodically requests the records after its offset.
 //!
-//! The worker drops a poll whenever it has something else to do, so the request under way belongs to the task.
+//! The worker cancels a poll whenever it has other work to do, so the in-flight request is stored
+//! in the task.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -14,16 +15,16 @@ use super::config::SourceConfig;
 use super::offset::Offset;
 use crate::outbound::{Backoff, Failure};
 
-/// Largest answer.
+/// The maximum size of a response.
 const ANSWER_BYTES_MAX: usize = 32 * 1024 * 1024;
 
-/// A request under way.
+/// An in-flight request.
 type Exchange = BoxFuture<'static, Result<Response<Bytes>, Failure>>;
 
 /// The only task of a source.
 pub struct HttpTask {
     config: SourceConfig,
-    /// Offset of the last record that the worker has got.
+    /// The offset of the last record returned to the worker.
     offset: Offset,
     due: Instant,
     backoff: Backoff,
@@ -49,7 +50,7 @@ impl SourceTask for HttpTask {
 }
 
 impl HttpTask {
-    /// A task that asks at once.
+    /// Creates a task whose first request is due immediately.
     pub fn new(config: SourceConfig, offset: Offset) -> HttpTask {
         let backoff = Backoff::new(config.interval.min(config.catch_up_interval), None);
         HttpTask { config, offset, due: Instant::now(), backoff, exchange: None }
@@ -63,13 +64,13 @@ impl HttpTask {
         Ok(Box::pin(async move {
             let (head, mut body) = client.open(request, head_timeout).await?.into_parts();
             let silent = |_| {
-                ConnectError::retriable(format!("{server} has not finished its answer in time"))
+                ConnectError::retriable(format!("{server} did not finish its response in time"))
             };
             let mut read = BytesMut::new();
             while let Some(bytes) = timeout(read_timeout, body.next()).await.map_err(silent)?? {
                 if read.len() + bytes.len() > ANSWER_BYTES_MAX {
                     let message =
-                        format!("the answer of {server} has more than {ANSWER_BYTES_MAX} bytes");
+                        format!("the response from {server} has more than {ANSWER_BYTES_MAX} bytes");
                     return Err(Failure::from(ConnectError::connect(message)));
                 }
                 read.extend_from_slice(&bytes);
@@ -78,7 +79,8 @@ impl HttpTask {
         }))
     }
 
-    /// Takes the new records of an answer, moves the offset behind them, and sets the time of the next request.
+    /// Extracts the new records from a response, advances the offset, and schedules the next
+    /// request.
     fn take(&mut self, answer: Response<Bytes>) -> Result<Vec<SourceRecord>, Failure> {
         let body = self.body(answer)?;
         let SourceConfig { page, server, interval, catch_up_interval, tolerates, .. } =
@@ -106,19 +108,19 @@ impl HttpTask {
         Ok(elements.into_iter().map(|element| page.record(element, now_ms)).collect())
     }
 
-    /// Body of an answer that has records; empty for one that is skipped.
+    /// Returns the body of a response, or an empty body if the response is skipped.
     fn body(&self, answer: Response<Bytes>) -> Result<Bytes, Failure> {
         let (status, server) = (answer.status(), &self.config.server);
         if self.config.processed.has(status) {
             return Ok(answer.into_body());
         }
-        // Skipping it would hide that no record ever comes.
+        // Skipping a redirect would hide the fact that no records ever arrive.
         if status.is_redirection() && answer.headers().contains_key(LOCATION) {
             let message = format!("{server} answered {status}, and redirects are not followed");
             return Err(ConnectError::connect(message).into());
         }
         if self.config.skipped.has(status) {
-            tracing::info!(%server, %status, "answer skipped by http.response.policy.codes.skip");
+            tracing::info!(%server, %status, "response skipped by http.response.policy.codes.skip");
             return Ok(Bytes::new());
         }
         Err(Failure::of_answer(server, &answer))

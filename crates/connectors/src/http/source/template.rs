@@ -1,6 +1,8 @@
-//! Pure. The part of FreeMarker's templates that puts members of an offset into a request. All else is refused.
+//! Pure. The subset of FreeMarker that inserts offset fields into a request. Any other syntax is
+//! rejected.
 //!
-//! `${offset.NAME}` or `${NAME}`, then perhaps a default as `!'text'`, or steps such as `?datetime.iso?long`.
+//! A variable is `${offset.NAME}` or `${NAME}`, optionally with a default (`!'text'`) or built-ins
+//! such as `?datetime.iso?long`.
 
 use ottla_java::date_pattern::{Pattern, ZonedTime};
 
@@ -8,10 +10,10 @@ use super::offset::Offset;
 use crate::http::text::encoded;
 use crate::instants::read_instant;
 
-const SERVED: &str = "of FreeMarker, ${offset.NAME} is served, with a default as !'TEXT' or with ?url, ?number, ?c, \
-                      ?datetime.iso?long and ?datetime.iso?string['PATTERN']";
+const SERVED: &str = "the supported FreeMarker syntax is ${offset.NAME}, optionally with a default as !'TEXT' or \
+     with ?url, ?number, ?c, ?datetime.iso?long or ?datetime.iso?string['PATTERN']";
 
-/// A text with variables.
+/// A parsed template.
 #[derive(Debug)]
 pub struct Template(Vec<Piece>);
 
@@ -31,18 +33,18 @@ enum Form {
 }
 
 impl Template {
-    /// A text in which nothing is replaced.
+    /// Creates a literal template with no variables.
     pub fn fixed(text: &str) -> Template {
         Template(vec![Piece::Text(text.to_owned())])
     }
 
-    /// Reads a template.
+    /// Parses a template.
     ///
     /// # Errors
-    /// It has a directive, or an expression that is not served.
+    /// Fails on a directive or an unsupported expression.
     pub fn parse(mut rest: &str) -> Result<Template, String> {
         if rest.contains("<#") || rest.contains("<@") {
-            return Err(format!("Directives are not served; {SERVED}"));
+            return Err(format!("Directives are not supported; {SERVED}"));
         }
         let mut pieces = Vec::new();
         while let Some((before, behind)) = rest.split_once("${") {
@@ -50,7 +52,7 @@ impl Template {
             let variable = variable(expression.trim());
             pieces.push(Piece::Text(before.to_owned()));
             pieces.push(
-                variable.ok_or_else(|| format!("${{{expression}}} is not served; {SERVED}"))?,
+                variable.ok_or_else(|| format!("${{{expression}}} is not supported; {SERVED}"))?,
             );
             rest = behind;
         }
@@ -58,10 +60,10 @@ impl Template {
         Ok(Template(pieces))
     }
 
-    /// The text for an offset.
+    /// Renders the template for an offset.
     ///
     /// # Errors
-    /// The offset lacks a member, or one that is to be a time is none.
+    /// Fails if the offset lacks a field, or a field used as a timestamp is invalid.
     pub fn fill(&self, offset: &Offset) -> Result<String, String> {
         let text = |piece: &Piece| match piece {
             Piece::Text(text) => Ok(text.clone()),
@@ -77,12 +79,12 @@ impl Form {
             (Some(value), _) | (None, Form::OrElse(value)) => value,
             (None, _) => {
                 return Err(format!(
-                    "The offset has no {name}; hint: name it in http.offset.initial and in \
+                    "The offset has no {name}; hint: add it to http.offset.initial and \
                      http.response.record.offset.pointer"
                 ));
             }
         };
-        let ms = || read_instant(value).ok_or_else(|| format!("The offset's {name} is no time"));
+        let ms = || read_instant(value).ok_or_else(|| format!("The offset's {name} is not a valid timestamp"));
         Ok(match self {
             Form::Plain | Form::OrElse(_) => value.clone(),
             Form::Encoded => encoded(value),
@@ -107,7 +109,8 @@ fn variable(expression: &str) -> Option<Piece> {
             None => {
                 let pattern = steps.strip_prefix("?datetime.iso?string")?;
                 let pattern = pattern.strip_prefix(['[', '('])?.strip_suffix([']', ')'])?;
-                // FreeMarker has names for formats, which are no patterns: they are refused for their letters.
+                // FreeMarker's named formats are rejected here because they contain invalid pattern
+                // letters.
                 Form::Time(Pattern::simple(unquoted(pattern)?).ok()?)
             }
         },
@@ -115,7 +118,7 @@ fn variable(expression: &str) -> Option<Piece> {
     (!name.is_empty()).then(|| Piece::Variable { name: name.to_owned(), form })
 }
 
-/// Content of one string literal without escapes.
+/// Returns the contents of a single string literal that has no escapes.
 fn unquoted(text: &str) -> Option<&str> {
     let quote = text.chars().next().filter(|quote| ['\'', '"'].contains(quote))?;
     let content = text.strip_prefix(quote)?.strip_suffix(quote)?;

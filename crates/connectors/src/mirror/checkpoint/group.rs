@@ -1,4 +1,5 @@
-//! The offsets of one consumer group: read on the source cluster, translated, and written to the target cluster.
+//! Replicates one consumer group's offsets: reads them on the source cluster, translates them, and
+//! writes them to the target cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,18 +1,19 @@
-//! Bytes of documents.
+//! The binary encoding of BSON documents.
 
 use super::{Bson, DEPTH_MAX, Decimal128, Document};
 
-/// Subtype of bytes whose length is written twice.
+/// The legacy binary subtype, which stores its length twice.
 const OLD_BINARY: u8 = 2;
 
 impl Document {
-    /// Reads exactly one document; `None` for any other bytes.
+    /// Decodes exactly one document. Returns `None` if it is malformed or has trailing bytes.
     pub fn decode(bytes: &[u8]) -> Option<Document> {
         let mut input = Input(bytes);
         input.document(0).filter(|_| input.0.is_empty())
     }
 
-    /// Bytes of the document; `None` if a name or a regular expression has a zero byte, which would end it.
+    /// Encodes the document. Returns `None` if a name or regular expression contains a NUL byte,
+    /// which would terminate it early.
     pub fn encode(&self) -> Option<Vec<u8>> {
         let mut out = Vec::new();
         write_document(&mut out, self).map(|()| out)
@@ -31,7 +32,7 @@ impl<'a> Input<'a> {
         i32::from_le_bytes(self.fixed()?).try_into().ok()
     }
 
-    /// Content of so many bytes, the last of which is zero.
+    /// Reads `length` bytes and strips the NUL terminator.
     fn terminated(&mut self, length: usize) -> Option<&'a [u8]> {
         self.0.split_off(..length)?.strip_suffix(&[0])
     }
@@ -181,7 +182,7 @@ fn write_field(out: &mut Vec<u8>, name: &str, value: &Bson) -> Option<()> {
     Some(())
 }
 
-/// Writes a length that counts itself, and the content behind it.
+/// Writes content with a length prefix that includes the prefix itself.
 fn with_length(out: &mut Vec<u8>, write: impl Fn(&mut Vec<u8>) -> Option<()>) -> Option<()> {
     let start = out.len();
     out.extend([0; 4]);

@@ -1,4 +1,5 @@
-//! Decimal128 of IEEE 754, with a binary coefficient: a sign, 14 bits of exponent and 113 of coefficient.
+//! IEEE 754 decimal128 with a binary coefficient: a sign bit, a 14-bit exponent and a 113-bit
+//! coefficient.
 
 use std::fmt;
 
@@ -9,16 +10,16 @@ const INFINITY: u128 = 0b11110 << 122;
 const NOT_A_NUMBER: u128 = 0b11111 << 122;
 const COEFFICIENT_BITS: u32 = 113;
 const COEFFICIENT_MAX: u128 = 10u128.pow(34) - 1;
-/// Scale of a number whose exponent has the bits 0.
+/// The scale of a number whose exponent bits are all zero.
 const SCALE_MAX: i32 = 6176;
 const SCALE_MIN: i32 = -6111;
 
-/// The bits of a number.
+/// The raw bits of a decimal128.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Decimal128(pub u128);
 
 impl Decimal128 {
-    /// The same number; `None` if it would have to be rounded.
+    /// Converts a decimal. Returns `None` if it would have to be rounded.
     pub fn new(decimal: Decimal) -> Option<Decimal128> {
         let (mut coefficient, mut scale) = (decimal.unscaled.unsigned_abs(), decimal.scale);
         while coefficient > COEFFICIENT_MAX && coefficient.is_multiple_of(10) {
@@ -40,11 +41,11 @@ impl Decimal128 {
         Some(Decimal128(sign | bits))
     }
 
-    /// The number, if it is finite.
+    /// Converts to a decimal. Returns `None` for NaN and infinity.
     pub fn to_decimal(self) -> Option<Decimal> {
         let (exponent, coefficient) = match (self.0 >> 123) & 0b1111 {
             0b1111 => return None,
-            // This form holds only coefficients that are too large, and these count as zero.
+            // This encoding can hold only oversized coefficients, which are treated as zero.
             0b1100.. => (self.0 >> (COEFFICIENT_BITS - 2), 0),
             _ => (self.0 >> COEFFICIENT_BITS, self.0 & ((1 << COEFFICIENT_BITS) - 1)),
         };

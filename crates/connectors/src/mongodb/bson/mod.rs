@@ -1,11 +1,12 @@
-//! Pure. Documents of MongoDB (bsonspec.org), with the texts that its driver for Java reads and writes.
+//! Pure. BSON documents (bsonspec.org), and the JSON formats of MongoDB's Java driver.
 //!
 //! # Layout
 //! - `value`: values and documents
-//! - `binary`: their bytes
-//! - `decimal`: numbers of the type Decimal128
-//! - `reader`, `wrappers`: JSON as the shell writes it; objects such as `{"$oid": …}` in it
-//! - `writer`: JSON in four styles
+//! - `binary`: the binary encoding
+//! - `decimal`: the Decimal128 type
+//! - `reader`: parses JSON in MongoDB shell syntax
+//! - `wrappers`: Extended JSON objects such as `{"$oid": …}`
+//! - `writer`: writes JSON in four styles
 
 mod binary;
 mod decimal;
@@ -18,5 +19,5 @@ pub use decimal::Decimal128;
 pub use value::{Bson, Document};
 pub use writer::Style;
 
-/// Most documents and arrays around a value. The server takes 200.
+/// The maximum nesting depth. The server allows 200.
 const DEPTH_MAX: usize = 220;

@@ -1,5 +1,6 @@
-//! JSON as the shell writes it, which pipelines and records have: names without quotes, texts in single quotes,
-//! `/patterns/` and calls such as `ObjectId("…")`. Messages do not quote the text.
+//! Parses JSON in MongoDB shell syntax, as found in pipelines and records: unquoted names,
+//! single-quoted strings, `/patterns/` and calls such as `ObjectId("…")`. Error messages never
+//! quote the input.
 
 use std::collections::BTreeMap;
 
@@ -7,10 +8,10 @@ use super::wrappers::{called, regex, unwrapped};
 use super::{Bson, DEPTH_MAX, Document};
 
 impl Bson {
-    /// Reads one value.
+    /// Parses one value.
     ///
     /// # Errors
-    /// The position of a mistake.
+    /// Returns the position of the syntax error.
     pub fn parse(text: &str) -> Result<Bson, String> {
         let mut reader = Reader(text);
         let value = reader.value(0).filter(|_| reader.0.trim_start().is_empty());
@@ -19,14 +20,14 @@ impl Bson {
 }
 
 impl Document {
-    /// Reads one object.
+    /// Parses one object.
     ///
     /// # Errors
-    /// The text is something else.
+    /// Fails if the text is not a valid JSON object.
     pub fn parse(text: &str) -> Result<Document, String> {
         match Bson::parse(text)? {
             Bson::Document(document) => Ok(document),
-            _ => Err("the JSON is no object".to_owned()),
+            _ => Err("expected a JSON object".to_owned()),
         }
     }
 }
@@ -57,7 +58,7 @@ impl<'a> Reader<'a> {
         while !self.takes('}') {
             let name = self.name().filter(|_| self.takes(':'))?;
             let value = self.value(depth + 1)?;
-            // The server would store a name twice. Its last value counts.
+            // The server would store duplicate names, so keep only the last value.
             let place = *places.entry(name.clone()).or_insert(fields.len());
             match fields.get_mut(place) {
                 Some(field) => field.1 = value,
@@ -97,7 +98,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// True if this character is the next behind blanks, and is read now.
+    /// Skips whitespace, then consumes `character` if it is next. Returns whether it was consumed.
     fn takes(&mut self, character: char) -> bool {
         self.0 = self.0.trim_start();
         self.0.strip_prefix(character).inspect(|rest| self.0 = rest).is_some()
@@ -133,7 +134,7 @@ impl<'a> Reader<'a> {
                 't' => text.push('\t'),
                 'u' => text.push_str(&self.code_units()?),
                 same @ ('"' | '\'' | '\\' | '/') => text.push(same),
-                // Patterns in settings have `\.`, which the original takes as it stands.
+                // Patterns in settings contain `\.`, which the Java connector keeps unchanged.
                 other => text.extend(['\\', other]),
             }
         }

@@ -1,8 +1,8 @@
-//! Values and documents.
+//! BSON values and documents.
 
 use super::Decimal128;
 
-/// Subtype of bytes that are a UUID.
+/// The binary subtype for UUIDs.
 const UUID: u8 = 4;
 
 /// A value of any type that a document can hold.
@@ -28,7 +28,7 @@ pub enum Bson {
     Symbol(String),
     CodeWithScope(String, Document),
     Int32(i32),
-    /// Seconds since 1970, and a number within the second.
+    /// Seconds since the Unix epoch, and an ordinal within that second.
     Timestamp(u32, u32),
     Int64(i64),
     Decimal(Decimal128),
@@ -36,7 +36,7 @@ pub enum Bson {
     MaxKey,
 }
 
-/// Fields in their order, which counts when the server compares documents.
+/// An ordered list of fields. The order matters when the server compares documents.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Document(pub Vec<(String, Bson)>);
 
@@ -57,7 +57,7 @@ impl Bson {
         if let Bson::Document(document) = self { Some(document) } else { None }
     }
 
-    /// A whole number, in any of the types that servers use for one.
+    /// Returns an integer stored in any of the numeric types that servers use for integers.
     pub fn as_i64(&self) -> Option<i64> {
         match self {
             Bson::Int32(number) => Some((*number).into()),
@@ -67,7 +67,7 @@ impl Bson {
         }
     }
 
-    /// The value if it is a document, or the documents among its elements.
+    /// Iterates over the value itself if it is a document, or over the documents in an array.
     pub fn documents_mut(&mut self) -> impl Iterator<Item = &mut Document> {
         let values = match self {
             Bson::Array(items) => items.as_mut_slice(),
@@ -81,19 +81,19 @@ impl Bson {
 }
 
 impl Document {
-    /// A document with one field.
+    /// Creates a document with one field.
     pub fn of(name: &str, value: impl Into<Bson>) -> Document {
         Document(vec![(name.to_owned(), value.into())])
     }
 
-    /// The document with [`set`](Self::set) applied.
+    /// Applies [`set`](Self::set) and returns the document.
     #[must_use]
     pub fn with(mut self, name: &str, value: impl Into<Bson>) -> Document {
         self.set(name, value);
         self
     }
 
-    /// Replaces a field in its place, or adds it at the end.
+    /// Replaces a field in place, or appends it.
     pub fn set(&mut self, name: &str, value: impl Into<Bson>) {
         match self.get_mut(name) {
             Some(old) => *old = value.into(),
@@ -114,7 +114,7 @@ impl Document {
         self.0.iter_mut().find(|field| field.0 == name).map(|field| &mut field.1)
     }
 
-    /// The field of this name, or else the one that the path `a.b` leads to.
+    /// Looks up a field by its literal name, and then as a dotted path such as `a.b`.
     pub fn at(&self, path: &str) -> Option<&Bson> {
         self.get(path).or_else(|| {
             let (first, rest) = path.split_once('.')?;
@@ -139,7 +139,7 @@ impl Document {
         self.get(name) == Some(&Bson::Boolean(true))
     }
 
-    /// Elements of an array; none of anything else.
+    /// Returns the elements of an array field, or an empty slice for anything else.
     pub fn items(&self, name: &str) -> &[Bson] {
         if let Some(Bson::Array(items)) = self.get(name) { items } else { &[] }
     }

@@ -1,4 +1,5 @@
-//! Objects and calls that stand for the types which JSON lacks, in both versions of extended JSON.
+//! Parses the wrapper objects (Extended JSON v1 and v2) and shell calls that represent the types
+//! that JSON lacks.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -6,7 +7,8 @@ use base64::engine::general_purpose::STANDARD;
 use super::{Bson, Decimal128, Document};
 use crate::instants::read_instant;
 
-/// The value that an object stands for, which is mostly the object itself; `None` for a wrapper with invalid content.
+/// Converts a wrapper object to its value, and returns any other object unchanged. Returns `None`
+/// for a wrapper with invalid contents.
 pub fn unwrapped(object: Document) -> Option<Bson> {
     Some(match object.0.as_slice() {
         [(name, content)] if name.starts_with('$') => match name.as_str() {
@@ -34,7 +36,7 @@ pub fn unwrapped(object: Document) -> Option<Bson> {
     })
 }
 
-/// The value of a call in the shell.
+/// Evaluates a shell constructor such as `ObjectId`.
 pub fn called(function: &str, argument: &str) -> Option<Bson> {
     Some(match function {
         "ObjectId" => {
@@ -50,7 +52,7 @@ pub fn called(function: &str, argument: &str) -> Option<Bson> {
     })
 }
 
-/// A regular expression, whose options BSON wants sorted.
+/// Builds a regular expression, with its options sorted as BSON requires.
 pub fn regex(pattern: &str, options: &str) -> Bson {
     let mut options: Vec<char> = options.chars().collect();
     options.sort_unstable();
@@ -68,7 +70,7 @@ fn of_parts(name: &str, parts: &Document) -> Option<Bson> {
     }
 }
 
-/// Wrappers with two members. Queries have operators of the same names, which stay objects.
+/// Parses a wrapper with two members. Query operators with the same names remain objects.
 fn of_pair(pair: &Document) -> Option<Bson> {
     if let Some(bytes) = pair.text("$binary") {
         binary(bytes, pair.text("$type")?)

@@ -1,4 +1,5 @@
-//! JSON with the blanks and escapes of the driver for Java: keys of records are such texts, and decide their partitions.
+//! Writes JSON with exactly the whitespace and escapes of the Java driver, because record keys use
+//! this text and determine partitioning.
 
 use std::fmt::{self, Write as _};
 use std::sync::LazyLock;
@@ -11,24 +12,25 @@ use ottla_connect_api::data::java_text::double_text;
 
 use super::{Bson, Document};
 
-/// Last moment of the year 9999.
+/// The last millisecond of the year 9999.
 const DATE_MS_MAX: i64 = 253_402_300_799_999;
 
-/// Characters beyond ASCII that are escaped: marks, modifiers, invisible ones, and all that are two in Java.
+/// The non-ASCII characters that are escaped: marks, modifiers, invisible characters, and
+/// characters that need a surrogate pair.
 static ESCAPED: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"[\p{Lm}\p{M}\p{C}\p{Zl}\p{Zp}\x{10000}-\x{10FFFF}]").expect("a valid expression")
 });
 
-/// Way to write the types that JSON lacks.
+/// How to write the types that JSON lacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Style {
     /// The first version of extended JSON.
     Legacy,
-    /// Each type is kept.
+    /// Preserves all type information.
     Canonical,
     /// Numbers are plain, dates are readable.
     Relaxed,
-    /// Ids, dates, decimals and bytes are plain texts.
+    /// Writes IDs, dates, decimals and bytes as plain strings.
     Simplified,
 }
 
@@ -138,7 +140,7 @@ fn hexadecimal(id: &[u8; 12]) -> String {
     format!("{:024x}", id.iter().fold(0, |number, byte| number << 8 | u128::from(*byte)))
 }
 
-/// ISO 8601 in UTC, with as few digits in the fraction as it needs.
+/// Formats a date as ISO 8601 in UTC, without trailing zeros in the fraction.
 fn date_text(ms: i64) -> String {
     let moment = DateTime::from_ms(ms);
     let (seconds, fraction) = (moment.ms_of_day / 1000, format!(".{:03}", moment.ms_of_day % 1000));

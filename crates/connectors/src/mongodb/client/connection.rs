@@ -1,4 +1,5 @@
-//! One socket, with one command at a time as `OP_MSG`. It is dropped after any error but a server's answer.
+//! A connection that runs one `OP_MSG` command at a time. It must be dropped after any error other
+//! than an error reply from the server.
 
 use std::io;
 use std::net::IpAddr;
@@ -13,22 +14,22 @@ use crate::mongodb::bson::Document;
 use crate::outbound::{Address, Socket, within};
 
 const OP_MSG: u32 = 2013;
-/// Length, id of the request, id that is answered, and operation.
+/// The size of the header: length, request ID, response-to ID and opcode.
 const HEADER_BYTES: usize = 16;
-/// Flags, none of which is set, and the kind of the section with the command or reply.
+/// The flag bits, all zero, followed by the kind byte of the body section.
 const BEFORE_BODY: [u8; 5] = [0; 5];
-/// Kind of a section with a sequence of documents.
+/// The kind byte of a document sequence section.
 const SEQUENCE: u8 = 1;
 /// The server's `maxMessageSizeBytes`.
 const MESSAGE_BYTES_MAX: usize = 48_000_000;
 
 /// A connection to one server.
 pub struct Connection {
-    /// The server, as messages name it.
+    /// The server's name in error messages.
     pub name: String,
-    /// Longest wait for a reply.
+    /// The reply timeout.
     pub patience: Duration,
-    /// Fields that each command gets.
+    /// Fields that are added to every command.
     common: Document,
     socket: Box<dyn Socket>,
 }
@@ -80,9 +81,9 @@ impl Connection {
         }
     }
 
-    /// The error for a reply that MongoDB would not give.
+    /// Builds the error for a reply that is not valid MongoDB protocol.
     pub fn malformed(&self) -> ConnectError {
-        let hint = "hint: the port may be that of another program";
+        let hint = "hint: the port may belong to another program";
         ConnectError::connect(format!("{} sent an invalid reply; {hint}", self.name))
     }
 }
@@ -103,7 +104,7 @@ fn message(body: &[u8], field: &str, documents: &[&[u8]]) -> Vec<u8> {
     message
 }
 
-/// Sends a request and reads its reply; `None` for an invalid one.
+/// Sends a request and reads the reply. Returns `None` if the reply is malformed.
 async fn exchange(socket: &mut Box<dyn Socket>, request: &[u8]) -> io::Result<Option<Document>> {
     socket.write_all(request).await?;
     socket.flush().await?;

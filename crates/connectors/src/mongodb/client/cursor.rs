@@ -1,12 +1,12 @@
-//! Results in batches. The server ends a cursor that is left open after ten minutes.
+//! Cursors, which return results in batches. The server closes an idle cursor after ten minutes.
 
 use super::{Connection, MongoError};
 use crate::mongodb::bson::{Bson, Document};
 
-/// A cursor of the server, with its latest batch.
+/// A server-side cursor and its latest batch.
 pub struct Cursor {
     pub batch: Vec<Document>,
-    /// Place of a change stream behind the batch.
+    /// The change stream position after the batch.
     pub resume_token: Option<Document>,
     id: i64,
     /// `DATABASE.COLLECTION`.
@@ -32,10 +32,10 @@ impl Cursor {
         self.id == 0
     }
 
-    /// The cursor with its next batch. `options` are further fields of `getMore`.
+    /// Fetches the next batch. `options` holds additional fields for `getMore`.
     ///
     /// # Errors
-    /// As [`open`](Self::open).
+    /// The same as for [`open`](Self::open).
     pub async fn next(
         &self,
         connection: &mut Connection,
@@ -47,10 +47,10 @@ impl Cursor {
         Cursor::open(connection, database, command).await
     }
 
-    /// Ends the cursor.
+    /// Closes the cursor on the server.
     ///
     /// # Errors
-    /// As [`open`](Self::open).
+    /// The same as for [`open`](Self::open).
     pub async fn close(self, connection: &mut Connection) -> Result<(), MongoError> {
         let (database, collection) = self.names();
         let ids = Bson::Array(vec![self.id.into()]);

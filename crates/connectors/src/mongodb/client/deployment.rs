@@ -1,4 +1,4 @@
-//! The servers behind a connection string: their TLS, and the search for the primary.
+//! The deployment that a connection string describes: TLS configuration and primary discovery.
 
 use std::collections::BTreeMap;
 
@@ -15,25 +15,27 @@ use crate::keys::{flag, given, refused, text};
 use crate::mongodb::bson::{Bson, Document};
 use crate::outbound::{Address, client_tls};
 
-/// Keys that no table lists: answers about a configuration would show their values.
+/// Left out of the definitions on purpose, because validation responses would expose their values.
 pub const SECRET_KEYS: [&str; 3] =
     [URI, "connection.ssl.truststorePassword", "connection.ssl.keystorePassword"];
 
 const DNS_SERVERS: &str = "connection.dns.servers";
 
-/// Most servers that one search asks. A replica set has up to 50 members.
+/// The maximum number of servers to try during discovery. A replica set has up to 50 members.
 const SERVERS_MAX: usize = 100;
 
-/// Keys of the connection, but for [`SECRET_KEYS`].
+/// Returns the connection settings, except for [`SECRET_KEYS`].
 pub fn connection_keys() -> Vec<ConfigKey> {
     vec![
         text(
             "connection.ssl.truststore",
-            "File with trusted certificates, for tls=true in connection.uri; its password is connection.ssl.truststorePassword.",
+            "Trust store file, used with tls=true in connection.uri. Its password is \
+             connection.ssl.truststorePassword.",
         ),
         text(
             "connection.ssl.keystore",
-            "File with the client's own key and certificate; its password is connection.ssl.keystorePassword.",
+            "Key store file with the client's private key and certificate. Its password is \
+             connection.ssl.keystorePassword.",
         ),
         text(
             DNS_SERVERS,
@@ -51,33 +53,33 @@ pub fn connection_keys() -> Vec<ConfigKey> {
             }
         }),
         text("server.api.version", "Version of the Stable API that each command declares."),
-        flag("server.api.strict", "Have the server refuse commands outside that version."),
+        flag("server.api.strict", "Whether the server rejects commands that are not in the declared API version."),
         flag(
             "server.api.deprecation.errors",
-            "Have the server refuse commands that are deprecated in that version.",
+            "Whether the server rejects commands that are deprecated in the declared API version.",
         ),
         refused!(
             "mongo.custom.auth.mechanism.enable",
-            "providers of credentials are classes of Java"
+            "custom credential providers are Java classes, which cannot run here"
         ),
     ]
 }
 
-/// Servers that have not been asked yet.
+/// Everything needed to connect to a deployment.
 pub struct Deployment {
     pub uri: Uri,
     tls: Option<ClientTls>,
-    /// `None` for the system's servers.
+    /// `None` uses the system's DNS servers.
     resolver: Option<Resolver>,
     /// Fields that declare the Stable API.
     api: Document,
 }
 
 impl Deployment {
-    /// Reads the connection string, and the stores of TLS.
+    /// Parses the connection string and loads the TLS trust store and key store.
     ///
     /// # Errors
-    /// The string is missing or invalid, or a store can't be read.
+    /// Fails if the connection string is missing or invalid, or a store cannot be read.
     pub fn new(properties: &Properties, settings: &Settings) -> Result<Deployment, ConnectError> {
         let uri = Uri::parse(properties.get(URI).ok_or_else(|| ConnectError::missing(URI))?)?;
         let api = given(settings, "server.api.version").map(|version| {
@@ -89,11 +91,13 @@ impl Deployment {
         Ok(Deployment { tls: tls(&uri, properties)?, uri, resolver, api: api.unwrap_or_default() })
     }
 
-    /// Asks the servers of the string, and the members that they name, until one is the primary. Logs in there. The DNS
-    /// records of `mongodb+srv://` are looked up each time, so a task follows a deployment to other hosts.
+    /// Tries the seed servers and the members that they report until it finds the primary, then
+    /// authenticates. The DNS records for `mongodb+srv://` are looked up on every call, so a task
+    /// follows a deployment that moves to other hosts.
     ///
     /// # Errors
-    /// None is the primary, or it refuses the login. The error is retriable if that of any server is.
+    /// Fails if no primary is found or authentication fails. A discovery error is retriable if any
+    /// server's error is.
     pub async fn connect(&self) -> Result<Connection, MongoError> {
         let uri = match (&self.uri.srv, &self.resolver) {
             (None, _) => self.uri.clone(),
@@ -130,10 +134,10 @@ impl Deployment {
         })
     }
 
-    /// Connects to one server, whatever its role, and returns its greeting.
+    /// Connects to one server, regardless of its role, and returns its `hello` reply.
     ///
     /// # Errors
-    /// It does not answer, or is in another replica set.
+    /// Fails if the server does not respond or belongs to another replica set.
     pub async fn greet(&self, address: &Address) -> Result<(Connection, Document), MongoError> {
         self.greet_as(&self.uri, address).await
     }
@@ -156,7 +160,7 @@ impl Deployment {
             command.set("saslSupportedMechs", &*format!("{}.{}", uri.login_database, uri.user));
         }
         let hello = connection.run("admin", command).await?;
-        // A member that starts does not know its set yet.
+        // A member that is still starting does not know its replica set yet.
         let is_starting = hello.flag("isreplicaset");
         match &uri.replica_set {
             Some(wanted) if hello.text("setName") != Some(wanted) && !is_starting => {
@@ -168,7 +172,7 @@ impl Deployment {
     }
 }
 
-/// Members that a server names, the primary first.
+/// Returns the members that a server reports, primary first.
 fn members(hello: &Document) -> impl Iterator<Item = Address> {
     let names = hello.get("primary").into_iter().chain(hello.items("hosts"));
     names.filter_map(Bson::as_str).filter_map(|name| Address::parse(name, USUAL_PORT))

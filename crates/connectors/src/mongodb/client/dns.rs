@@ -37,10 +37,10 @@ impl Resolver {
         })
     }
 
-    /// Reads the system's servers.
+    /// Reads the system's DNS servers.
     ///
     /// # Errors
-    /// The system names none.
+    /// Fails if none are configured.
     pub fn of_system() -> Result<Resolver, ConnectError> {
         let text = std::fs::read_to_string(RESOLV_CONF).unwrap_or_default();
         Resolver::from_resolv_conf(&text).ok_or_else(|| {
@@ -130,7 +130,7 @@ async fn exchange(server: SocketAddr, query: &Message) -> io::Result<Message> {
     socket.send(&request).await?;
     let mut datagram = vec![0; DATAGRAM_BYTES_MAX];
     let size = socket.recv(&mut datagram).await?;
-    // A datagram that is cut within a record cannot be parsed at all.
+    // A datagram that is truncated within a record cannot be parsed at all.
     if let Some(response) =
         response_in(&datagram[..size]).filter(|response| !response.metadata.truncation)
     {

@@ -1,19 +1,19 @@
-//! Pure. Errors of the server, and the rule which of them pass.
+//! Pure. Parses server errors and classifies them as transient or permanent.
 
 use ottla_connect_api::ConnectError;
 
 use crate::mongodb::bson::{Bson, Document};
 use crate::outbound::Failure;
 
-/// Codes of errors that the same command need not get again.
+/// Transient error codes.
 const PASSING: [&[i64]; 5] = [
-    // Other servers are out of reach.
+    // Other servers are unreachable.
     &[6, 7, 89, 133, 234, 9001],
-    // The server starts, stops, or is not the primary any more.
+    // The server is starting, shutting down, or no longer the primary.
     &[91, 94, 134, 189, 211, 10107, 11600, 11602, 13435, 13436],
     // Time, locks, capacity or disk space have run out.
     &[24, 46, 50, 64, 112, 262, 462, 14031],
-    // The command or its cursor was ended.
+    // The command or its cursor was killed.
     &[43, 175, 237, 11601],
     // A collection has moved between shards.
     &[63, 150, 13388],
@@ -23,14 +23,14 @@ const PASSING_LABELS: [&str; 2] = ["ResumableChangeStreamError", "RetryableWrite
 /// Failure of a command.
 #[derive(Clone, Debug)]
 pub struct MongoError {
-    /// The server's code; 0 if it has not answered.
+    /// The server's error code; 0 if there was no reply.
     pub code: i64,
-    /// Retriable if the failure may pass by itself.
+    /// Retriable if the failure is transient.
     pub error: ConnectError,
 }
 
 impl MongoError {
-    /// Reads `code` and `errmsg` of a reply, a write error or an error of the write concern.
+    /// Reads `code` and `errmsg` from a reply, write error or write concern error.
     pub fn of(server: &str, report: &Document) -> MongoError {
         let code = report.number("code").unwrap_or_default();
         let text = report.text("errmsg").unwrap_or_default();

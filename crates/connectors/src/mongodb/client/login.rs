@@ -1,4 +1,4 @@
-//! SCRAM (RFC 5802) as MongoDB speaks it. Passwords are taken as they are, without SASLprep.
+//! MongoDB's variant of SCRAM (RFC 5802). Passwords are not normalized with SASLprep.
 
 use std::num::NonZeroU32;
 
@@ -11,7 +11,8 @@ use ring::{digest, hmac, pbkdf2};
 use super::{Connection, MongoError, Uri};
 use crate::mongodb::bson::{Bson, Document};
 
-/// Iterations that a server may ask for: fewer would give the password away, more would block the worker.
+/// The accepted iteration counts. Fewer would make the password easy to crack, and more would block
+/// the worker.
 const ITERATIONS: std::ops::RangeInclusive<u32> = 4096..=1_000_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,7 +34,7 @@ impl Mechanism {
     }
 }
 
-/// Logs in. `hello` is the server's greeting, with the mechanisms that it has for the user.
+/// Authenticates a connection. `hello` is the server's reply, which lists the user's mechanisms.
 pub async fn log_in(
     connection: &mut Connection,
     uri: &Uri,
@@ -65,7 +66,7 @@ pub async fn log_in(
     Ok(())
 }
 
-/// The client's last message, and the signature that the server must send for it.
+/// Computes the client-final message and the expected server signature.
 fn answer(
     mechanism: Mechanism,
     uri: &Uri,

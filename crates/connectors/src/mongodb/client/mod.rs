@@ -1,13 +1,14 @@
-//! Commands to the primary of a replica set, to a `mongos` or to a single server.
+//! A client for a replica set primary, a `mongos` or a standalone server.
 //!
 //! # Layout
-//! - `uri`: pure: the connection string
-//! - `srv`: the hosts and options of `mongodb+srv://`; `dns`: queries for its records
-//! - `deployment`: TLS, and the search for the primary
-//! - `connection`: one socket, and the messages on it
-//! - `login`: SCRAM
-//! - `cursor`: results in batches
-//! - `error`: pure: errors of the server, and the rule which of them pass
+//! - `uri`: parses the connection string; no I/O
+//! - `srv`: resolves the hosts and options of `mongodb+srv://`
+//! - `dns`: DNS queries
+//! - `deployment`: TLS and primary discovery
+//! - `connection`: the wire protocol
+//! - `login`: SCRAM authentication
+//! - `cursor`: batched results
+//! - `error`: classifies server errors; no I/O
 
 mod connection;
 mod cursor;

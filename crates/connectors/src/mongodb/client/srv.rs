@@ -1,4 +1,5 @@
-//! The hosts and options of `mongodb+srv://`, by MongoDB's specification "Initial DNS Seedlist Discovery".
+//! Resolves the hosts and options of `mongodb+srv://`, following MongoDB's "Initial DNS Seedlist
+//! Discovery" specification.
 
 use std::hash::{BuildHasher as _, RandomState};
 

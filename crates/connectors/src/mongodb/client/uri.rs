@@ -1,4 +1,5 @@
-//! Pure. The connection string. No message quotes any part of it: a password with a wrong character may be anywhere in it.
+//! Pure. Parses the connection string. Error messages never quote it, because a badly escaped
+//! password could end up in any part.
 
 use std::time::Duration;
 
@@ -14,7 +15,8 @@ pub const URI: &str = "connection.uri";
 pub const USUAL_PORT: u16 = 27017;
 const FORM: &str = "Expected mongodb://[USER:PASSWORD@]HOST[:PORT][,…][/[DATABASE][?OPTIONS]] or the same with mongodb+srv://, with reserved characters percent-encoded";
 
-/// Options that change neither the data nor their protection. Reads always go to the primary.
+/// Options that are ignored because they affect neither data nor security. Reads always go to the
+/// primary.
 const IDLE: [&str; 19] = [
     "appname",
     "compressors",
@@ -37,22 +39,23 @@ const IDLE: [&str; 19] = [
     "zlibcompressionlevel",
 ];
 
-/// Servers, and the way to talk to them.
+/// A parsed connection string.
 #[derive(Clone, Debug)]
 pub struct Uri {
-    /// Hosts as they are written, sorted. Offsets are kept under them.
+    /// The hosts as written, sorted. They are part of the source partition under which offsets are
+    /// stored.
     pub hosts: Vec<String>,
     /// Empty for `mongodb+srv://` until its records are resolved.
     pub seeds: Vec<Address>,
     pub srv: Option<Srv>,
-    /// Empty for no login.
+    /// Empty if authentication is disabled.
     pub user: String,
     pub password: Secret,
     pub login_database: String,
-    /// `None` for the best one that the server has for the user.
+    /// `None` selects the strongest mechanism that the server offers for the user.
     pub mechanism: Option<Mechanism>,
     pub replica_set: Option<String>,
-    /// True if no server is asked but those in the string.
+    /// Whether to contact only the servers in the connection string.
     pub is_direct: bool,
     pub is_encrypted: bool,
     pub checks_host_name: bool,
@@ -64,12 +67,12 @@ pub struct Uri {
 /// The parts of a `mongodb+srv://` string that DNS lookups need.
 #[derive(Clone, Debug)]
 pub struct Srv {
-    /// In lower case, without a dot at its end.
+    /// The host name in lowercase, without a trailing dot.
     pub host: String,
     pub service_name: String,
     /// Zero for no limit.
     pub hosts_max: usize,
-    /// The options of the string in lower case. They override those of the TXT record.
+    /// The lowercase names of the options in the connection string, which override the TXT record.
     pub given_options: Vec<String>,
 }
 
@@ -88,10 +91,10 @@ impl Srv {
 }
 
 impl Uri {
-    /// Reads a connection string.
+    /// Parses a connection string.
     ///
     /// # Errors
-    /// It is invalid, or asks for something that is not served.
+    /// Fails if it is invalid or uses an unsupported feature.
     pub fn parse(text: &str) -> Result<Uri, ConnectError> {
         Uri::read(text.trim()).map_err(|reason| ConnectError::config(invalid(URI, HIDDEN, reason)))
     }
@@ -149,8 +152,9 @@ impl Uri {
     pub(super) fn set(&mut self, name: &str, value: &str) -> Result<(), &'static str> {
         const NEEDS_SRV: &str = "srvServiceName and srvMaxHosts need mongodb+srv://";
         let flag = || value.to_ascii_lowercase().parse().or(Err("An option is not true or false"));
-        let number = || value.parse::<u32>().or(Err("A time-out is no number"));
-        // Zero stands for no limit, with which a task would wait for ever for a server that is gone.
+        let number = || value.parse::<u32>().or(Err("A timeout is not a number"));
+        // Zero means no timeout, which would let a task wait forever for a dead server. Keep the
+        // default instead.
         let time = |usual| {
             number().map(|ms| if ms == 0 { usual } else { Duration::from_millis(ms.into()) })
         };
@@ -158,7 +162,8 @@ impl Uri {
             "authsource" => self.login_database = value.to_owned(),
             "authmechanism" if value == "DEFAULT" => {}
             "authmechanism" => {
-                let reason = "Logins other than SCRAM-SHA-256 and SCRAM-SHA-1 are not served";
+                let reason = "Authentication mechanisms other than SCRAM-SHA-256 and SCRAM-SHA-1 are not \
+                     supported";
                 self.mechanism = Some(Mechanism::named(value).ok_or(reason)?);
             }
             "replicaset" => self.replica_set = Some(value.to_owned()),
@@ -175,7 +180,7 @@ impl Uri {
                 self.checks_host_name = !flag()?;
             }
             "w" => match value.parse::<i32>() {
-                Ok(..=0) => return Err("w=0 is not served: records would be lost unnoticed"),
+                Ok(..=0) => return Err("w=0 is not supported: records could be lost silently"),
                 Ok(members) => self.write_concern.set("w", members),
                 Err(_) => self.write_concern.set("w", value),
             },
@@ -186,7 +191,10 @@ impl Uri {
             _ if IDLE.contains(&name) => {}
             _ => {
                 return Err(
-                    "An option is not served; those with an effect are authSource, authMechanism, replicaSet, directConnection, srvServiceName, srvMaxHosts, tls, tlsAllowInvalidHostnames, w, journal, wtimeoutMS, connectTimeoutMS and socketTimeoutMS",
+                    "An option is not supported; the options that take effect are authSource, \
+                     authMechanism, replicaSet, directConnection, srvServiceName, srvMaxHosts, \
+                     tls, tlsAllowInvalidHostnames, w, journal, wtimeoutMS, connectTimeoutMS \
+                     and socketTimeoutMS",
                 );
             }
         }
@@ -194,7 +202,7 @@ impl Uri {
     }
 }
 
-/// Text as Java's `URLDecoder` reads it.
+/// Decodes a string like Java's `URLDecoder`.
 fn decoded(text: &str) -> String {
     percent_decode_str(&text.replace('+', " ")).decode_utf8_lossy().into_owned()
 }

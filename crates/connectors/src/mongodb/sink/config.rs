@@ -1,4 +1,5 @@
-//! Pure. Settings of each topic: the connector's, with those behind `topic.override.TOPIC.` in their place.
+//! Pure. Per-topic settings: the connector's settings with any `topic.override.TOPIC.` overrides
+//! applied.
 
 use std::collections::BTreeMap;
 
@@ -22,13 +23,13 @@ pub struct SinkConfig {
 pub struct TopicConfig {
     pub database: Name,
     pub collection: Name,
-    /// True if a record must have the fields that name them.
+    /// Whether a record must contain the fields that name the database and collection.
     pub needs_names: bool,
     pub chain: Chain,
     pub model: Model,
-    /// Write for a record without a value; `None` refuses it.
+    /// The write model for tombstones; `None` rejects them.
     pub deletion: Option<Model>,
-    /// True if values are events of a change stream.
+    /// Whether values are change stream events.
     pub has_events: bool,
     pub marks: Marks,
     pub writes_max: usize,
@@ -38,13 +39,14 @@ pub struct TopicConfig {
 
 /// Name of a database or collection.
 pub struct Name {
-    /// Path of the field that has it.
+    /// The path of the record field that holds the name.
     pub field: Option<(Side, String)>,
-    /// `None` for the topic's.
+    /// The default name; `None` uses the topic name.
     pub usual: Option<String>,
 }
 
-/// Topic and key of `topic.override.TOPIC.KEY`. Topics have dots too, so the longest key counts.
+/// Splits `topic.override.TOPIC.KEY` into topic and setting. Topic names can contain dots too, so
+/// the longest known setting wins.
 pub fn overriding(name: &str) -> Option<(&str, &str)> {
     let (rest, keys) = (name.strip_prefix("topic.override.")?, topic_keys());
     let mut splits = rest.match_indices('.').map(|(at, _)| (&rest[..at], &rest[at + 1..]));
@@ -52,10 +54,10 @@ pub fn overriding(name: &str) -> Option<(&str, &str)> {
 }
 
 impl SinkConfig {
-    /// Reads the settings.
+    /// Parses the settings.
     ///
     /// # Errors
-    /// One is invalid, or they contradict each other.
+    /// Fails if a setting is invalid or conflicts with another setting.
     pub fn new(properties: &Properties) -> Result<SinkConfig, ConnectError> {
         let mut topics = BTreeMap::new();
         for (name, value) in properties {

@@ -1,4 +1,4 @@
-//! Pure. Keys and values of records as documents.
+//! Pure. Converts record keys and values to documents.
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::java_text::hash_map_order;
@@ -7,24 +7,25 @@ use ottla_connect_api::data::{Schema, SchemaAndValue, Value, logical};
 use crate::cdc::marks::{Marks, PLACEHOLDER};
 use crate::mongodb::bson::{Bson, Decimal128, Document};
 
-/// Document of a struct, a map, a text in JSON or bytes in BSON; `None` for null.
+/// Converts a struct, map, JSON string or BSON bytes to a document. Returns `None` for null.
 ///
 /// # Errors
-/// The data are something else.
+/// Fails for any other data.
 pub fn document(data: &SchemaAndValue) -> Result<Option<Document>, ConnectError> {
     let document = match &data.value {
         Value::Null => return Ok(None),
         Value::String(text) => Document::parse(text),
-        Value::Bytes(bytes) => Document::decode(bytes).ok_or("the bytes are no BSON".to_owned()),
+        Value::Bytes(bytes) => Document::decode(bytes).ok_or("the bytes are not valid BSON".to_owned()),
         value => match bson(data.schema.as_deref(), value)? {
             Bson::Document(document) => Ok(document),
             _ => Err("expected a struct, a map, JSON or BSON".to_owned()),
         },
     };
-    document.map(Some).map_err(|reason| ConnectError::data(format!("no document: {reason}")))
+    document.map(Some).map_err(|reason| ConnectError::data(format!("not a document: {reason}")))
 }
 
-/// Fields of a value that have Debezium's mark, as their source was not sent them.
+/// Returns the fields that hold Debezium's placeholder for a value that the source database did not
+/// send.
 pub fn marked_fields<'a>(marks: &Marks, value: &'a Value) -> Vec<&'a str> {
     match value {
         Value::Struct(record) => {
@@ -63,7 +64,8 @@ fn bson(schema: Option<&Schema>, value: &Value) -> Result<Bson, ConnectError> {
             Bson::Array(items.iter().map(|item| bson(element, item)).collect::<Result<_, _>>()?)
         }
         Value::Map(entries) => {
-            // An `_id` with its fields in another order than the original's would be another id.
+            // Field order must match the Java connector's, because a reordered `_id` is a different
+            // ID.
             let entries = hash_map_order(entries).into_iter();
             let fields = entries.map(|(name, value)| Ok((name.to_string(), bson(element, value)?)));
             Bson::Document(Document(fields.collect::<Result<_, ConnectError>>()?))

@@ -1,14 +1,14 @@
-//! Pure. The writes that carry out an event of a change stream.
+//! Pure. Converts a change stream event to the writes that replay it.
 
 use ottla_connect_api::ConnectError;
 
 use super::writes::Write;
 use crate::mongodb::bson::{Bson, Document};
 
-/// Writes for an event; none for one about a whole collection.
+/// Returns the writes for an event. Collection-level events produce no writes.
 ///
 /// # Errors
-/// The document is no such event.
+/// Fails if the document is not a change stream event.
 pub fn writes(mut event: Document) -> Result<Vec<Write>, ConnectError> {
     let operation = event.text("operationType").ok_or_else(|| lacks("operationType"))?.to_owned();
     let mut part = |name: &str| match event.remove(name) {
@@ -22,13 +22,14 @@ pub fn writes(mut event: Document) -> Result<Vec<Write>, ConnectError> {
         ("update", Err(_)) => updates(key?, &part("updateDescription")?),
         ("delete", _) => Ok(vec![Write::delete(key?)?]),
         _ => {
-            tracing::warn!(operation, "event of MongoDB skipped: it changes no single document");
+            tracing::warn!(operation, "skipped a MongoDB event that does not change an individual document");
             Ok(Vec::new())
         }
     }
 }
 
-/// Arrays are cut by a write of their own, as the same update may set their elements.
+/// Builds the writes for an update. Arrays are truncated in a separate write, because the same
+/// update may also set their elements.
 fn updates(key: Document, description: &Document) -> Result<Vec<Write>, ConnectError> {
     let cut = |array: &Bson| {
         let array = array.as_document()?;
@@ -54,5 +55,5 @@ fn updates(key: Document, description: &Document) -> Result<Vec<Write>, ConnectE
 }
 
 fn lacks(field: &str) -> ConnectError {
-    ConnectError::data(format!("the value is no event of a change stream: it has no {field}"))
+    ConnectError::data(format!("the value is not a change stream event: it has no {field}"))
 }

@@ -1,4 +1,4 @@
-//! Pure. Keys of the sink, with the names and defaults of the original.
+//! Pure. The sink's settings, with the names and defaults of MongoDB's official connector.
 
 use ottla_connect_api::config::{ConfigDef, ConfigKey, ConfigType, ConfigValue, checks};
 
@@ -56,13 +56,13 @@ pub const MODELS: Classes<Model> = Classes {
     ],
 };
 
-/// True for the deletion by the fields of a business key.
+/// The delete strategies. `true` means deleting by business key.
 pub const DELETIONS: Classes<bool> = Classes {
     package: MODELS.package,
     served: &[("DeleteOneDefaultStrategy", false), ("DeleteOneTombstoneBusinessKeyStrategy", true)],
 };
 
-/// True if fields of a record name its database or collection.
+/// The namespace mappers. `true` means that record fields name the database or collection.
 pub const MAPPERS: Classes<bool> = Classes {
     package: "com.mongodb.kafka.connect.sink.namespace.mapping",
     served: &[("DefaultNamespaceMapper", false), ("FieldPathNamespaceMapper", true)],
@@ -78,18 +78,19 @@ pub fn definition() -> ConfigDef {
     ConfigDef::new(connection_keys().into_iter().chain([encryption]).chain(topic_keys()))
 }
 
-/// Keys that `topic.override.TOPIC.` may stand before.
+/// Returns the settings that can be overridden with the `topic.override.TOPIC.` prefix.
 pub fn topic_keys() -> Vec<ConfigKey> {
     [namespace_keys(), document_keys(), writing_keys()].concat()
 }
 
 fn namespace_keys() -> Vec<ConfigKey> {
     vec![
-        required("database", "Database to write to, on the servers of connection.uri."),
-        text("collection", "Collection to write to; without it, the one with the topic's name."),
+        required("database", "Database to write to, in the deployment given by connection.uri."),
+        text("collection", "Collection to write to. Defaults to the topic name."),
         text(
             "namespace.mapper",
-            "FieldPathNamespaceMapper has fields of a record name its database or collection.",
+            "Class that selects the database and collection. FieldPathNamespaceMapper takes \
+             them from record fields.",
         )
         .check(|name, value| MAPPERS.check(name, value)),
         text(
@@ -110,7 +111,8 @@ fn namespace_keys() -> Vec<ConfigKey> {
         ),
         flag(
             "namespace.mapper.error.if.invalid",
-            "Refuse a record without such a field, in place of using database and collection.",
+            "Reject a record that lacks a mapped field, instead of falling back to the \
+             database and collection settings.",
         ),
     ]
 }
@@ -118,41 +120,45 @@ fn namespace_keys() -> Vec<ConfigKey> {
 fn document_keys() -> Vec<ConfigKey> {
     let projection = |name, documentation| text(name, documentation).check(projection_type);
     vec![
-        text("document.id.strategy", "Class that gives a document its _id; without it, a new ObjectId.")
+        text("document.id.strategy", "Class that generates each document's _id. Defaults to a new ObjectId.")
             .check(|name, value| ID_STRATEGIES.check(name, value)),
-        flag("document.id.strategy.overwrite.existing", "Replace an _id that the value has already."),
-        text("document.id.strategy.uuid.format", "Form of the ids of UuidStrategy: string or binary.")
+        flag("document.id.strategy.overwrite.existing", "Whether to overwrite an existing _id in the value."),
+        text("document.id.strategy.uuid.format", "Format of the IDs that UuidStrategy generates: string or binary.")
             .or("string")
             .check(|name, value| checks::one_of_any_case(name, value, &["string", "binary"])),
         projection("document.id.strategy.partial.key.projection.type", "AllowList or BlockList, for PartialKeyStrategy."),
         text("document.id.strategy.partial.key.projection.list", "Fields that PartialKeyStrategy keeps or drops."),
         projection("document.id.strategy.partial.value.projection.type", "AllowList or BlockList, for PartialValueStrategy."),
         text("document.id.strategy.partial.value.projection.list", "Fields that PartialValueStrategy keeps or drops."),
-        ConfigKey::new("post.processor.chain", ConfigType::List, "Classes that change each document, in order; DocumentIdAdder is the first unless it is listed.")
+        ConfigKey::new("post.processor.chain", ConfigType::List, "Classes that process each document, in order. DocumentIdAdder runs first unless it is \
+             listed.")
             .or("")
             .check(|name, value| PROCESSORS.check(name, value)),
-        projection("key.projection.type", "AllowList or BlockList, as the key's projector in post.processor.chain is."),
+        projection("key.projection.type", "AllowList or BlockList, matching the key projector in post.processor.chain."),
         text("key.projection.list", "Fields that the key's projector keeps or drops."),
-        projection("value.projection.type", "AllowList or BlockList, as the value's projector in post.processor.chain is."),
+        projection("value.projection.type", "AllowList or BlockList, matching the value projector in post.processor.chain."),
         text("value.projection.list", "Fields that the value's projector keeps or drops."),
         text("field.renamer.mapping", "JSON array of objects with oldName, such as value.a, and newName, for RenameByMapping."),
-        refused!("field.value.transformer", "transformers are classes of Java"),
+        refused!("field.value.transformer", "transformers are Java classes, which cannot run here"),
     ]
 }
 
 fn writing_keys() -> Vec<ConfigKey> {
     vec![
-        text("writemodel.strategy", "Class that chooses the write for a value; without it, the document with its _id is replaced or made.")
+        text("writemodel.strategy", "Class that determines how a value is written. By default, the document with the same \
+             _id is replaced or inserted.")
             .check(|name, value| MODELS.check(name, value)),
-        flag("delete.on.null.values", "A record without a value deletes the document of its key."),
-        text("delete.writemodel.strategy", "Class that finds the document to delete; without it, by its _id.")
+        flag("delete.on.null.values", "Whether a record with a null value deletes the document that its key identifies."),
+        text("delete.writemodel.strategy", "Class that finds the document to delete. By default, it is matched by _id.")
             .check(|name, value| DELETIONS.check(name, value)),
-        text("change.data.capture.handler", "ChangeStreamHandler carries out the events of MongoDB's source.")
+        text("change.data.capture.handler", "Class that handles change events. ChangeStreamHandler replays events from the MongoDB \
+             source connector.")
             .check(|name, value| HANDLERS.check(name, value)),
-        refused!("change.data.capture.handler.remove.null.values", "events are carried out as they are"),
+        refused!("change.data.capture.handler.remove.null.values", "events are applied unchanged"),
         refused!("timeseries.timefield", "create the time series collection beforehand, and write to it with InsertOneDefaultStrategy"),
-        number("max.batch.size", "Most writes in one command; 0 for all of a batch.").or("0"),
-        text("mongo.errors.tolerance", "In place of errors.tolerance for records that can't be written: none, or data or all to go on.")
+        number("max.batch.size", "Maximum number of writes per command, or 0 for no limit.").or("0"),
+        text("mongo.errors.tolerance", "Overrides errors.tolerance for records that cannot be written: none to fail, or data \
+             or all to continue.")
             .check(|name, value| match value {
                 ConfigValue::Null => Ok(()),
                 _ => checks::one_of_any_case(name, value, &["none", "data", "all"]),

@@ -1,11 +1,11 @@
-//! Records as documents.
+//! The MongoDB sink, which writes records as documents.
 //!
 //! # Layout
-//! - `task`: the connector, and its task, which writes a batch as few ordered commands
-//! - `keys`, `config`: pure: the table of keys; the settings of each topic
-//! - `documents`: pure: keys and values as documents
-//! - `processors`, `projection`: ids and other changes of a document; fields that are kept or dropped
-//! - `writes`, `events`: pure: the writes for a record; those for an event of the source
+//! - `task`: the connector and its task, which groups a batch into ordered bulk commands
+//! - `keys`, `config`: setting definitions and per-topic settings; no I/O
+//! - `documents`: converts keys and values to documents; no I/O
+//! - `processors`, `projection`: ID strategies, post-processors and field projections
+//! - `writes`, `events`: builds the writes for a record or change event; no I/O
 
 pub(super) mod config;
 mod documents;

@@ -1,4 +1,4 @@
-//! Changes of a record's documents before they are written: its id, projections, new names.
+//! Post-processors, which add IDs, project fields and rename fields before a document is written.
 
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -46,7 +46,7 @@ pub enum Processor {
 
 /// Key and value of a record.
 pub struct Documents {
-    /// An error only where the key is needed.
+    /// A conversion error is reported only if the key is needed.
     pub key: Result<Option<Document>, ConnectError>,
     pub value: Option<Document>,
 }
@@ -57,9 +57,9 @@ pub struct Chain {
     processors: Vec<Processor>,
     overwrites_ids: bool,
     has_binary_uuids: bool,
-    /// Of key and value.
+    /// The key projection and the value projection.
     projections: [Projection; 2],
-    /// Fields of a partial id, and true if they are those to keep.
+    /// The projection for a partial ID, and whether it is an allowlist.
     partial: (Projection, bool),
     /// Paths such as `value.a.b`, each with the new name of its last part.
     renamed: Vec<(String, String)>,
@@ -72,10 +72,10 @@ impl Side {
 }
 
 impl Documents {
-    /// One of them; `None` for null.
+    /// Returns the key or value document, or `None` if it is null.
     ///
     /// # Errors
-    /// The key is no document.
+    /// Fails if the key is requested and is not a document.
     pub fn of(&self, side: Side) -> Result<Option<&Document>, ConnectError> {
         match (side, &self.key) {
             (Side::Value, _) => Ok(self.value.as_ref()),
@@ -86,10 +86,10 @@ impl Documents {
 }
 
 impl Chain {
-    /// Reads the settings.
+    /// Parses the settings.
     ///
     /// # Errors
-    /// A projection would have no effect, or a partial id lacks one.
+    /// Fails if a projection would have no effect, or a partial ID strategy has no projection.
     pub fn new(settings: &Settings) -> Result<Chain, ConnectError> {
         let classes = settings.list("post.processor.chain").iter();
         let mut processors: Vec<_> = classes.filter_map(|class| PROCESSORS.find(class)).collect();
@@ -123,11 +123,11 @@ impl Chain {
             processors,
             partial: partial(settings, strategy)?,
             renamed: renamed
-                .ok_or_else(|| wrong(settings, key, "Each needs oldName and newName"))?,
+                .ok_or_else(|| wrong(settings, key, "Each mapping needs oldName and newName"))?,
         })
     }
 
-    /// True if it does more than add ids.
+    /// Returns whether the chain does more than add IDs.
     pub fn changes_fields(&self) -> bool {
         self.processors.len() > 1
     }
@@ -137,7 +137,8 @@ impl Chain {
     /// # Errors
     /// The record has no id.
     pub fn apply(&self, record: &ConnectRecord, both: &mut Documents) -> Result<(), ConnectError> {
-        // The original's `_id` is the key itself, and changes with it. Only so a later deletion finds the document.
+        // In the Java connector, `_id` aliases the key and changes along with it. A later delete
+        // finds the document only if this behavior is matched.
         let mut id_is_key = false;
         for processor in &self.processors {
             let mut change = |side: Side, change: &dyn Fn(&mut Document)| {
@@ -175,10 +176,10 @@ impl Chain {
         Ok(())
     }
 
-    /// The id by the strategy.
+    /// Computes the document ID with the configured strategy.
     ///
     /// # Errors
-    /// The record lacks what it is made of.
+    /// Fails if the record lacks the data that the strategy needs.
     pub fn id(&self, record: &ConnectRecord, both: &Documents) -> Result<Bson, ConnectError> {
         let lacks = |part: &str| ConnectError::data(format!("document.id.strategy needs {part}"));
         let whole = |side: Side| both.of(side)?.ok_or_else(|| lacks(&format!("a {}", side.name())));
@@ -211,7 +212,7 @@ impl Chain {
         })
     }
 
-    /// Renamed fields move to the end, as in the original.
+    /// Renames fields. As in the Java connector, renamed fields move to the end.
     fn rename(&self, path: &str, document: &mut Document) {
         let mut moved = Vec::new();
         for (name, mut value) in std::mem::take(&mut document.0) {
@@ -255,7 +256,8 @@ fn random() -> u64 {
     getrandom::u64().expect("the system has random numbers")
 }
 
-/// Seconds since 1970, and a counter that begins at random in each process.
+/// Generates an ObjectId from the epoch seconds and a counter that is seeded randomly in each
+/// process.
 fn new_object_id() -> Bson {
     static COUNTER: LazyLock<AtomicU64> = LazyLock::new(|| AtomicU64::new(random()));
     let seconds = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() as u32;
@@ -265,7 +267,7 @@ fn new_object_id() -> Bson {
     Bson::ObjectId(id)
 }
 
-/// A UUID of version 4.
+/// Generates a version 4 UUID.
 fn new_uuid(is_binary: bool) -> Bson {
     let (high, low) = (random() & !0xf000 | 0x4000, random() >> 2 | 1 << 63);
     if is_binary {

@@ -1,19 +1,20 @@
-//! Pure. Fields that are kept or dropped, by paths such as `address.city`, `*.id`, `secret*` and `address.**`.
+//! Pure. Keeps or drops fields by path, such as `address.city`, `*.id`, `secret*` or `address.**`.
 
 use crate::mongodb::bson::{Bson, Document};
 
-/// Paths, each in its parts.
+/// A list of paths, each split into segments.
 #[derive(Debug, Default)]
 pub struct Projection(Vec<Vec<String>>);
 
 impl Projection {
-    /// Reads paths between commas.
+    /// Parses a comma-separated list of paths.
     pub fn new(list: &str) -> Projection {
         let paths = list.split(',').map(str::trim).filter(|path| !path.is_empty());
         Projection(paths.map(|path| path.split('.').map(str::to_owned).collect()).collect())
     }
 
-    /// Keeps the fields on the way along a path. Of a document at its end only `.**` keeps the content.
+    /// Keeps only the fields along the paths. If a path ends at a document, its contents are kept
+    /// only with `.**`.
     pub fn allow(&self, document: &mut Document) {
         let paths: Vec<&[String]> = self.0.iter().map(Vec::as_slice).collect();
         let whole = |path: &[String]| {
@@ -29,7 +30,7 @@ impl Projection {
     }
 }
 
-/// Fields whose names have one of the `beginnings` are kept whole.
+/// Applies an allowlist. Fields whose names start with one of `beginnings` are kept in full.
 fn allow(paths: &[&[String]], beginnings: &[String], document: &mut Document) {
     if paths.iter().any(|path| *path == ["**"]) {
         return;
@@ -50,7 +51,8 @@ fn block(path: &[String], document: &mut Document) {
     let Some((first, rest)) = path.split_first() else { return };
     document.0.retain_mut(|(name, value)| match first.strip_suffix('*') {
         Some("*") => false,
-        // As in the original, a single star drops all but documents, even in the middle of a path.
+        // As in the Java connector, a single `*` drops everything except documents, even in the
+        // middle of a path.
         Some("") => {
             value.documents_mut().for_each(|inner| block(rest, inner));
             matches!(value, Bson::Document(_))

@@ -1,6 +1,7 @@
-//! The connector, and its task.
+//! The MongoDB sink connector and its task.
 //!
-//! A batch becomes a queue of writes once. After a failure only the rest of the queue is sent, with the same new ids.
+//! Each batch is converted to a queue of writes once. A retry sends only the rest of the queue,
+//! with the same generated IDs.
 
 use std::collections::VecDeque;
 use std::time::{Duration, UNIX_EPOCH};
@@ -20,13 +21,15 @@ use crate::mongodb::client::{Connection, Deployment, MongoError, SECRET_KEYS};
 use crate::outbound::Backoff;
 
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
-/// The server's `maxBsonObjectSize`, which bounds a write and the sum of those in a command.
+/// The server's `maxBsonObjectSize`, which limits both a single write and the total size of a
+/// command's writes.
 const BYTES_MAX: usize = 16 << 20;
 /// The server's `maxWriteBatchSize`.
 const WRITES_MAX: usize = 100_000;
-/// Codes with which the server refuses a whole command for one record: nested too deeply, invalid, an invalid name, too large.
+/// Codes for a command that failed because of one record: excessive nesting, invalid BSON, an
+/// invalid namespace, or excessive size.
 const OF_ONE_RECORD: [i64; 4] = [15, 22, 73, 10334];
-/// Codes of write errors that any record would get: no permission, a limit of Atlas.
+/// Write error codes that any record would get: unauthorized, or an Atlas limit.
 const OF_ALL_RECORDS: [i64; 2] = [13, 8000];
 const DUPLICATE_KEY: i64 = 11000;
 
@@ -80,9 +83,9 @@ struct Queued {
     namespace: Namespace,
     command: (&'static str, &'static str),
     bytes: Vec<u8>,
-    /// Most writes in a command that begins with this one.
+    /// The maximum number of writes in a command that starts with this write.
     writes_max: usize,
-    /// True if an attempt that failed may have carried it out.
+    /// Whether a failed attempt may already have applied the write.
     is_in_doubt: bool,
 }
 
@@ -122,7 +125,8 @@ impl SinkTask for MongoTask {
         _: &'a [SinkPartition],
         taken: &'a [SinkPartition],
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
-        // Without the records of these partitions the next batch is another one.
+        // The retried batch will lack the revoked partitions' records, so the queue must be
+        // rebuilt.
         if !taken.is_empty() {
             self.queue.clear();
         }
@@ -164,7 +168,7 @@ impl MongoTask {
         let (namespace, writes) = writes(config, record, now_ms)?;
         let queued = writes.into_iter().map(|write| {
             let bytes = write.element.encode().filter(|bytes| bytes.len() <= BYTES_MAX);
-            let reason = "the document has more than 16 MiB, or a zero byte in a name";
+            let reason = "the document is larger than 16 MiB, or has a zero byte in a field name";
             Ok(Queued {
                 record: index,
                 namespace: namespace.clone(),
@@ -194,7 +198,7 @@ impl MongoTask {
         Ok(())
     }
 
-    /// Number of writes at the front of the queue that fit into one command.
+    /// Returns how many writes at the front of the queue fit into one command.
     fn next_count(&self) -> usize {
         let (first, mut bytes) = (&self.queue[0], 0);
         let alike = self.queue.iter().take(first.writes_max).take_while(|write| {
@@ -206,7 +210,8 @@ impl MongoTask {
         alike.count()
     }
 
-    /// Sends the first `count` writes, and returns how many are settled. The server stops at one that it refuses.
+    /// Sends the first `count` writes and returns how many were applied or rejected. The server
+    /// stops at the first write that it rejects.
     async fn write(
         &mut self,
         connection: &mut Connection,
@@ -244,13 +249,14 @@ impl MongoTask {
         Ok(if is_repetition { index + 1 } else { self.refuse(index, failure) })
     }
 
-    /// Refuses the record of a write, and returns the number of writes up to that one.
+    /// Rejects a write's record, and returns the number of writes up to and including that write.
     fn refuse(&mut self, index: usize, failure: MongoError) -> usize {
         self.refused.push((self.queue[index].record, ConnectError::data(failure.error.message)));
         index + 1
     }
 
-    /// Fails for a refused record, or skips it, where `mongo.errors.tolerance` differs from the worker's setting.
+    /// Fails on or skips rejected records if `mongo.errors.tolerance` differs from
+    /// `errors.tolerance`.
     fn apply_own_tolerance(&mut self, records: &[ConnectRecord]) -> Result<(), ConnectError> {
         self.refused.sort_by_key(|(index, _)| *index);
         self.refused.dedup_by_key(|(index, _)| *index);
@@ -259,7 +265,7 @@ impl MongoTask {
             match (self.config.of(topic).tolerates_errors, self.worker_tolerates_errors) {
                 (Some(false), true) => return Err(error),
                 (Some(true), false) => {
-                    tracing::warn!(topic, partition, offset, %error, "record skipped: MongoDB can't take it");
+                    tracing::warn!(topic, partition, offset, %error, "record skipped: it cannot be written to MongoDB");
                 }
                 _ => self.refused.push((index, error)),
             }

@@ -1,4 +1,4 @@
-//! The writes for a record, and the collection that they go to.
+//! Builds the writes for a record and selects their collection.
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::record::ConnectRecord;
@@ -9,7 +9,8 @@ use super::events;
 use super::processors::{Documents, IdStrategy, Side};
 use crate::mongodb::bson::{Bson, Document};
 
-/// Kind of write for a value. A business key is an `_id` whose fields find the document, and which is not stored itself.
+/// The write model. A business key is an `_id` whose fields are used as the filter and that is not
+/// stored itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Model {
     Insert,
@@ -22,10 +23,10 @@ pub enum Model {
     DeleteByBusinessKey,
 }
 
-/// An element of one of the commands that write.
+/// One entry in an insert, update or delete command.
 #[derive(Debug)]
 pub struct Write {
-    /// The command, and the field with its elements.
+    /// The command name, and the field that holds its entries.
     pub command: (&'static str, &'static str),
     pub element: Document,
 }
@@ -51,7 +52,7 @@ impl Write {
     pub fn replace(filter: Document, new: Document, upserts: bool) -> Result<Write, ConnectError> {
         match new.0.iter().find(|(name, _)| name.starts_with('$')) {
             Some((name, _)) => {
-                Err(ConnectError::data(format!("the field {name} would be an operator")))
+                Err(ConnectError::data(format!("the field {name} would be interpreted as an operator")))
             }
             None => Write::update(filter, new, upserts),
         }
@@ -63,10 +64,10 @@ impl Write {
     }
 }
 
-/// The writes for a record. `now_ms` is the time that some models store.
+/// Builds the writes for a record. `now_ms` is the timestamp that some write models store.
 ///
 /// # Errors
-/// The record does not fit the settings.
+/// Fails if the record is incompatible with the settings.
 pub fn writes(
     config: &TopicConfig,
     record: &ConnectRecord,
@@ -112,7 +113,7 @@ fn write(
                 Some(Bson::Document(key)) => key,
                 _ => {
                     let hint = "hint: set document.id.strategy.overwrite.existing=true";
-                    return Err(ConnectError::data(format!("the _id is no business key; {hint}")));
+                    return Err(ConnectError::data(format!("the _id is not a business key; {hint}")));
                 }
             }
         }
@@ -139,13 +140,13 @@ fn write(
     }
 }
 
-/// A document whose `_id` is that of the key, or else the whole key.
+/// Returns a document whose `_id` is the key's `_id` or, failing that, the entire key.
 fn id_in_key(both: &Documents) -> Result<Document, ConnectError> {
     let key = both.of(Side::Key)?.ok_or_else(|| ConnectError::data("a deletion needs a key"))?;
     Ok(Document::of("_id", key.get("_id").cloned().unwrap_or_else(|| key.clone().into())))
 }
 
-/// The filter, unless it would find other documents than the one with these values.
+/// Rejects a filter that is empty or contains a query, because it could match other documents.
 fn literal(filter: Document) -> Result<Document, ConnectError> {
     let is_operator = |(name, _): &(String, Bson)| name.starts_with('$');
     let is_query = |field: &(String, Bson)| match &field.1 {
@@ -154,12 +155,12 @@ fn literal(filter: Document) -> Result<Document, ConnectError> {
         value => matches!(value, Bson::Regex(..)),
     };
     match filter.0.is_empty() || filter.0.iter().any(is_query) {
-        true => Err(ConnectError::data("the id is empty or a query, and would find any document")),
+        true => Err(ConnectError::data("the id is empty or contains a query, and could match any document")),
         false => Ok(filter),
     }
 }
 
-/// Nested fields as `a.b`.
+/// Flattens nested fields to dotted names such as `a.b`.
 fn flattened(prefix: &str, document: Document) -> Document {
     let fields = document.0.into_iter().flat_map(|(name, value)| match value {
         Bson::Document(inner) => flattened(&format!("{prefix}{name}."), inner).0,

@@ -1,4 +1,4 @@
-//! Pure. Settings of the source, and the commands that follow from them.
+//! Pure. Parses the source's settings and builds its commands.
 
 use std::time::Duration;
 
@@ -16,17 +16,17 @@ use crate::mongodb::keys::{object, objects, wrong};
 
 /// Settings for reading.
 pub struct SourceConfig {
-    /// Empty for all.
+    /// Empty to watch all databases.
     pub database: String,
     pub collection: String,
-    /// `None` if nothing is copied.
+    /// `None` if there is no initial snapshot.
     pub copy: Option<CopyConfig>,
     pub batch_size: i64,
     pub await_time: Duration,
-    /// True if the task goes on when the oplog no longer has its place.
+    /// Whether the task continues when its resume point is no longer in the oplog.
     pub tolerates_gaps: bool,
     pipeline: Vec<Document>,
-    /// Options of the stage `$changeStream`.
+    /// Whether the connector has asked the server to split large events.
     splits_events: bool,
     options: Document,
     collation: Document,
@@ -40,7 +40,8 @@ pub struct CopyConfig {
     allows_disk_use: bool,
 }
 
-/// The partition that the offset is kept under. It has the hosts of the connection string, and nothing else of it.
+/// Returns the source partition. Apart from the scheme, it includes only the hosts of the
+/// connection string.
 pub fn partition(uri: &Uri, settings: &Settings) -> Json {
     let names = [given(settings, "database"), given(settings, "collection")];
     let namespace = names.into_iter().flatten().collect::<Vec<_>>().join(".");
@@ -50,10 +51,10 @@ pub fn partition(uri: &Uri, settings: &Settings) -> Json {
 }
 
 impl SourceConfig {
-    /// Reads the settings.
+    /// Parses the settings.
     ///
     /// # Errors
-    /// One is invalid.
+    /// Fails if a setting is invalid.
     pub fn new(settings: &Settings) -> Result<SourceConfig, ConnectError> {
         let (database, collection) = (settings.string("database"), settings.string("collection"));
         if database.is_empty() && !collection.is_empty() {
@@ -79,7 +80,7 @@ impl SourceConfig {
         })
     }
 
-    /// Forgets the time to start at, which the oplog no longer has.
+    /// Clears the configured start time once it is no longer in the oplog.
     pub fn start_now(&mut self) {
         self.start_time = None;
     }
@@ -95,12 +96,14 @@ impl SourceConfig {
         self.splits_events = false;
     }
 
-    /// True if the events are fragments that the connector has asked for. Those of the user's pipeline are published as they are.
+    /// Returns whether the connector requested event splitting. Fragments that the user's pipeline
+    /// requests are published unchanged.
     pub fn splits_events(&self) -> bool {
         self.splits_events
     }
 
-    /// Database and command that open the change stream behind a resume token. The first batch is empty, and has a token.
+    /// Returns the database and command that open the change stream after a resume token. The first
+    /// batch is empty but carries a token.
     pub fn watch(&self, token: Option<&Document>) -> (&str, Document) {
         let mut options = self.options.clone();
         match (token, &self.start_time) {
@@ -124,7 +127,7 @@ impl SourceConfig {
         (if self.database.is_empty() { "admin" } else { &self.database }, command)
     }
 
-    /// Command that reads each document of a collection as the event of its insertion.
+    /// Builds the command that reads each document in a collection as an insert event.
     pub fn read(&self, copy: &CopyConfig, database: &str, collection: &str) -> Document {
         let namespace = Document::of("db", database).with("coll", collection);
         let event = Document::of("_id", Document::of("_id", "$_id").with("copyingData", true))

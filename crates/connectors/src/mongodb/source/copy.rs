@@ -1,4 +1,4 @@
-//! The copy of documents that were there before the change stream, one collection after the other.
+//! The initial snapshot (`copy_existing`), which reads existing documents one collection at a time.
 
 use std::collections::VecDeque;
 
@@ -6,22 +6,22 @@ use super::config::{CopyConfig, SourceConfig};
 use crate::mongodb::bson::{Bson, Document};
 use crate::mongodb::client::{Connection, Cursor, MongoError};
 
-/// Databases of the server itself, whose changes no stream has.
+/// System databases, which change streams do not cover.
 const INTERNAL: [&str; 3] = ["admin", "config", "local"];
 
-/// Progress of a copy.
+/// The progress of an initial snapshot.
 #[derive(Default)]
 pub struct Copying {
-    /// Databases and collections that are left, the one being read first; `None` before they are listed.
+    /// The remaining namespaces, starting with the current one; `None` until they have been listed.
     left: Option<VecDeque<(String, String)>>,
     cursor: Option<Cursor>,
 }
 
 impl Copying {
-    /// The next documents as events; `None` at the end.
+    /// Returns the next documents as events, or `None` when the snapshot is complete.
     ///
     /// # Errors
-    /// A command has failed. The next call begins its collection anew.
+    /// Fails if a command fails. The next call then restarts the current collection.
     pub async fn next(
         &mut self,
         connection: &mut Connection,
@@ -38,13 +38,13 @@ impl Copying {
                 cursor.next(connection, Document::of("batchSize", config.batch_size)).await?
             }
             None => {
-                tracing::info!(database, collection, "copying a collection of MongoDB");
+                tracing::info!(database, collection, "copying a MongoDB collection");
                 Cursor::open(connection, database, config.read(copy, database, collection)).await?
             }
         };
         let mut events = std::mem::take(&mut cursor.batch);
         for event in &mut events {
-            // The original's events have it last, whatever the pipeline adds.
+            // The Java connector always puts `ns` last, after any fields that the pipeline adds.
             if let Some(namespace) = event.remove("ns") {
                 event.set("ns", namespace);
             }

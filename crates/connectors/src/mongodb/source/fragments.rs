@@ -5,9 +5,10 @@
 
 use crate::mongodb::bson::Document;
 
-/// The last stage of a pipeline whose large events are split, from MongoDB 6.0.9 on.
+/// The final pipeline stage that splits large events. Requires MongoDB 6.0.9 or later.
 pub const SPLIT_STAGE: &str = "$changeStreamSplitLargeEvent";
-/// Most fragments of one event. It has at most three large fields: the document before and after, and the update.
+/// The maximum number of fragments per event. An event has at most three large fields: the
+/// pre-image, the post-image and the update.
 const FRAGMENTS_MAX: i64 = 16;
 
 /// The fragments of an incomplete event.

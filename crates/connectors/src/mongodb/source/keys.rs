@@ -1,4 +1,4 @@
-//! Pure. Keys of the source, with the names and defaults of the original.
+//! Pure. The source's settings, with the names and defaults of MongoDB's official connector.
 
 use ottla_connect_api::config::{ConfigDef, ConfigKey, ConfigType, ConfigValue, checks};
 
@@ -29,7 +29,7 @@ fn switch(name: &'static str, documentation: &'static str) -> ConfigKey {
     ConfigKey::new(name, ConfigType::Boolean, documentation)
 }
 
-/// One of these texts, or none.
+/// Accepts one of `choices` or an empty value.
 fn choice(name: &str, value: &ConfigValue, choices: &[&str]) -> Result<(), String> {
     match value.to_property().unwrap_or_default().is_empty() {
         true => Ok(()),
@@ -39,44 +39,52 @@ fn choice(name: &str, value: &ConfigValue, choices: &[&str]) -> Result<(), Strin
 
 fn stream_keys() -> Vec<ConfigKey> {
     vec![
-        text("database", "Database to watch; without it, all on the servers of connection.uri."),
-        text("collection", "Collection to watch; without it, all of the database."),
+        text("database", "Database to watch. Defaults to all databases in the deployment given by connection.uri."),
+        text("collection", "Collection to watch. Defaults to all collections in the database."),
         text("pipeline", "JSON array of aggregation stages that filter or change the events.").or("[]"),
         text("collation", "JSON object with the collation of the pipeline."),
-        text("change.stream.full.document", "Document in the event of an update: updateLookup, whenAvailable or required."),
-        text("change.stream.full.document.before.change", "Document as it was before a change: whenAvailable or required."),
+        text("change.stream.full.document", "Whether update events include the full document: updateLookup, whenAvailable or \
+             required."),
+        text("change.stream.full.document.before.change", "Whether events include the document as it was before the change: whenAvailable or \
+             required."),
         flag("change.stream.show.expanded.events", "Include events about collections and indexes."),
-        number("batch.size", "Most events in one answer of the server; 0 for poll.max.batch.size.").or("0"),
-        number("poll.max.batch.size", "Most records in one batch.").or("1000").check(checks::at_least_one),
-        number("poll.await.time.ms", "Longest wait of the server for an event.").or("5000").check(checks::at_least_one),
-        number("heartbeat.interval.ms", "Time between heartbeats while no event comes; 0 for none.").or("0"),
-        text("heartbeat.topic.name", "Topic of the heartbeats.").or("__mongodb_heartbeats").check(checks::non_empty),
-        text("offset.partition.name", "Name under which the offset is kept, in place of hosts, database and collection."),
-        text("mongo.errors.tolerance", "In place of errors.tolerance for events that do not fit the schema; all also goes on when the oplog has lost the offset.")
+        number("batch.size", "Maximum number of events per server response, or 0 to use poll.max.batch.size.").or("0"),
+        number("poll.max.batch.size", "Maximum number of records per batch.").or("1000").check(checks::at_least_one),
+        number("poll.await.time.ms", "Maximum time that the server waits for new events.").or("5000").check(checks::at_least_one),
+        number("heartbeat.interval.ms", "Interval between heartbeats while there are no events, or 0 to disable heartbeats.").or("0"),
+        text("heartbeat.topic.name", "Topic for heartbeats.").or("__mongodb_heartbeats").check(checks::non_empty),
+        text("offset.partition.name", "Name under which the offset is stored. By default, it is derived from the hosts, \
+             database and collection."),
+        text("mongo.errors.tolerance", "Overrides errors.tolerance for events that do not match the schema. With all, the \
+             task also continues if its offset is no longer in the oplog.")
             .check(|name, value| choice(name, value, &["none", "all"])),
-        text("mongo.errors.deadletterqueue.topic.name", "Topic for events that do not fit the schema, in place of errors.deadletterqueue.topic.name."),
+        text("mongo.errors.deadletterqueue.topic.name", "Topic for events that do not match the schema. Overrides \
+             errors.deadletterqueue.topic.name."),
     ]
 }
 
 fn startup_keys() -> Vec<ConfigKey> {
     vec![
-        text("startup.mode", "Beginning without an offset: latest, timestamp or copy_existing.")
+        text("startup.mode", "Where to start if there is no stored offset: latest, timestamp or copy_existing.")
             .check(|name, value| choice(name, value, &["latest", "timestamp", "copy_existing"])),
         text(
             "startup.mode.timestamp.start.at.operation.time",
-            "Beginning for timestamp: seconds since 1970, ISO 8601, or a timestamp in extended JSON.",
+            "Start time for startup.mode=timestamp: epoch seconds, ISO 8601, or a timestamp in \
+             Extended JSON.",
         ),
         text(
             "startup.mode.copy.existing.pipeline",
-            "JSON array of aggregation stages that filter or change the documents of the copy.",
+            "JSON array of aggregation stages that filter or change documents during the \
+             initial snapshot.",
         ),
         text(
             "startup.mode.copy.existing.namespace.regex",
-            "Regular expression that finds a part of each DATABASE.COLLECTION to copy.",
+            "Regular expression that selects the namespaces to copy. It may match any part of \
+             DATABASE.COLLECTION.",
         ),
         switch(
             "startup.mode.copy.existing.allow.disk.use",
-            "Let the server use temporary files for the copy.",
+            "Let the server use temporary files for the initial snapshot.",
         )
         .or("true"),
         flag("copy.existing", "Older form of startup.mode=copy_existing."),
@@ -99,42 +107,45 @@ fn record_keys() -> Vec<ConfigKey> {
         key.check(|name, value| checks::one_of_any_case(name, value, &["json", "bson", "schema"]))
     };
     vec![
-        text("topic.prefix", "Part of each topic's name before database and collection."),
-        text("topic.suffix", "Part of each topic's name behind them."),
-        text("topic.separator", "Text between the parts of a topic's name.").or("."),
+        text("topic.prefix", "Prefix for topic names, placed before the database and collection."),
+        text("topic.suffix", "Suffix for topic names, placed after the database and collection."),
+        text("topic.separator", "Separator between the parts of a topic name.").or("."),
         text(
             "topic.namespace.map",
-            "JSON object with topics for DATABASE.COLLECTION, DATABASE, /EXPRESSION and *.",
+            "JSON object that maps DATABASE.COLLECTION, DATABASE, /EXPRESSION or * to a topic.",
         ),
         text("topic.mapper", "Class that names topics, which must be DefaultTopicMapper.")
             .check(|name, value| MAPPERS.check(name, value)),
         flag(
             "publish.full.document.only",
-            "The value is the document in place of the event; events without one are left out.",
+            "Publish only the document instead of the whole event. Events without a document \
+             are skipped.",
         ),
         flag(
             "publish.full.document.only.tombstone.on.delete",
-            "Events without a document then have a null value.",
+            "With publish.full.document.only, publish a tombstone for events without a document.",
         ),
         switch(
             "change.stream.document.key.as.key",
-            "The key is the document's key in place of the resume token.",
+            "Use the document key as the record key, instead of the resume token.",
         )
         .or("true"),
-        format("output.format.key", "Form of keys: json, bson or schema."),
-        format("output.format.value", "Form of values: json, bson or schema."),
+        format("output.format.key", "Format of keys: json, bson or schema."),
+        format("output.format.value", "Format of values: json, bson or schema."),
         text(
             "output.json.formatter",
-            "Class for the style of JSON: DefaultJson, ExtendedJson or SimplifiedJson.",
+            "JSON formatter class: DefaultJson, ExtendedJson or SimplifiedJson.",
         )
         .check(|name, value| FORMATTERS.check(name, value)),
         text(
             "output.schema.key",
-            "Avro schema of keys, whose fields are paths in the event; without it, the resume token.",
+            "Avro schema for keys, whose field names are paths in the event. By default, the \
+             key holds the resume token.",
         ),
         text(
             "output.schema.value",
-            "Avro schema of values; without it, the event with its documents as JSON.",
+            "Avro schema for values. By default, the value is the event with its documents as \
+             JSON strings.",
         ),
         flag("output.schema.infer.value", "Infer the schema of each value from its fields."),
     ]

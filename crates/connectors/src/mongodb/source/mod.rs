@@ -1,12 +1,12 @@
-//! Events of a change stream as records, after a copy of the collections where that is asked for.
+//! The MongoDB source, which publishes change stream events after an optional initial snapshot.
 //!
 //! # Layout
-//! - `task`: the connector, and its task
-//! - `reader`, `copy`: the change stream and its place; documents that were there before it
-//! - `keys`, `config`: pure: the table of keys, and the commands that follow from them
-//! - `records`, `topics`: pure: the record for an event, and its topic
-//! - `schemas`, `values`: pure: schemas that are given or inferred, and documents in their form
-//! - `fragments`: pure: joins the parts of events above 16 MiB
+//! - `task`: the connector and its task
+//! - `reader`, `copy`: read the change stream and the initial snapshot
+//! - `keys`, `config`: settings and the commands built from them; no I/O
+//! - `records`, `topics`: build the record and topic name for an event; no I/O
+//! - `schemas`, `values`: configured or inferred schemas, and conversion to them; no I/O
+//! - `fragments`: reassembles events larger than 16 MiB; no I/O
 
 pub(super) mod config;
 mod copy;

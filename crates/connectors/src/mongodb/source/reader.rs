@@ -1,7 +1,7 @@
-//! The change stream and its place, over any number of connections.
+//! Reads the change stream and tracks its resume token across reconnects.
 //!
-//! The place is taken before a copy begins and is kept through all its repetitions, so the stream has every change that a
-//! copy may have missed.
+//! The resume token is captured before the initial snapshot begins and is kept even if the snapshot
+//! restarts. The stream therefore contains every change that the snapshot may have missed.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::mongodb::client::{Connection, Cursor, Deployment, MongoError};
 use crate::outbound::Backoff;
 
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
-/// Further time for a batch of a copy, whose pipeline may read a whole collection first.
+/// Extra time allowed for a snapshot batch, whose pipeline may first scan an entire collection.
 const COPY_PATIENCE: Duration = Duration::from_secs(600);
 const HISTORY_LOST: i64 = 286;
 /// Code for a resume token that the oplog does not have, and for a pipeline that changes the tokens.
@@ -23,12 +23,12 @@ const STREAM_FATAL: i64 = 280;
 const EVENT_TOO_LARGE: i64 = 10334;
 const UNKNOWN_STAGE: i64 = 40324;
 
-/// Events, and the place behind them.
+/// A batch of events and the position after them.
 pub struct Batch {
     pub events: Vec<Document>,
-    /// Resume token behind the events, or that from before the copy.
+    /// The resume token after the events or, during the snapshot, the token captured before it.
     pub token: Document,
-    /// True until the copy is complete.
+    /// True until the initial snapshot is complete.
     pub is_copy: bool,
 }
 
@@ -38,7 +38,7 @@ pub struct Reader {
     deployment: Deployment,
     backoff: Backoff,
     connection: Option<Connection>,
-    /// Resume token behind the last batch.
+    /// The resume token after the last batch.
     token: Option<Document>,
     copy: Option<Copying>,
     stream: Option<Cursor>,
@@ -46,7 +46,8 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// A reader that goes on behind `token`. It copies first if `may_copy` and the settings say so.
+    /// Creates a reader that resumes after `token`. It takes a snapshot first if `may_copy` is set
+    /// and the settings ask for a snapshot.
     pub fn new(
         config: SourceConfig,
         deployment: Deployment,
@@ -66,10 +67,11 @@ impl Reader {
         }
     }
 
-    /// Waits for the next batch, which may be empty. Must not be dropped meanwhile.
+    /// Waits for the next batch, which may be empty. Not cancel-safe.
     ///
     /// # Errors
-    /// A command has failed. After a retriable error the next call goes on behind the last batch.
+    /// Fails if a command fails. After a retriable error, the next call resumes after the last
+    /// batch.
     pub async fn next(&mut self) -> Result<Batch, ConnectError> {
         self.backoff.wait().await;
         match self.read().await {
@@ -98,7 +100,7 @@ impl Reader {
         Ok(Batch { events, token, is_copy: self.copy.is_some() })
     }
 
-    /// The next documents of the copy; `None` if there is none, or it is complete.
+    /// Returns the next snapshot documents, or `None` if no snapshot is in progress.
     async fn copied(
         &mut self,
         connection: &mut Connection,
@@ -114,7 +116,7 @@ impl Reader {
             if let Some(events) = copy.next(connection, &self.config, settings).await? {
                 return Ok(Some(events));
             }
-            tracing::info!("the copy of MongoDB's collections is complete");
+            tracing::info!("the initial snapshot of the MongoDB collections is complete");
         }
         self.copy = None;
         Ok(None)
@@ -141,7 +143,8 @@ impl Reader {
         let of_batch = stream.resume_token.take().filter(|_| !self.fragments.is_pending());
         let of_last = || events.last()?.document("_id").cloned();
         self.token = of_batch.or_else(of_last).or(self.token.take());
-        // The server ends the stream of a collection that is dropped or renamed. A new one begins behind that.
+        // The server closes the stream when its collection is dropped or renamed. A new stream
+        // resumes after that event.
         self.stream = Some(stream).filter(|stream| !stream.is_exhausted());
         Ok(events)
     }
@@ -177,7 +180,8 @@ impl Reader {
         error
     }
 
-    /// Starts again by `startup.mode` where that is allowed, and returns the error for the worker.
+    /// Restarts according to `startup.mode` if gaps are tolerated, and returns the error for the
+    /// worker.
     fn after_gap(&mut self, message: &str, hint: &str, cause: ConnectError) -> ConnectError {
         if !self.config.tolerates_gaps {
             let hint = format!("hint: {hint}, or set mongo.errors.tolerance=all");
@@ -186,7 +190,7 @@ impl Reader {
         self.config.start_now();
         self.token = None;
         self.copy = Some(Copying::default());
-        ConnectError::retriable(format!("{message}; beginning anew by startup.mode"))
+        ConnectError::retriable(format!("{message}; restarting according to startup.mode"))
             .caused_by(cause)
     }
 }

@@ -1,4 +1,4 @@
-//! Pure. The record for an event.
+//! Pure. Converts change events to records.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::keys::{given, is, tolerates_errors};
 use crate::mongodb::bson::{Bson, Document, Style};
 use crate::mongodb::keys::wrong;
 
-/// Form of keys or of values.
+/// The output format of keys or values.
 enum Format {
     Json,
     Bson,
@@ -22,7 +22,7 @@ enum Format {
     Inferred,
 }
 
-/// Makes records.
+/// Builds records from events.
 pub struct Records {
     topics: Topics,
     key: Format,
@@ -62,16 +62,17 @@ impl Records {
         })
     }
 
-    /// The record for an event, or its dead letter; `None` for one that is left out.
+    /// Returns the record or dead-letter record for an event, or `None` if the event is skipped.
     ///
     /// # Errors
-    /// It does not fit the schema, and that is not tolerated.
+    /// Fails if the event does not match the schema and errors are not tolerated.
     pub fn of(&self, event: &Document) -> Result<Option<ConnectRecord>, ConnectError> {
         let name = |path: &str| event.at(path).and_then(Bson::as_str);
         let Some(database) = name("ns.db") else {
             if event.text("operationType") != Some("invalidate") {
                 tracing::warn!(
-                    "event of MongoDB skipped: the pipeline has removed ns, which names its topic"
+                    "MongoDB event skipped: the pipeline has removed ns, which determines the \
+                     topic"
                 );
             }
             return Ok(None);

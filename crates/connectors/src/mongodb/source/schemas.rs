@@ -1,4 +1,5 @@
-//! Pure. Schemas of records: given in Avro's notation, or inferred from a document as the original does.
+//! Pure. Record schemas, either parsed from Avro notation or inferred from a document as in the
+//! Java connector.
 
 use std::sync::{Arc, LazyLock};
 
@@ -8,18 +9,19 @@ use ottla_connect_api::json::Json;
 
 use crate::mongodb::bson::{Bson, Document};
 
-/// Name of an inferred schema at the top.
+/// The name of a top-level inferred schema.
 const TOP: &str = "default";
 
-/// Schema of null and of the elements of an empty array. It gives way to any other, and is known by its address.
+/// The schema of null and of an empty array's elements. Any other schema replaces it when merging.
+/// It is compared by pointer.
 static UNKNOWN: LazyLock<Arc<Schema>> = LazyLock::new(|| optional(SchemaType::String));
 
-/// Schema of keys if none is given.
+/// Returns the default key schema.
 pub fn of_token() -> Schema {
     Schema::structure(vec![Field::new("_id", Schema::new(SchemaType::String))]).named("keySchema")
 }
 
-/// Schema of values if none is given.
+/// Returns the default value schema.
 pub fn of_event() -> Schema {
     let required = |name: &str| Field::new(name, Schema::new(SchemaType::String));
     let text = |name: &str| Field::new(name, optional(SchemaType::String));
@@ -53,17 +55,18 @@ pub fn of_event() -> Schema {
     Schema::structure(fields).named("ChangeStream")
 }
 
-/// Reads the schema of a record. Names may have dots, which Avro itself forbids: they are paths.
+/// Parses an Avro record schema. Unlike in Avro, field names may contain dots, because they are
+/// paths.
 ///
 /// # Errors
-/// The reason why it is none, or is not served.
+/// Fails if the schema is invalid or unsupported.
 pub fn of_avro(text: &str) -> Result<Schema, String> {
     let schema = avro(&Json::parse(text.as_bytes())?, "", &mut Vec::new())?;
     let is_record = schema.kind == SchemaType::Struct && !schema.optional;
     if is_record { Ok(schema) } else { Err("Expected a record".to_owned()) }
 }
 
-/// `records` are those that were defined before.
+/// Converts an Avro type. `records` holds the record types defined so far.
 fn avro(json: &Json, namespace: &str, records: &mut Vec<Schema>) -> Result<Schema, String> {
     let member = |name: &str| json.get(name).ok_or_else(|| format!("A type lacks {name}"));
     let name = match json {
@@ -74,7 +77,7 @@ fn avro(json: &Json, namespace: &str, records: &mut Vec<Schema>) -> Result<Schem
                     let branch = if *first == null { second } else { first };
                     Ok(Schema { optional: true, ..avro(branch, namespace, records)? })
                 }
-                _ => Err("A union must be that of null and one type".to_owned()),
+                _ => Err("A union must consist of null and one other type".to_owned()),
             };
         }
         Json::String(name) => name,
@@ -96,8 +99,8 @@ fn avro(json: &Json, namespace: &str, records: &mut Vec<Schema>) -> Result<Schem
         "record" => avro_record(json, namespace, records)?,
         _ => {
             let known = records.iter().find(|record| record.is(&full_name(namespace, name)));
-            let reason = "enum, fixed and records within themselves are not";
-            known.cloned().ok_or_else(|| format!("The type '{name}' is not served; {reason}"))?
+            let reason = "enum, fixed and recursive record types cannot be used";
+            known.cloned().ok_or_else(|| format!("The type '{name}' is not supported; {reason}"))?
         }
     })
 }
@@ -128,7 +131,7 @@ fn full_name(namespace: &str, name: &str) -> String {
     if is_full { name.to_owned() } else { format!("{namespace}.{name}") }
 }
 
-/// Schema with the fields that a document has.
+/// Infers a schema from a document's fields.
 pub fn inferred(document: &Document) -> Schema {
     Schema { optional: false, ..of_document(TOP, document) }
 }
@@ -164,7 +167,7 @@ fn of_value(path: &str, value: &Bson) -> Arc<Schema> {
     }
 }
 
-/// Schema for the values of both; that of texts if they have no other in common.
+/// Merges two schemas, falling back to a string schema if they are incompatible.
 fn combined(first: &Arc<Schema>, second: &Arc<Schema>) -> Arc<Schema> {
     let name = first.name.as_deref().unwrap_or_default();
     match (&first.element, &second.element) {

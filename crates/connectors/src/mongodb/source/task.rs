@@ -1,7 +1,8 @@
-//! The connector, and its task.
+//! The MongoDB source connector and its task.
 //!
-//! An offset is `{"_id": TOKEN}`, with the resume token as a text in JSON. That of a heartbeat also has `HEARTBEAT`; one
-//! within a copy has `copy`, the document's id in place of the token, and the token from before the copy as `resume`.
+//! An offset is `{"_id": TOKEN}`, where the resume token is a JSON string. A heartbeat's offset
+//! also has `HEARTBEAT`. During the initial snapshot, an offset has `copy`, holds the document's ID
+//! in `_id`, and stores the token captured before the snapshot in `resume`.
 
 use std::time::{Duration, Instant};
 
@@ -63,7 +64,8 @@ impl SourceConnector for MongoSource {
         })
     }
 
-    /// A copy that is broken off repeats its records.
+    /// Exactly-once delivery excludes the initial snapshot, which repeats records if it is
+    /// interrupted.
     fn exactly_once(&self, config: &Properties) -> Option<bool> {
         Some(SourceConfig::new(&definition().parse(config).ok()?).ok()?.copy.is_none())
     }
@@ -73,7 +75,7 @@ impl SourceConnector for MongoSource {
     }
 }
 
-/// A reader on its way to the next batch. It is kept when a poll is dropped.
+/// The pending read of the next batch, which survives a canceled poll.
 type Reading = BoxFuture<'static, (Box<Reader>, Result<Batch, ConnectError>)>;
 
 struct MongoTask {
@@ -84,7 +86,7 @@ struct MongoTask {
     /// Zero for no heartbeats.
     heartbeat_interval: Duration,
     last_heartbeat: Option<Instant>,
-    /// Latest offset that the worker has got, and the one that it gets behind the records of this poll.
+    /// The latest offset given to the worker, and the offset to report after this poll's records.
     reached: Json,
     passed: Option<Json>,
 }
@@ -139,7 +141,8 @@ impl MongoTask {
             };
             records.push(SourceRecord { record, partition: self.partition.clone(), offset });
         }
-        // The place moves on without records too, or the oplog would lose that of a quiet collection.
+        // Advance the offset even without records, or an idle collection's offset would age out of
+        // the oplog.
         let end = offset(&token, &[]);
         if !batch.is_copy && end != self.reached {
             match records.is_empty() && self.is_heartbeat_due() {
@@ -179,7 +182,8 @@ fn offset(id: &str, more: &[(&str, &str)]) -> Json {
     Json::object([("_id", id)].iter().chain(more).map(|(name, text)| (*name, Json::from(*text))))
 }
 
-/// The resume token in an offset; `None` within a copy that the original has begun.
+/// Extracts the resume token from an offset. Returns `None` for a snapshot that the Java connector
+/// started.
 fn token_of(offset: &Json) -> Result<Option<Document>, ConnectError> {
     let token = match (offset.get("copy"), offset.get("resume")) {
         (Some(_), None) => return Ok(None),
@@ -187,6 +191,6 @@ fn token_of(offset: &Json) -> Result<Option<Document>, ConnectError> {
         (None, _) => offset.get("_id"),
     };
     let token = token.and_then(|token| Document::parse(token.as_str()?).ok());
-    let reason = "the offset needs _id, a text with a resume token in JSON";
+    let reason = "the offset needs _id, a string that contains a resume token as JSON";
     token.map(Some).ok_or_else(|| ConnectError::connect(reason))
 }

@@ -1,4 +1,4 @@
-//! Pure. The topic for a database and a collection.
+//! Pure. Maps a database and collection to a topic name.
 
 use fancy_regex::Regex;
 use ottla_connect_api::ConnectError;
@@ -17,7 +17,7 @@ pub struct Topics {
     separator: String,
     /// Topics by `DATABASE.COLLECTION`, `DATABASE` and `*`.
     map: Document,
-    /// Expressions for a whole namespace, each with the template of its topic.
+    /// Regular expressions that match an entire namespace, each with its topic template.
     templates: Vec<(Regex, String)>,
 }
 
@@ -30,7 +30,7 @@ impl Topics {
         let (map, mut templates) = (object(settings, MAP)?, Vec::new());
         for (pattern, topic) in &map.0 {
             let topic =
-                topic.as_str().ok_or_else(|| wrong(settings, MAP, "Topics must be texts"))?;
+                topic.as_str().ok_or_else(|| wrong(settings, MAP, "Topics must be strings"))?;
             let Some(expression) = pattern.strip_prefix('/') else { continue };
             if filled(topic, "", "", "").contains(['{', '}']) {
                 let reason =
@@ -46,7 +46,7 @@ impl Topics {
         Ok(Topics { prefix, suffix, separator: part("topic.separator"), map, templates })
     }
 
-    /// The topic; `collection` is empty for an event about a whole database.
+    /// Returns the topic name. `collection` is empty for a database-level event.
     pub fn of(&self, database: &str, collection: &str) -> String {
         let separator = self.separator.as_str();
         let namespace = joined(&[database, collection], ".");
@@ -66,7 +66,7 @@ impl Topics {
     }
 }
 
-/// Parts that are not empty, with the separator between them.
+/// Joins the non-empty parts with the separator.
 fn joined(parts: &[&str], separator: &str) -> String {
     parts.iter().copied().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(separator)
 }

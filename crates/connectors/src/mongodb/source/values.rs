@@ -1,4 +1,5 @@
-//! Pure. Documents as values of a schema. Any value fits a text, as JSON.
+//! Pure. Converts documents to values of a given schema. Any value can be converted to a string, as
+//! JSON.
 
 use std::sync::Arc;
 
@@ -6,10 +7,10 @@ use ottla_connect_api::data::{Schema, SchemaType, Struct, Value, logical};
 
 use crate::mongodb::bson::{Bson, Document, Style};
 
-/// A document as a struct.
+/// Converts a document to a struct.
 ///
 /// # Errors
-/// The field that is missing or does not fit. The message has none of the data.
+/// Names the field that is missing or has the wrong type. The message never includes data.
 pub fn record(schema: &Arc<Schema>, document: &Document, style: Style) -> Result<Value, String> {
     let values = schema.fields.iter().map(|field| {
         let value = match (document.at(&field.name), &field.schema.default) {
@@ -65,7 +66,8 @@ fn bytes(schema: &Schema, found: &Bson) -> Option<Value> {
     })
 }
 
-/// Times are milliseconds. A whole number loses a fraction, as in Java, but is never wrapped around.
+/// Converts to a numeric type, with times in milliseconds. As in Java, conversion to an integer
+/// truncates the fraction, but it never wraps around.
 fn number(schema: &Schema, found: &Bson) -> Option<Value> {
     let exact = |whole: i64| (Some(whole), whole as f64);
     let (whole, real) = match found {

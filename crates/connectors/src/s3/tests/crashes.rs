@@ -1,4 +1,4 @@
-//! Each record once, whatever fails.
+//! Tests that each record is stored exactly once despite failures.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use super::*;
 
 const RECORDS: i64 = 120;
 
-/// A fixed sequence of numbers.
+/// A deterministic pseudorandom number generator.
 struct Dice(u64);
 
 impl Dice {
@@ -17,7 +17,7 @@ impl Dice {
     }
 }
 
-/// Each task has other rules for the ends of files than the one before it.
+/// Starts a task whose rotation settings differ from its predecessor's.
 fn start(store: &Arc<MemoryStore>, dice: &mut Dice, padding: u64, committed: i64) -> Sink {
     let settings = format!(
         "{PARTITIONER}.FieldPartitioner partition.field.name=kind rotate.schedule.interval.ms=1000

@@ -1,4 +1,4 @@
-//! Bytes of objects.
+//! Tests of the output formats.
 
 use super::*;
 

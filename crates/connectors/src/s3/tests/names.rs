@@ -1,4 +1,4 @@
-//! Folders, and the ends of files.
+//! Tests of directory names and file rotation.
 
 use super::*;
 

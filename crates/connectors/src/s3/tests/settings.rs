@@ -1,4 +1,4 @@
-//! Settings that are refused, and those of the store.
+//! Tests of rejected settings and object storage settings.
 
 use super::*;
 
