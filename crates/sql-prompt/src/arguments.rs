@@ -1,4 +1,4 @@
-//! The command line.
+//! Command-line parsing.
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
@@ -9,26 +9,25 @@ use ottla_http_client::header::HeaderValue;
 
 use crate::output::Format;
 
-const USAGE: &str = "\
-Opens a prompt for streams and tables in SQL.
+const USAGE: &str = "Opens an interactive SQL prompt for streams and tables.
 
 Usage: ottla sql [URL] [OPTION]...
 
-  URL                   The server; http://localhost:8088 unless it is given.
-  -e, --execute TEXT    Runs these statements and ends.
-  -f, --file FILE       Runs the statements of a file and ends.
+  URL                   Server address (default: http://localhost:8088).
+  -e, --execute TEXT    Runs these statements and exits.
+  -f, --file FILE       Runs the statements in a file and exits.
   -o, --output FORMAT   table (default), json or csv.
   -d, --define NAME=TEXT  Sets a variable for ${NAME}. May be repeated.
       --property KEY=VALUE  Sets a property, as SET does. May be repeated.
-  -u, --user NAME       Logs in. The password is that of --password, or of the variable OTTLA_SQL_PASSWORD.
+  -u, --user NAME       Username. The password comes from --password or the OTTLA_SQL_PASSWORD variable.
   -p, --password TEXT
-      --config-file FILE  Properties: ssl.… for servers with https://, and others as --property.
+      --config-file FILE  Properties file. ssl.… settings configure HTTPS; the others act like --property.
 
 Without a terminal, statements are read from standard input.
 
 Example: ottla sql -e \"SHOW STREAMS;\"";
 
-/// Options of the command line, for completion.
+/// The command-line options, for shell completion.
 pub const OPTIONS: [&str; 9] = [
     "--execute",
     "--file",
@@ -41,7 +40,7 @@ pub const OPTIONS: [&str; 9] = [
     "--help",
 ];
 
-/// Variable for a password that stays out of lists of processes.
+/// Environment variable for the password, which keeps it out of process listings.
 const PASSWORD: &str = "OTTLA_SQL_PASSWORD";
 
 /// Where statements come from.
@@ -60,13 +59,13 @@ pub(crate) struct Arguments {
     pub format: Format,
     pub variables: Vec<(String, String)>,
     pub properties: Vec<(String, String)>,
-    /// Value of `Authorization`.
+    /// Value of the `Authorization` header.
     pub authorization: Option<HeaderValue>,
-    /// Settings `ssl.…`.
+    /// The `ssl.…` settings.
     pub ssl: BTreeMap<String, String>,
 }
 
-/// Value of `Authorization` for a name and a password.
+/// Builds the `Authorization` header from a username and password.
 fn authorization(name: &str, password: Option<String>) -> HeaderValue {
     let password = password.or_else(|| std::env::var(PASSWORD).ok()).unwrap_or_default();
     ottla_http_client::authorization(&format!("{name}:{password}"))
@@ -130,7 +129,7 @@ impl Arguments {
                 }
                 text if text.contains([' ', ';']) => {
                     return Err(Stop::refused(format_args!(
-                        "error: {text} is no address of a server\n  hint: statements go after -e"
+                        "error: {text} is not a server address\n  hint: statements go after -e"
                     )));
                 }
                 url if !has_url => {

@@ -1,4 +1,4 @@
-//! Requests to the server, and results that come line by line.
+//! The HTTP client, which sends requests and reads streaming responses line by line.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,7 +11,7 @@ use ottla_http_client::{HttpClient, Method, OpenBody, Request};
 use ottla_sql::json::Json;
 use ottla_tls::ClientTls;
 
-/// A server's refusal, or a failure to reach it.
+/// An error response or a connection failure.
 #[derive(Debug)]
 pub(crate) struct Failure(pub String);
 
@@ -21,7 +21,7 @@ impl fmt::Display for Failure {
     }
 }
 
-/// A response that is read line by line. Dropping it ends the connection, and so a query behind it.
+/// A response that is read line by line. Dropping it closes the connection, which stops the query.
 pub(crate) struct Lines {
     pub status: u16,
     body: OpenBody,
@@ -30,7 +30,7 @@ pub(crate) struct Lines {
 }
 
 impl Lines {
-    /// Next line without its end; none behind the last one.
+    /// Returns the next line without its newline, or `None` at the end of the response.
     pub async fn next(&mut self) -> Result<Option<String>, Failure> {
         loop {
             if let Some(end) = self.read.iter().position(|byte| *byte == b'\n') {
@@ -46,7 +46,7 @@ impl Lines {
             }
             let bytes = self.body.next().await;
             match bytes
-                .map_err(|error| Failure(format!("error: the connection has ended: {error}")))?
+                .map_err(|error| Failure(format!("error: the connection was lost: {error}")))?
             {
                 Some(bytes) => self.read.extend_from_slice(&bytes),
                 None => self.has_ended = true,
@@ -54,7 +54,7 @@ impl Lines {
         }
     }
 
-    /// All that is left, as one text.
+    /// Returns the rest of the response as one string.
     pub async fn text(&mut self) -> Result<String, Failure> {
         let mut text = String::new();
         while let Some(line) = self.next().await? {
@@ -65,14 +65,14 @@ impl Lines {
     }
 }
 
-/// A server, and the user's way to it.
+/// A server's address, credentials and TLS settings.
 #[derive(Debug)]
 pub(crate) struct Server {
-    /// Without a slash at its end.
+    /// Base URL without a trailing slash.
     pub url: String,
-    /// Value of `Authorization`.
+    /// Value of the `Authorization` header.
     authorization: Option<HeaderValue>,
-    /// Settings `ssl.…` for addresses with `https://`.
+    /// The `ssl.…` settings for `https://` URLs.
     ssl: BTreeMap<String, String>,
     tls: OnceLock<ClientTls>,
 }
@@ -86,7 +86,7 @@ impl Server {
         Self { url, authorization, ssl, tls: OnceLock::new() }
     }
 
-    /// TLS for its address, if that needs it. Certificates are read once.
+    /// Returns the TLS configuration if the URL uses HTTPS. Certificates are loaded only once.
     fn tls(&self) -> Result<Option<&ClientTls>, Failure> {
         if !self.url.starts_with("https://") {
             return Ok(None);
@@ -114,8 +114,10 @@ pub(crate) async fn open(
     let url = &server.url;
     let unreachable = |problem: &dyn fmt::Display| {
         Failure(format!(
-            "error: cannot reach the server at {url}\n  {problem}\n  hint: start one with `ottla`, or name another after `ottla sql`; a node with a configuration serves SQL with \
-             ottla.sql.listener=localhost:8088, and schemas with ottla.registry.listener=localhost:8081"
+            "error: cannot reach the server at {url}\n  {problem}\n  hint: start one with \
+             `ottla`, or pass another URL to `ottla sql`; a node with a configuration file \
+             serves SQL with ottla.sql.listener=localhost:8088, and schemas with \
+             ottla.registry.listener=localhost:8081"
         ))
     };
     let (protocol, address) = url.split_once("://").unwrap_or(("http", url));
@@ -132,13 +134,13 @@ pub(crate) async fn open(
     let request = request
         .body(Bytes::from(body.map(Json::to_string).unwrap_or_default()))
         .map_err(|error| unreachable(&error))?;
-    // A statement may take long.
+    // No timeout, because a statement may take a long time.
     let response = HttpClient::new(server.tls()?.cloned()).open(request, Duration::MAX).await;
     let (head, body) = response.map_err(|error| unreachable(&error))?.into_parts();
     Ok(Lines { status: head.status.as_u16(), body, read: Vec::new(), has_ended: false })
 }
 
-/// Sends a request and reads the whole response. The error has the server's words.
+/// Sends a request and reads the whole response. Errors include the server's message.
 pub(crate) async fn ask(
     server: &Server,
     method: Method,
@@ -157,7 +159,7 @@ pub(crate) async fn ask(
     }
 }
 
-/// Words of a refusal.
+/// Extracts the message from an error response.
 pub(crate) fn refusal(json: &Json) -> Failure {
     let message = json.get("message").and_then(Json::as_str);
     Failure(format!("error: {}", message.map_or_else(|| json.to_string(), str::to_owned)))

@@ -1,4 +1,4 @@
-//! Words that may follow: keywords, sources, their columns, functions.
+//! Tab completion for keywords, sources, columns and functions.
 
 use rustyline::completion::{Completer, Pair};
 use rustyline::highlight::Highlighter;
@@ -90,7 +90,7 @@ const KEYWORDS: [&str; 78] = [
 /// Completes the last word.
 #[derive(Default)]
 pub(crate) struct Words {
-    /// Names that the server knows.
+    /// Source, column and function names from the server.
     pub names: Vec<String>,
 }
 

@@ -1,11 +1,12 @@
-//! Answers of the server as text for people.
+//! Formats the server's response entities as human-readable text.
 
 use ottla_sql::json::Json;
 
 use crate::output::cell;
 use crate::table::{table, terminal_width};
 
-/// Lists that are shown as tables: their type, the member with the items, and its columns.
+/// Entities that are displayed as tables: the entity type, the field with the items, and the
+/// columns.
 const LISTS: [(&str, &str, &[(&str, &str)]); 14] = [
     ("streams", "streams", SOURCES),
     ("tables", "tables", SOURCES),
@@ -84,7 +85,7 @@ fn member(json: &Json, name: &str) -> String {
     }
 }
 
-/// Columns and rows of an answer that is a list.
+/// Returns the header and rows of a list entity.
 pub(crate) fn rows(answer: &Json) -> Option<(Vec<&'static str>, Vec<Vec<String>>)> {
     let kind = answer.get("@type")?.as_str()?;
     let (_, items, columns) = LISTS.iter().find(|(name, ..)| *name == kind)?;
@@ -96,7 +97,7 @@ pub(crate) fn rows(answer: &Json) -> Option<(Vec<&'static str>, Vec<Vec<String>>
     Some((columns.iter().map(|(title, _)| *title).collect(), rows))
 }
 
-/// Type of a field as the language writes it.
+/// Formats a field's type in SQL syntax.
 fn type_name(schema: &Json) -> String {
     let kind = schema.get("type").and_then(Json::as_str).unwrap_or_default();
     let inner = schema.get("memberSchema").map(type_name).unwrap_or_default();
@@ -139,7 +140,7 @@ fn fields(description: &Json) -> String {
     table(&["Field", "Type"], &rows, terminal_width())
 }
 
-/// Progress of the queries that write a source.
+/// Formats the offsets and lag of the queries that write to a source.
 fn offsets(source: &Json) -> String {
     let list = |item: &Json, name: &str| item.get(name).map_or(&[][..], Json::elements).to_vec();
     let mut rows = Vec::new();
@@ -168,7 +169,7 @@ fn offsets(source: &Json) -> String {
     }
 }
 
-/// An answer as text.
+/// Formats a response entity.
 pub(crate) fn text(answer: &Json) -> String {
     if let Some((header, rows)) = rows(answer) {
         return match rows.is_empty() {

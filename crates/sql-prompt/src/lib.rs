@@ -1,11 +1,15 @@
-//! `ottla sql`: statements from a prompt, a file or the command line, for any server with ksqlDB's interface.
+//! `ottla sql`, which runs statements from a prompt, a file or the command line against any
+//! ksqlDB-compatible server.
 //!
 //! # Layout
-//! - `arguments`: the command line
-//! - `shell`: the prompt and its own commands; `completion`: words that may follow
-//! - `session`: statements on their way to the server
-//! - `client`: requests, and results that come line by line
-//! - `entities`: answers as tables; `table`: tables that fit the terminal; `output`: rows in the wanted form
+//! - `arguments`: command-line parsing
+//! - `shell`: the interactive prompt and its built-in commands
+//! - `completion`: tab completion
+//! - `session`: sending statements to the server
+//! - `client`: HTTP requests and streaming responses
+//! - `entities`: formatting response entities
+//! - `table`: fitting tables to the terminal
+//! - `output`: output formats for rows
 mod arguments;
 mod client;
 mod completion;
@@ -23,7 +27,7 @@ pub use arguments::OPTIONS;
 use arguments::{Arguments, Source};
 use session::Session;
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     let arguments = match Arguments::parse(arguments) {
         Ok(arguments) => arguments,

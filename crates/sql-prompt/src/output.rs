@@ -1,4 +1,4 @@
-//! Rows in the form that was asked for.
+//! Prints rows in the selected output format.
 
 use std::io::Write as _;
 
@@ -6,11 +6,11 @@ use ottla_sql::json::Json;
 
 use crate::table;
 
-/// Form of results.
+/// An output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Format {
     Table,
-    /// An object for each row and line.
+    /// One JSON object per row, each on its own line.
     Json,
     Csv,
 }
@@ -26,13 +26,13 @@ impl Format {
     }
 }
 
-/// Writes text to standard output; false if it is closed.
+/// Writes to standard output. Returns false if it is closed.
 pub(crate) fn print(text: &str) -> bool {
     let mut out = std::io::stdout().lock();
     out.write_all(text.as_bytes()).and_then(|()| out.flush()).is_ok()
 }
 
-/// Text of a value in a cell.
+/// Formats a value for a table cell.
 pub(crate) fn cell(value: &Json) -> String {
     match value {
         Json::String(text) => text.clone(),
@@ -40,12 +40,12 @@ pub(crate) fn cell(value: &Json) -> String {
     }
 }
 
-/// Prints rows as they come.
+/// Prints rows as they arrive.
 pub(crate) struct RowPrinter {
     format: Format,
     columns: Vec<String>,
     widths: Option<Vec<usize>>,
-    /// True once the result has ended, so that no room is kept for further rows.
+    /// Whether the result has ended, so that column widths need not allow for further rows.
     pub is_complete: bool,
 }
 
@@ -54,7 +54,8 @@ impl RowPrinter {
         Self { format, columns, widths: None, is_complete: false }
     }
 
-    /// Prints rows. The first call sets the widths of the columns. False if standard output is closed.
+    /// Prints rows. The first call fixes the column widths. Returns false if standard output is
+    /// closed.
     pub fn print(&mut self, rows: &[Vec<Json>]) -> bool {
         let mut text = String::new();
         match self.format {
@@ -100,7 +101,7 @@ impl RowPrinter {
     }
 }
 
-/// A line of values, in quotes where they need them.
+/// Formats a CSV line, quoting values where necessary.
 fn csv(values: impl Iterator<Item = String>) -> String {
     let quoted = values.map(|value| match value.contains([',', '"', '\n', '\r']) {
         true => format!("\"{}\"", value.replace('"', "\"\"")),
@@ -109,7 +110,7 @@ fn csv(values: impl Iterator<Item = String>) -> String {
     quoted.collect::<Vec<_>>().join(",") + "\n"
 }
 
-/// Names of the columns in a schema such as `` `K` STRING KEY, `N` BIGINT ``.
+/// Extracts the column names from a schema such as `` `K` STRING KEY, `N` BIGINT ``.
 pub(crate) fn column_names(schema: &str) -> Vec<String> {
     let (mut names, mut depth) = (Vec::new(), 0_i32);
     let mut rest = schema.chars().peekable();

@@ -1,4 +1,4 @@
-//! Statements on their way to the server, with the settings and variables of the session.
+//! Sends statements to the server with the session's settings and variables.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -15,10 +15,10 @@ use crate::client::{Failure, Lines, Server, ask, open, refusal};
 use crate::entities;
 use crate::output::{Format, RowPrinter, column_names, print};
 
-/// Time in which the first rows come that set the widths of a table.
+/// How long to wait for each of the initial rows that determine the column widths.
 const FIRST_ROWS: Duration = Duration::from_millis(150);
 const FIRST_ROWS_MAX: usize = 200;
-/// Scripts that may run each other.
+/// Maximum nesting depth of scripts.
 const SCRIPTS_MAX: usize = 20;
 
 /// State of a prompt or a script.
@@ -27,9 +27,9 @@ pub(crate) struct Session {
     pub format: Format,
     pub variables: BTreeMap<String, String>,
     pub properties: BTreeMap<String, String>,
-    /// Offset of the last command: later statements wait for it, whichever server takes them.
+    /// Offset of the last command. Later statements wait for it, whichever server handles them.
     command: Option<i64>,
-    /// Number of scripts that run now, each one within the one before.
+    /// Current nesting depth of scripts.
     scripts: usize,
     /// The latest warning of the running query, which is printed after its rows.
     warning: Option<String>,
@@ -55,7 +55,7 @@ impl Session {
         }
     }
 
-    /// Sends what follows to another server, which has commands of its own.
+    /// Switches to another server, whose command offsets are unrelated.
     pub fn go_to(&mut self, url: &str) {
         url.trim_end_matches('/').clone_into(&mut self.server.url);
         self.command = None;
@@ -73,19 +73,19 @@ impl Session {
         Json::Object(members)
     }
 
-    /// Asks the server for JSON.
+    /// Sends a GET request and returns the JSON response.
     pub async fn get(&self, path: &str) -> Result<Json, Failure> {
         ask(&self.server, Method::GET, path, None).await
     }
 
-    /// Answers to statements, as the server gives them.
+    /// Executes statements and returns the raw response entities.
     pub async fn answers(&self, statements: &str) -> Result<Json, Failure> {
         ask(&self.server, Method::POST, "/ksql", Some(&self.body(statements))).await
     }
 
-    /// Runs the statements of a text one after another. Ctrl-C ends a query, and with `goes_on` nothing else.
+    /// Runs statements in order. Ctrl-C interrupts them, which is an error unless `goes_on` is set.
     pub async fn run(&mut self, text: &str, goes_on: bool) -> Result<(), Failure> {
-        // Scripts that Ctrl-C has ended are still counted.
+        // Scripts interrupted by Ctrl-C did not decrement the depth.
         self.scripts = 0;
         for (start, end) in statements(text) {
             let statement = text[start..end].trim();
@@ -104,11 +104,11 @@ impl Session {
         Ok(())
     }
 
-    /// Runs the statements of a file. Their settings and variables stay.
+    /// Runs the statements in a file. Their settings and variables remain in the session.
     async fn script(&mut self, file: &str) -> Result<(), Failure> {
         let refused = |problem: &str| Failure(format!("error: cannot run {file}: {problem}"));
         if self.scripts == SCRIPTS_MAX {
-            return Err(refused("too many scripts run each other"));
+            return Err(refused("scripts are nested too deeply"));
         }
         let text =
             ottla_command_line::files::text(file).map_err(|error| refused(&error.to_string()))?;
@@ -129,7 +129,8 @@ impl Session {
             return self.script(file).await;
         }
         let variables = self.variables.clone().into_iter().collect();
-        // The server knows better what is wrong with a statement that this parser refuses.
+        // If parsing fails here, send the statement anyway, because the server reports a better
+        // error.
         let parsed = ottla_sql::parser::script(statement, &variables, &mut Default::default());
         match parsed.ok().and_then(|mut parsed| parsed.pop()) {
             Some(Command::Request(Request::Print(_), _)) => self.print_topic(statement).await,
@@ -139,7 +140,7 @@ impl Session {
                 Statement::Set(key, value) => {
                     ask(&self.server, Method::GET, &format!("/is_valid_property/{key}"), None)
                         .await?;
-                    print(&format!("{key} is {value} from now on.\n"));
+                    print(&format!("{key} is now set to {value}.\n"));
                     self.properties.insert(key, value);
                     Ok(())
                 }
@@ -186,7 +187,7 @@ impl Session {
         Ok(())
     }
 
-    /// Begins a query, whose results come line by line.
+    /// Starts a query and returns its streaming response.
     async fn open(&self, statement: &str) -> Result<Lines, Failure> {
         let body = self.body(statement);
         let mut lines =
@@ -245,7 +246,7 @@ impl Session {
             let Some(line) = line else { break };
             let Some(object) = object(&line) else { continue };
             let Ok(json) = Json::parse_exact(object) else {
-                return Err(Failure(format!("error: cannot decode the server's answer: {line}")));
+                return Err(Failure(format!("error: cannot decode the server's response: {line}")));
             };
             if let Some(header) = json.get("header") {
                 let schema = header.get("schema").and_then(Json::as_str).unwrap_or_default();
@@ -277,7 +278,8 @@ impl Session {
     }
 }
 
-/// File of `RUN SCRIPT 'file';`, behind comments. Only the prompt knows this statement.
+/// Returns the file name in `RUN SCRIPT 'file';`, skipping leading comments. This statement is
+/// handled only by the client.
 fn script_file(statement: &str) -> Option<&str> {
     let mut rest = statement.trim();
     while let Some(comment) = rest.strip_prefix("--") {
@@ -294,14 +296,14 @@ fn is_query(statement: &str) -> bool {
     statement.get(..6).is_some_and(|word| word.eq_ignore_ascii_case("select"))
 }
 
-/// Object in a line of results. They are an array with at most one object on each line, so only the array's own punctuation
-/// stands around it.
+/// Extracts the object from a result line. The result is an array with at most one object per line,
+/// so only the array's punctuation surrounds the object.
 fn object(line: &str) -> Option<&str> {
     let object = line.trim_matches(['[', ']', ',', ' ', '\r']);
     Some(object).filter(|object| !object.is_empty())
 }
 
-/// [`flush`] at the end of a result.
+/// Marks the result as complete and calls [`flush`].
 fn finish(printer: &mut Option<RowPrinter>, first: &mut Option<Vec<Vec<Json>>>) {
     if let Some(printer) = printer.as_mut() {
         printer.is_complete = true;
@@ -309,7 +311,7 @@ fn finish(printer: &mut Option<RowPrinter>, first: &mut Option<Vec<Vec<Json>>>) 
     flush(printer, first);
 }
 
-/// Prints the rows that were held back for the widths of the columns.
+/// Prints the rows that were buffered to determine the column widths.
 fn flush(printer: &mut Option<RowPrinter>, first: &mut Option<Vec<Vec<Json>>>) {
     if let (Some(printer), Some(rows)) = (printer, first.take()) {
         printer.print(&rows);
@@ -323,7 +325,8 @@ mod tests {
 
     use super::*;
 
-    /// Server that takes every statement as a command with the next number. Returns its address, and each body once it comes.
+    /// Starts a mock server that gives each statement the next command number. Returns its URL and
+    /// a receiver for the request bodies.
     fn server(first: i64) -> (String, std::sync::mpsc::Receiver<Json>) {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let url = format!("http://{}", listener.local_addr().expect("bound"));
@@ -342,7 +345,7 @@ mod tests {
                 let mut body = vec![0; length];
                 stream.read_exact(&mut body).expect("a body");
                 let body = std::str::from_utf8(&body).expect("text");
-                // Whether a setting is known is asked without one.
+                // A request that validates a setting has no body.
                 let body = if body.is_empty() {
                     Json::Null
                 } else {

@@ -1,4 +1,4 @@
-//! The prompt.
+//! The interactive prompt.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -13,20 +13,19 @@ use crate::completion::Words;
 use crate::output::{Format, print};
 use crate::session::Session;
 
-const HELP: &str = "\
-Statements end with a semicolon and may take several lines. Ctrl-C ends a query, Ctrl-D the prompt.
+const HELP: &str = "Statements end with a semicolon and may span several lines. Ctrl-C stops a query, and Ctrl-D exits.
 
   SHOW STREAMS; SHOW TABLES; SHOW QUERIES; SHOW TOPICS; SHOW FUNCTIONS;
   DESCRIBE name;  PRINT topic FROM BEGINNING;  SELECT * FROM name EMIT CHANGES;
 
-  help                    this text
-  output table|json|csv   form of results
-  run script FILE         runs the statements of a file
+  help                    shows this help
+  output table|json|csv   sets the output format
+  run script FILE         runs the statements in a file
   server [URL]            shows or changes the server
   history, clear, version, exit
 ";
 
-/// Statements that are remembered.
+/// Maximum number of history entries.
 const HISTORY_MAX: usize = 1000;
 
 fn history_file() -> Option<PathBuf> {
@@ -37,7 +36,7 @@ fn history_file() -> Option<PathBuf> {
     Some(folder.join("ottla").join("sql-history"))
 }
 
-/// Reads statements until the user leaves.
+/// Reads and runs statements until the user exits.
 pub(crate) fn run(runtime: &Runtime, mut session: Session) -> ExitCode {
     let config = Config::builder().max_history_size(HISTORY_MAX).map(|config| config.build());
     let editor = config.and_then(Editor::<Words, FileHistory>::with_config);
@@ -50,7 +49,7 @@ pub(crate) fn run(runtime: &Runtime, mut session: Session) -> ExitCode {
     };
     let history = history_file();
     if let Some(history) = &history {
-        // The first prompt has no history yet.
+        // The history file does not exist on first use.
         let _ = editor.load_history(history);
     }
     match runtime.block_on(session.get("/info")) {
@@ -95,7 +94,7 @@ pub(crate) fn run(runtime: &Runtime, mut session: Session) -> ExitCode {
         if is_own.is_none() && !is_complete(entered) {
             continue;
         }
-        // The history is a convenience: a full one loses its oldest line.
+        // The history is best effort. When it is full, the oldest entry is dropped.
         let _ = editor.add_history_entry(entered.replace('\n', " "));
         if is_own.is_none() {
             if let Err(error) = runtime.block_on(session.run(entered, true)) {
@@ -118,13 +117,14 @@ pub(crate) fn run(runtime: &Runtime, mut session: Session) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// True if the last statement has its semicolon.
+/// Returns true if the last statement ends with a semicolon.
 fn is_complete(text: &str) -> bool {
     let parts = ottla_sql::parser::statements(text);
     parts.last().is_none_or(|(start, end)| text[*start..*end].ends_with(';'))
 }
 
-/// Carries out a command of the prompt itself. False to leave; none if it is no such command.
+/// Runs a built-in command. Returns `Some(false)` to exit, or `None` if the line is not a built-in
+/// command.
 fn command(
     runtime: &Runtime,
     session: &mut Session,
@@ -159,7 +159,7 @@ fn command(
     Some(true)
 }
 
-/// Streams, tables, their columns, and functions.
+/// Fetches the names of streams, tables, columns and functions for completion.
 async fn names(session: &Session) -> Vec<String> {
     let answers = session.answers("DESCRIBE STREAMS; DESCRIBE TABLES; SHOW FUNCTIONS;").await;
     let Ok(answers) = answers else { return Vec::new() };

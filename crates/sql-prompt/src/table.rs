@@ -1,20 +1,20 @@
-//! Tables that fit the terminal: wide columns give way, and long cells go on in further lines.
+//! Formats tables to fit the terminal by shrinking wide columns and wrapping long cells.
 
 use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr};
 
-/// Narrowest column that others are made room for.
+/// Width below which a column is not shrunk.
 const WIDTH_MIN: usize = 6;
-/// Width of output that no terminal shows.
+/// Output width when there is no terminal.
 const UNLIMITED: usize = usize::MAX;
-/// Width of a table there, where the first rows do not tell it.
+/// Table width when there is no terminal and no initial rows to measure.
 const WIDTH_WITHOUT_TERMINAL: usize = 120;
 
-/// Columns of the terminal; no limit without one.
+/// Returns the terminal's width, or `UNLIMITED` if there is no terminal.
 pub(crate) fn terminal_width() -> usize {
     terminal_size::terminal_size().map_or(UNLIMITED, |(width, _)| usize::from(width.0).max(20))
 }
 
-/// Widths of columns, so that a line with separators is no longer than `total`.
+/// Computes column widths so that a line, including separators, fits in `total`.
 pub(crate) fn widths(header: &[String], rows: &[Vec<String>], total: usize) -> Vec<usize> {
     let widest = |column: usize| {
         let cells = rows.iter().filter_map(|row| row.get(column)).chain(header.get(column));
@@ -34,7 +34,7 @@ pub(crate) fn widths(header: &[String], rows: &[Vec<String>], total: usize) -> V
     widths
 }
 
-/// Widths of columns whose rows are still to come: equal shares of a line.
+/// Divides the width equally among the columns, for use before any row has arrived.
 pub(crate) fn shares(columns: usize, total: usize) -> Vec<usize> {
     let total = if total == UNLIMITED { WIDTH_WITHOUT_TERMINAL } else { total };
     let separators = columns.saturating_sub(1) * 3;
@@ -42,7 +42,7 @@ pub(crate) fn shares(columns: usize, total: usize) -> Vec<usize> {
     vec![share.max(WIDTH_MIN); columns]
 }
 
-/// Lines of a cell, none wider than `width`.
+/// Wraps a cell to `width`.
 fn wrapped(cell: &str, width: usize) -> Vec<String> {
     let mut lines = Vec::new();
     for line in cell.lines() {
@@ -64,7 +64,7 @@ fn wrapped(cell: &str, width: usize) -> Vec<String> {
     lines
 }
 
-/// Text of a row: as many lines as its longest cell needs.
+/// Formats a row, using as many lines as its tallest cell needs.
 pub(crate) fn row(cells: &[String], widths: &[usize]) -> String {
     let empty = String::new();
     let cells: Vec<Vec<String>> = widths
@@ -89,13 +89,13 @@ pub(crate) fn row(cells: &[String], widths: &[usize]) -> String {
     text
 }
 
-/// Line between header and rows.
+/// Formats the separator between the header and the rows.
 pub(crate) fn rule(widths: &[usize]) -> String {
     let parts: Vec<String> = widths.iter().map(|width| "-".repeat(*width)).collect();
     parts.join("-+-") + "\n"
 }
 
-/// Text of a whole table.
+/// Formats a complete table.
 pub(crate) fn table(header: &[&str], rows: &[Vec<String>], total: usize) -> String {
     let header: Vec<String> = header.iter().map(|name| (*name).to_owned()).collect();
     let widths = widths(&header, rows, total);

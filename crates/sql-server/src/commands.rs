@@ -1,11 +1,16 @@
-//! The topic of the statements. What it holds is what the servers of a service know.
+//! The command topic, which is the source of truth for all servers of a service.
 //!
-//! A record has the text of a statement, and the plan that the server made of it which took it in. All servers carry it out
-//! by that plan, now and after every restart. The records of earlier releases have no plan. The first server of this release
-//! plans their statements once more, and adds a record with the plan of each: a [`Command`] that `decides` about another.
+//! Each record holds a statement's text and the plan made by the server that accepted the
+//! statement. Every server executes the statement from that plan, both immediately and after each
+//! restart. Records from earlier releases have no plan. The first server of this release plans
+//! those statements again and appends a record with each plan: a [`Command`] whose `decides` field
+//! is the offset of the original command.
 //!
-//! Servers may write at the same time. A plan is right only for the streams and tables that it was made for, so a record
-//! says how far its server had read: if another command came in between, it is void, and its server plans anew.
+//! Servers write concurrently, using optimistic concurrency control. A plan is valid only for the
+//! catalog that it was made against, so each record states how far its server had read the topic.
+//! If another command was accepted in between, the record is void, and its server plans the
+//! statement again. Whether a record is void depends only on the records before it, so all servers
+//! agree without a lock or a leader.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,42 +29,44 @@ use ottla_sql::json::Json;
 use crate::config::SqlConfig;
 use crate::json::{map, number, object, text};
 
-/// Replicas of the topic; fewer when there are fewer brokers.
+/// Replication factor of the topic, reduced if there are fewer brokers.
 const REPLICAS: i16 = 3;
 
-/// Longest time for a command to be written, and for one that was to be read.
+/// Timeout for writing a command, and for reading it back.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Configuration of the topic, which keeps all records.
+/// Topic configuration, which retains all records forever.
 const CONFIGS: [(&str, &str); 3] =
     [("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")];
 
-/// Id of commands that set something for all servers.
+/// ID of `ALTER SYSTEM` commands, which change a setting on all servers.
 pub(crate) const ALTER_SYSTEM: &str = "cluster/ksql/alter";
 
-/// A statement that changes something.
+/// A statement that changes the service's state.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Command {
-    /// Such as `stream/CLICKS/create`.
+    /// Command ID, such as `stream/CLICKS/create`.
     pub id: String,
-    /// Text, with its semicolon.
+    /// Statement text, including the semicolon.
     pub statement: String,
     /// Settings of the session.
     pub properties: BTreeMap<String, String>,
-    /// Topics that the statement names, as they were: a later start must come to the same result without them.
+    /// Sizes of the statement's topics at the time. Replay must give the same result even if the
+    /// topics have been deleted.
     pub topics: BTreeMap<String, TopicSize>,
-    /// Decisions about the statement; none from earlier releases.
+    /// The statement's plan, or `None` for a command from an earlier release.
     pub planned: Option<Planned>,
 }
 
-/// Decisions of the server that took a statement in.
+/// The planning result of the server that accepted a statement.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Planned {
     /// The plan, or why this release cannot read it.
     pub plan: Result<StatementPlan, String>,
-    /// Offset behind the last command that the server knew.
+    /// Offset after the last command that the server had read.
     pub after: i64,
-    /// Offset of the command that the plan is for, if it is not this one.
+    /// Offset of the earlier command that the plan belongs to, or `None` if it belongs to this
+    /// command.
     pub decides: Option<i64>,
 }
 
@@ -83,14 +90,15 @@ impl Command {
         (text(&self.id).to_string(), value.to_string())
     }
 
-    /// Command of a record. One of a later release counts as well, whatever it has in it: its place in the topic is known.
+    /// Decodes a record. A command from a later release is accepted even if its plan is unreadable,
+    /// because its position in the sequence is known.
     pub fn decode(record: &ConsumerRecord) -> Result<Self, String> {
-        let read = |content: Option<&str>| Json::parse_exact(content.ok_or("it is no text")?);
+        let read = |content: Option<&str>| Json::parse_exact(content.ok_or("it is not a UTF-8 string")?);
         let (key, value) = (read(record.key_str())?, read(record.value_str())?);
         let planned = value.get("after").and_then(Json::as_i64).map(|after| Planned {
             plan: value
                 .get("plan")
-                .ok_or("it has none".to_owned())
+                .ok_or("the plan is missing".to_owned())
                 .and_then(StatementPlan::from_json),
             after,
             decides: value.get("decides").and_then(Json::as_i64),
@@ -121,14 +129,15 @@ impl Command {
     }
 }
 
-/// Writes commands, and knows the end of their topic.
+/// Appends to the command topic and looks up its end offset.
 pub(crate) struct CommandLog {
     topic: StateTopic,
     producer: Producer,
 }
 
 impl CommandLog {
-    /// Creates the topic unless it exists. The consumer reads it from its beginning.
+    /// Creates the topic unless it exists. The returned consumer reads the topic from the
+    /// beginning.
     pub async fn open(config: &SqlConfig, admin: &Admin) -> Result<(Self, Consumer), Error> {
         let topic = config.command_topic();
         create(admin, &topic).await?;
@@ -149,15 +158,16 @@ impl CommandLog {
         Ok((Self { topic, producer }, consumer))
     }
 
-    /// Consumer that reads the topic from its beginning.
+    /// Creates a consumer that reads the topic from the beginning.
     pub async fn reader(&self) -> Result<Consumer, Error> {
         self.topic.reader().await
     }
 
-    /// Writes a command; returns its offset.
+    /// Writes a command and returns its offset.
     ///
     /// # Errors
-    /// The topic refuses it, was deleted, or is shorter than what the servers have read: they would never come to this command.
+    /// Fails if the write is rejected, or if the topic was deleted or truncated below the servers'
+    /// read position. The servers would then never read the command.
     pub async fn append(&self, command: &Command) -> Result<i64, Error> {
         let after = command.planned.as_ref().map_or(0, |planned| planned.after);
         let (key, value) = command.encode();
@@ -166,11 +176,11 @@ impl CommandLog {
             .with_partition(self.partition().partition);
         let write = Box::pin(async move { self.producer.send(record).await?.await });
         match self.topic.verified(write).await?.offset {
-            // The response to a repeated batch has no offset.
+            // The response for a duplicate batch has no offset.
             -1 => self.find((&key, &value), after).await,
             offset if offset < after => {
                 let message =
-                    "the topic of the statements was truncated; hint: restart the SQL server";
+                    "the command topic was truncated; hint: restart the SQL server";
                 let code = ErrorCode::OffsetOutOfRange;
                 Err(ApiError { code, message: Some(message.to_owned()) }.into())
             }
@@ -178,7 +188,7 @@ impl CommandLog {
         }
     }
 
-    /// Offset of the first record with this key and value from an offset on.
+    /// Returns the offset of the first record with this key and value at or after `from`.
     async fn find(&self, (key, value): (&str, &str), from: i64) -> Result<i64, Error> {
         let end = self.end().await?;
         let mut reader = self.reader().await?;
@@ -203,7 +213,7 @@ impl CommandLog {
         self.topic.check_id(&reader.cluster().metadata())
     }
 
-    /// Offset behind the last command.
+    /// Returns the offset after the last command.
     pub async fn end(&self) -> Result<i64, Error> {
         let ends = self.topic.ends(IsolationLevel::ReadCommitted).await?;
         Ok(ends.get(&self.partition().partition).copied().unwrap_or_default())
@@ -223,16 +233,17 @@ async fn create(admin: &Admin, topic: &str) -> Result<(), Error> {
         ..NewTopic::default()
     };
     if !ottla_service::create(admin, new).await? {
-        // The server works without this, for as long as the topic does.
+        // This is not fatal: the server works as long as the topic retains its records.
         if let Err(error) = keep_all_records(admin, topic).await {
-            tracing::warn!(%error, topic, "cannot tell whether the topic of the statements keeps them");
+            tracing::warn!(%error, topic, "cannot verify the retention settings of the command topic");
         }
     }
     Ok(())
 }
 
-/// Corrects the configuration of a topic that something else has created, such as a copy of the cluster: with the defaults
-/// of the brokers, streams and queries would be gone a week later.
+/// Corrects the configuration of a command topic that was created elsewhere, for example by
+/// mirroring the cluster. With the default retention, streams and queries would be lost after a
+/// week.
 async fn keep_all_records(admin: &Admin, topic: &str) -> Result<(), Error> {
     let configs = ottla_service::configs(admin, topic, &CONFIGS.map(|(key, _)| key)).await?;
     let is_wrong =
@@ -251,7 +262,7 @@ async fn keep_all_records(admin: &Admin, topic: &str) -> Result<(), Error> {
     tracing::warn!(
         topic,
         keys = keys.join(", "),
-        "corrected the topic of the statements, which must keep them all"
+        "corrected the command topic's configuration so that it retains all records"
     );
     Ok(())
 }
@@ -312,7 +323,7 @@ mod tests {
 
     #[test]
     fn commands_without_a_plan_are_read() {
-        // A record of the releases that kept the text alone.
+        // A record from a release that did not store plans.
         let value = concat!(
             r#"{"statement":"CREATE STREAM a (b INT) WITH (KAFKA_TOPIC='ä');","#,
             r#""streamsProperties":{"auto.offset.reset":"earliest"},"originalProperties":{},"topics":{"ä":[3,1]}}"#,

@@ -1,4 +1,4 @@
-//! Settings of a server, by the names in `ksql-server.properties`.
+//! Server configuration, using the setting names of `ksql-server.properties`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -21,25 +21,26 @@ use crate::overrides::Overrides;
 /// Settings of one server.
 #[derive(Clone)]
 pub struct SqlConfig {
-    /// `bootstrap.servers` and other keys of clients.
+    /// `bootstrap.servers` and the other Kafka client settings.
     pub client: ClientConfig,
     /// `listeners`: `host:port`, or `https://host:port`.
     pub listeners: Vec<String>,
-    /// Certificates, users, and sites whose pages may read answers.
+    /// TLS, authentication and CORS settings.
     pub http: HttpConfig,
-    /// `ssl.…`: certificates for requests to the other servers. `None`: they are reached without TLS.
+    /// `ssl.…`: TLS settings for requests to other servers, or `None` for plaintext.
     pub client_tls: Option<ClientTls>,
-    /// `ksql.schema.registry.url`; none without a registry.
+    /// `ksql.schema.registry.url`, or `None` if there is no schema registry.
     pub registry_url: Option<String>,
     /// `ksql.connect.url`: address of a Connect worker.
     pub connect_url: String,
-    /// `ksql.connect.ssl.…`, if that address begins with `https://`.
+    /// `ksql.connect.ssl.…`, if the Connect URL starts with `https://`.
     pub connect_tls: Option<ClientTls>,
-    /// `ksql.queries.file`: statements that run without anybody sending them. Requests cannot change anything then.
+    /// `ksql.queries.file`: statements to run in headless mode. In this mode, requests cannot make
+    /// changes.
     pub queries_file: Option<PathBuf>,
-    /// Limit for creating and reading the topic of the statements.
+    /// Timeout for creating and reading the command topic.
     pub start_timeout: Duration,
-    /// All keys, without `ksql.streams.` in front: the settings of queries among them.
+    /// All settings, including query settings, with the `ksql.streams.` prefix removed.
     pub settings: BTreeMap<String, String>,
 }
 
@@ -53,7 +54,7 @@ impl fmt::Debug for SqlConfig {
     }
 }
 
-/// Where the server listens unless it is configured: on this machine alone.
+/// The default listener, which accepts only local connections.
 pub const DEFAULT_LISTENER: &str = "localhost:8088";
 
 const DEFAULTS: [(&str, &str); 5] = [
@@ -64,11 +65,11 @@ const DEFAULTS: [(&str, &str); 5] = [
     ("ksql.query.pull.stream.enabled", "true"),
 ];
 
-/// Beginnings of keys that are not in the tables: those of functions and of clients.
+/// Prefixes of function and client settings, which are not in the server's setting tables.
 const OF_OTHERS: [&str; 4] =
     ["ksql.connect.ssl.", "ksql.functions.", "ksql.schema.registry.", "ksql.server.command."];
 
-/// Keys of TLS that are only the listeners'.
+/// TLS settings that apply only to listeners.
 const OF_LISTENERS: [&str; 4] = [
     "ssl.client.auth",
     "ssl.client.authentication",
@@ -76,27 +77,28 @@ const OF_LISTENERS: [&str; 4] = [
     "ssl.keystore.watch.location",
 ];
 
-/// Key, behind any prefix, with the URL that a client asks for tokens.
+/// The setting for a client's OAuth token endpoint. It may have any prefix.
 const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
 
-/// System property of Java with the URLs that clients may ask for tokens.
+/// The Java system property that lists the allowed token endpoints.
 const TOKEN_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
 
-/// Bytes around a key and a value that a producer reckons with at most.
+/// Maximum per-record overhead that a producer assumes, in bytes.
 const RECORD_OVERHEAD_MAX: i64 = 21;
 
-/// Paths that need no login, as in ksqlDB.
+/// Paths that require no authentication, as in ksqlDB.
 const OPEN_PATHS: &str = "/v1/metadata,/v1/metadata/id,/healthcheck";
 
-/// Prefix that passes a key on to Kafka Streams.
+/// Prefix of settings that are passed to Kafka Streams.
 pub(crate) const OF_STREAMS: &str = "ksql.streams.";
 
-/// Key of a setting without that prefix.
+/// Removes the `ksql.streams.` prefix from a setting name.
 pub(crate) fn plain_key(key: &str) -> &str {
     key.strip_prefix(OF_STREAMS).unwrap_or(key)
 }
 
-/// True if ksqlDB, Kafka Streams or one of its clients has a key. A misspelt one would change nothing.
+/// Returns true if the setting belongs to ksqlDB, Kafka Streams or a Kafka client. A misspelled
+/// setting would have no effect.
 pub(crate) fn is_recognised(key: &str) -> bool {
     let key = plain_key(key);
     let of_client = KEY_PREFIXES.iter().find_map(|prefix| key.strip_prefix(prefix)).unwrap_or(key);
@@ -105,14 +107,14 @@ pub(crate) fn is_recognised(key: &str) -> bool {
         || of_clients::find(of_client).is_some()
 }
 
-/// True for keys that other tables than the server's own have.
+/// Returns true if the setting is defined by a component other than the server.
 fn is_of_others(key: &str) -> bool {
     OF_OTHERS.iter().any(|start| key.starts_with(start))
         || !plain_key(key).starts_with("ksql.") && is_recognised(key)
 }
 
 impl SqlConfig {
-    /// Defaults, for a server in front of these brokers.
+    /// Creates the default configuration for the given bootstrap servers.
     #[must_use]
     pub fn new(bootstrap_servers: &str) -> Self {
         let mut settings: BTreeMap<String, String> =
@@ -133,10 +135,10 @@ impl SqlConfig {
         }
     }
 
-    /// Reads ksqlDB's properties. The second value lists a warning for each key that has no effect.
+    /// Reads ksqlDB properties. Also returns a warning for each setting that has no effect.
     ///
     /// # Errors
-    /// When a value cannot be used.
+    /// Fails if a value is invalid.
     pub fn from_properties(
         values: &BTreeMap<String, String>,
     ) -> Result<(Self, Vec<String>), StartError> {
@@ -181,14 +183,15 @@ impl SqlConfig {
         for read in [NamedTopics::read_only, NamedTopics::hidden] {
             read(&config.settings).map_err(|error| refused(&error.message))?;
         }
-        // The clients of queries ask for tokens where this file says, whatever else reaches them.
+        // Restrict the queries' clients to the token endpoints in this file, regardless of
+        // overrides.
         let urls = config.settings.iter().filter(|(key, _)| key.ends_with(TOKEN_URL));
         let urls = urls.map(|(_, url)| url.as_str()).collect::<Vec<_>>().join(",");
         config.settings.entry(TOKEN_URLS.to_owned()).or_insert(urls);
         Ok((config, warnings))
     }
 
-    /// Checks all keys, and reads the certificates and users of the listeners. Returns warnings.
+    /// Validates all settings and loads the listeners' certificates and users. Returns warnings.
     fn read_http(&mut self, values: &BTreeMap<String, String>) -> Result<Vec<String>, StartError> {
         let mut values = values.clone();
         if values.get("authentication.method").is_some_and(|method| method.trim() == "BASIC") {
@@ -202,7 +205,8 @@ impl SqlConfig {
             Notice::Unknown { key, .. } => !is_of_others(key),
             Notice::NoEffect { .. } => true,
         });
-        // Behind a proxy with the certificates, the other servers are reached with TLS, and this one's listeners without.
+        // With a TLS-terminating proxy, requests to other servers use TLS even though this server's
+        // listeners do not.
         let advertised = values.get("ksql.advertised.listener").map_or("", |url| url.trim());
         let is_client_secure = is_secure || advertised.starts_with("https://");
         let client =
@@ -211,8 +215,8 @@ impl SqlConfig {
         Ok(notices.iter().map(Notice::to_string).collect())
     }
 
-    /// Properties for a client of the registry, if there is one: those behind `ksql.schema.registry.`, and the
-    /// certificates of this server.
+    /// Returns the properties for the schema registry client, if a registry is configured: the
+    /// `ksql.schema.registry.` settings and this server's TLS settings.
     pub(crate) fn registry_properties(&self) -> Option<BTreeMap<String, String>> {
         const OWN: &str = "ksql.schema.registry.";
         let url = self.registry_url.clone().filter(|url| !url.trim().is_empty())?;
@@ -225,22 +229,22 @@ impl SqlConfig {
         Some(properties)
     }
 
-    /// Value of a setting.
+    /// Returns a setting's value, or an empty string if it is not set.
     pub(crate) fn setting(&self, key: &str) -> &str {
         self.settings.get(key).map_or("", String::as_str)
     }
 
-    /// Folder with functions of users; none unless it is named.
+    /// Returns the directory of user-defined functions, if configured.
     pub(crate) fn extension_dir(&self) -> Option<&Path> {
         Some(self.setting("ksql.extension.dir")).filter(|path| !path.is_empty()).map(Path::new)
     }
 
-    /// Name that tells servers with different statements apart.
+    /// Returns the service ID. Servers with the same ID share their statements.
     pub(crate) fn service_id(&self) -> &str {
         self.setting("ksql.service.id")
     }
 
-    /// Sizes of what the producers of queries send.
+    /// Returns the size limit and compression of the queries' producers.
     pub(crate) fn sent(&self) -> Sent {
         let given = |key: &str| match self.setting(&format!("producer.{key}")) {
             "" => self.setting(key).to_owned(),
@@ -251,18 +255,19 @@ impl SqlConfig {
         Sent { bytes_max: bytes - RECORD_OVERHEAD_MAX, is_compressed }
     }
 
-    /// Topic of the statements.
+    /// Returns the name of the command topic.
     pub(crate) fn command_topic(&self) -> String {
         format!("_confluent-ksql-{}_command_topic", self.service_id())
     }
 
-    /// True if results are written with the offsets they come from, in transactions.
+    /// Returns true if queries use exactly-once processing.
     pub(crate) fn is_exactly_once(&self) -> bool {
         self.setting("processing.guarantee").starts_with("exactly_once")
     }
 }
 
-/// Settings of TLS, those behind a prefix before all others, under names that begin with `start`.
+/// Collects the TLS settings and prepends `start` to their names. Settings with `prefix` override
+/// unprefixed settings.
 fn with_ssl(
     values: &BTreeMap<String, String>,
     prefix: &'static str,
@@ -278,7 +283,7 @@ fn with_ssl(
 }
 
 fn refused(problem: &dyn fmt::Display) -> StartError {
-    StartError::new("invalid configuration of SQL", problem)
+    StartError::new("invalid SQL server configuration", problem)
 }
 
 #[cfg(test)]

@@ -1,8 +1,13 @@
-//! Statements of earlier releases, which kept their text alone.
+//! Upgrades commands from earlier releases, which stored only the statement text.
 //!
-//! They are planned once more, as the earlier release did at each start. It refused some that it had written down, and
-//! numbered its queries by those that it could start. So a `CREATE` had been refused if a later one found its name free,
-//! and a query has the number under which it has left a group or topics in the cluster.
+//! These statements are planned once more, as the earlier release did at every startup. The result
+//! must match what actually ran, because a query's ID determines its consumer group and internal
+//! topics. However, the earlier release rejected some statements after writing them, and it
+//! numbered only the queries that it could start.
+//!
+//! Two kinds of evidence reconstruct that history. A `CREATE` must have been rejected if a later
+//! `CREATE` found the same name unused. And a query's number is the one that appears in the group
+//! or topics that the query left in the cluster.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
@@ -19,14 +24,14 @@ use ottla_sql::schemas::{RegisteredSchema, Schemas};
 use crate::history::Entry;
 use crate::server::{Known, prepare};
 
-/// Decision about a statement.
+/// The result of planning a stored statement.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Decision {
-    /// A plan that stands already, or that any server comes to.
+    /// A plan that is already stored, or that every server derives identically.
     Made(StatementPlan),
-    /// A plan that has to be written down.
+    /// A plan that must be written to the command topic.
     New(StatementPlan),
-    /// A plan by the text alone, until there can be a whole one.
+    /// A provisional plan, based only on the text, for a statement that cannot be planned yet.
     Waits(StatementPlan, Wait),
 }
 
@@ -36,18 +41,19 @@ impl Decision {
     }
 }
 
-/// Reason for which a statement cannot be planned yet.
+/// Why a statement cannot be planned yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Wait {
     pub cause: String,
-    /// Answer of a schema registry that is away, if the wait ends with its return.
+    /// The schema registry's error, if the statement is waiting for the registry to become
+    /// available.
     pub outage: Option<String>,
 }
 
-/// Beginning of the ids of queries behind `INSERT INTO … SELECT`.
+/// ID prefix of `INSERT INTO … SELECT` queries.
 const INSERT: &str = "INSERTQUERY_";
 
-/// Groups and topics of the cluster: they tell which queries have run.
+/// The names of the cluster's groups and topics, which show which queries have run.
 #[derive(Default)]
 pub(crate) struct Traces(BTreeSet<String>);
 
@@ -56,7 +62,7 @@ impl Traces {
         let mut retry = admin.cluster().retry("ListGroups");
         let groups = loop {
             let (groups, errors) = admin.list_groups(&Default::default()).await?;
-            // A broker that does not answer may have the only trace of a query.
+            // An unavailable broker may have the only trace of a query.
             match errors.into_iter().next() {
                 None => break groups,
                 Some(error) => retry.again(error).await?,
@@ -67,34 +73,34 @@ impl Traces {
         Ok(Self(groups.chain(topics.into_iter().map(|topic| topic.name)).collect()))
     }
 
-    /// True if a query with this application id has run.
+    /// Returns true if a query with this application ID has run.
     pub fn has(&self, application: &str) -> bool {
         let stores = format!("{application}-");
         let mut after = self.0.range(stores.clone()..);
         self.0.contains(application) || after.next().is_some_and(|name| name.starts_with(&stores))
     }
 
-    /// Numbers that have run with an application id of this beginning.
+    /// Returns the numbers of the queries that have run with this application ID prefix.
     fn numbers(&self, start: &str) -> BTreeSet<usize> {
         let names = self.0.range(start.to_owned()..).map_while(|name| name.strip_prefix(start));
         names.filter_map(|rest| rest.split('-').next()?.parse().ok()).collect()
     }
 }
 
-/// Commands by their offsets, as later ones tell of them.
+/// Offsets of the commands whose outcome can be inferred from later commands.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Told {
     refused: BTreeSet<i64>,
-    /// Statements whose stream or table was dropped later: the traces of its query went with it.
+    /// Statements whose stream or table was later dropped, which also deleted the query's traces.
     dropped: BTreeSet<i64>,
 }
 
-/// Things that tell what became of the statements of earlier releases.
+/// Evidence of the outcome of statements from earlier releases.
 #[derive(Default)]
 pub(crate) struct Evidence {
     told: Told,
     traces: Traces,
-    /// Reason for which the schema registry has not answered.
+    /// The schema registry's error, if it was unavailable.
     outage: Arc<OnceLock<String>>,
 }
 
@@ -107,7 +113,7 @@ impl Evidence {
         Ok(Self { told: told(entries), traces, outage: Arc::default() })
     }
 
-    /// Gives the next query the number under which it has run.
+    /// Assigns the next query the number that it previously ran with.
     fn number(&self, engine: &mut Engine, parsed: &ParsedStatement) {
         let Some(query) = engine.foresee(parsed).query else { return };
         let application = engine.application_id(&query.id);
@@ -115,8 +121,8 @@ impl Evidence {
         let mut numbers = self.traces.numbers(start).into_iter();
         let number = match parsed.statement {
             Statement::InsertSelect { .. } => {
-                // These have no names of their own, but their order. One that was refused then, and counts now, makes the
-                // numbers greater than they were.
+                // Insert queries are identified only by their order. A statement that was
+                // originally rejected but is accepted now shifts the later numbers up.
                 let Some(own) = query.id.strip_prefix(INSERT) else { return };
                 let is_free = |number: &usize| {
                     own.parse().is_ok_and(|own| *number <= own)
@@ -133,10 +139,10 @@ impl Evidence {
     }
 }
 
-/// Commands that were refused or are undone, as later ones tell.
+/// Infers from later commands which commands were rejected or undone.
 ///
-/// A `CREATE` was written down only if its name was free. So it was refused if another one of its name follows, unless a
-/// command between them found the stream or table.
+/// A `CREATE` was written only if its name was unused. It was therefore rejected if another
+/// `CREATE` with the same name follows, unless a command in between used the stream or table.
 fn told(entries: &[Entry]) -> Told {
     let mut types = Default::default();
     let parsed: Vec<_> = entries
@@ -180,7 +186,7 @@ fn told(entries: &[Entry]) -> Told {
     told
 }
 
-/// Streams and tables that a statement names.
+/// Returns the streams and tables that a statement refers to.
 fn named(statement: &Statement) -> Vec<&str> {
     let (query, target) = match statement {
         Statement::CreateAs(create) => (Some(&create.query), Some(&create.name)),
@@ -192,7 +198,8 @@ fn named(statement: &Statement) -> Vec<&str> {
     read.chain(target.map(String::as_str)).collect()
 }
 
-/// A registry that is not asked again once it has not answered: each question could take as long as the first one.
+/// A registry wrapper that fails fast after the first outage, because every further request could
+/// take as long to time out.
 struct Impatient {
     real: Arc<dyn Schemas>,
     outage: Arc<OnceLock<String>>,
@@ -293,7 +300,7 @@ pub(crate) fn decide(known: &Known, entry: &Entry, evidence: &Evidence) -> Decis
         let cause = format!("the schema registry does not answer: {reason}");
         return Decision::Waits(plan, Wait { cause, outage: Some(reason) });
     }
-    // The traces may be those of the query that a refused replacement has left there.
+    // If this is a rejected replacement, the traces may belong to the original query.
     let is_there = parsed
         .statement
         .source()
@@ -301,13 +308,13 @@ pub(crate) fn decide(known: &Known, entry: &Entry, evidence: &Evidence) -> Decis
     let application = plan.query.as_ref().map(|query| engine.application_id(&query.id));
     let has_run = application.is_some_and(|application| evidence.traces.has(&application));
     match has_run && has_traces && !is_there {
-        // It worked once, so its group and its stores stay until its cause is gone.
+        // The query ran before, so keep its group and state stores until the error is resolved.
         true => Decision::Waits(plan, Wait { cause: error.error.message, outage: None }),
         false => Decision::New(Decision::refused(error.error.message)),
     }
 }
 
-/// Tells of a query that continues although a new one like it would be refused.
+/// Logs a warning for a query that keeps running although it would be rejected as a new statement.
 fn warn(engine: &Engine, parsed: &ParsedStatement) {
     let query = match &parsed.statement {
         Statement::CreateAs(create) => &create.query,
@@ -322,7 +329,7 @@ fn warn(engine: &Engine, parsed: &ParsedStatement) {
     });
     if let Some(refusal) = refusal {
         let statement = &parsed.text;
-        tracing::warn!(statement, %refusal, "query keeps running, but new queries like it are refused");
+        tracing::warn!(statement, %refusal, "query keeps running, but new queries like it are rejected");
     }
 }
 
@@ -334,7 +341,7 @@ mod tests {
     use super::*;
     use crate::commands::Command;
 
-    /// A registry that holds a schema to be incompatible.
+    /// A registry that rejects a schema as incompatible.
     struct Refusing(MemorySchemas);
 
     impl Schemas for Refusing {
@@ -363,7 +370,7 @@ mod tests {
         Entry { offset, command, plan: None }
     }
 
-    /// Carries out a statement as all servers do, and returns the id of its query.
+    /// Executes a statement as every server does, and returns its query ID.
     fn carry_out(known: &mut Known, entry: &Entry, evidence: &Evidence) -> Option<String> {
         let Decision::New(plan) = decide(known, entry, evidence) else { panic!("no plan") };
         let parsed = known.engine.parse(&entry.command.statement).expect("a statement");
@@ -429,7 +436,7 @@ mod tests {
         let create = "CREATE STREAM a (x INT) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='JSON');";
         let replace = create.replace("STREAM", "OR REPLACE STREAM");
         let query = "CREATE STREAM b AS SELECT * FROM a;";
-        // statements, those that were refused, those whose stream was dropped
+        // statements, offsets of the rejected statements, offsets of the dropped streams
         let cases: [(&[&str], &[i64], &[i64]); 4] = [
             (&[create, create, query, create], &[0], &[]),
             (&[create, &replace, query, query, create], &[2], &[]),

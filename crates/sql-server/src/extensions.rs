@@ -1,8 +1,10 @@
-//! Functions of users: WebAssembly modules in the folder that `ksql.extension.dir` names.
+//! User-defined functions, loaded from the WebAssembly modules in `ksql.extension.dir`.
 //!
-//! A module has no imports, so it reaches neither files nor the network; its time and its memory are bounded. Its section
-//! `ottla_sql` has a line for each function, such as `SHOUT(STRING) STRING`, and it exports the function under that name
-//! in lower case. Texts and bytes are passed as a place in its memory and a length, and returned as both in one number.
+//! A module has no imports, so it cannot access files or the network, and its CPU time and memory
+//! are limited. Its `ottla_sql` custom section declares one function per line, such as
+//! `SHOUT(STRING) STRING`, and the module exports each function under its lowercase name. Strings
+//! and bytes are passed as a pointer and a length, and returned with both packed into one 64-bit
+//! integer.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -18,15 +20,16 @@ use wasmi::{
 use crate::error::StartError;
 
 const SECTION: &str = "ottla_sql";
-/// Function of the module that makes room for an argument.
+/// The exported function that allocates memory for an argument.
 const ALLOCATE: &str = "ottla_alloc";
-/// Instructions that a call may take, about.
+/// Approximate maximum number of instructions per call.
 const FUEL: u64 = 100_000_000;
 const MEMORY_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// Calls after which a new instance takes over, so that a module need not free its memory.
+/// Number of calls after which an instance is replaced, so that a module never needs to free
+/// memory.
 const CALLS_MAX: u32 = 1000;
 
-/// Types of parameters and results, with their names in the language.
+/// The SQL types supported for parameters and results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Boolean,
@@ -69,7 +72,7 @@ struct Declared {
     result: Kind,
 }
 
-/// Reads a line such as `SHOUT(STRING) STRING`.
+/// Parses a declaration such as `SHOUT(STRING) STRING`.
 fn declared(line: &str) -> Option<Declared> {
     let (name, rest) = line.split_once('(')?;
     let (parameters, result) = rest.split_once(')')?;
@@ -83,7 +86,7 @@ fn declared(line: &str) -> Option<Declared> {
     })
 }
 
-/// A module in use.
+/// An instance of a module.
 struct Running {
     store: Store<StoreLimits>,
     instance: Instance,
@@ -136,7 +139,7 @@ impl Running {
                 Datum::Double(value) => inputs.push(Val::F64((*value).into())),
                 Datum::String(text) => self.pass(text.as_bytes(), &mut inputs)?,
                 Datum::Bytes(bytes) => self.pass(bytes, &mut inputs)?,
-                other => return Err(format!("{other} cannot be passed to a function of a module")),
+                other => return Err(format!("{other} cannot be passed to a WebAssembly function")),
             }
         }
         let called = self.instance.get_func(&self.store, &function.name.to_lowercase());
@@ -160,17 +163,17 @@ impl Running {
                 let (start, length) = ((place >> 32) as u32 as usize, *place as u32 as usize);
                 let memory = self.memory()?;
                 let content = memory.data(&self.store).get(start..start.saturating_add(length));
-                let content = content.ok_or("the result lies outside of the module's memory")?;
+                let content = content.ok_or("the result is outside the module's memory")?;
                 match kind {
                     Kind::Bytes => Datum::Bytes(Bytes::copy_from_slice(content)),
                     _ => Datum::text(String::from_utf8_lossy(content)),
                 }
             }
-            _ => return Err("the result has another type than it was declared with".to_owned()),
+            _ => return Err("the result does not have the declared type".to_owned()),
         })
     }
 
-    /// Puts bytes into the module's memory.
+    /// Copies an argument into the module's memory.
     fn pass(&mut self, content: &[u8], inputs: &mut Vec<Val>) -> Result<(), String> {
         let length = i32::try_from(content.len()).map_err(|_| "the argument is too long")?;
         let allocate = self.instance.get_func(&self.store, ALLOCATE);
@@ -191,11 +194,11 @@ impl Running {
     }
 }
 
-/// Adds the functions of all modules in a folder.
+/// Loads the functions of all modules in a directory.
 pub(crate) fn load(folder: &Path, functions: &mut Functions) -> Result<(), StartError> {
     let problem = |path: &Path| format!("cannot load functions from {}", path.display());
     let entries = std::fs::read_dir(folder).map_err(|error| {
-        StartError::new(problem(folder), error).hint("correct ksql.extension.dir, or leave it out")
+        StartError::new(problem(folder), error).hint("correct or remove ksql.extension.dir")
     })?;
     let mut paths: Vec<_> = entries.flatten().map(|entry| entry.path()).collect();
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "wasm"));
@@ -220,7 +223,7 @@ fn add(module: &[u8], functions: &mut Functions) -> Result<Vec<String>, String> 
     let lines =
         lines.lines().map(|line| line.trim_matches(['\0', ' '])).filter(|line| !line.is_empty());
     let extension = Arc::new(Extension { module, idle: Mutex::default() });
-    // A module that cannot start is refused now, not at the first record.
+    // Reject a module that cannot be instantiated now, instead of at the first record.
     extension.start()?;
     let mut names = Vec::new();
     for line in lines {
@@ -228,7 +231,7 @@ fn add(module: &[u8], functions: &mut Functions) -> Result<Vec<String>, String> 
             format!("section {SECTION}: {line:?} is not a declaration such as SHOUT(STRING) STRING")
         })?;
         if functions.is_known(&function.name) {
-            return Err(format!("there is a function {} already", function.name));
+            return Err(format!("a function named {} already exists", function.name));
         }
         names.push(function.name.clone());
         let parameters: Vec<_> = function.parameters.iter().map(|kind| kind.name()).collect();
@@ -239,7 +242,7 @@ fn add(module: &[u8], functions: &mut Functions) -> Result<Vec<String>, String> 
         });
     }
     match names.is_empty() {
-        true => Err(format!("the module has no section {SECTION}, or an empty one")),
+        true => Err(format!("the module's {SECTION} section is missing or empty")),
         false => Ok(names),
     }
 }
@@ -251,7 +254,8 @@ mod tests {
 
     use super::*;
 
-    /// `ADD(INTEGER, INTEGER)`, `FIRST(STRING)` with the first byte of a text, and `SPIN(INTEGER)`, which never ends.
+    /// Defines `ADD(INTEGER, INTEGER)`, `FIRST(STRING)`, which returns the first byte, and
+    /// `SPIN(INTEGER)`, which loops forever.
     const MODULE: &str = r#"(module
         (memory (export "memory") 1)
         (func (export "ottla_alloc") (param i32) (result i32) (i32.const 1024))

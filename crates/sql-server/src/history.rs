@@ -1,6 +1,9 @@
-//! Commands in the order in which they count.
+//! The sequence of accepted commands.
 //!
-//! Every server reads the same records and comes to the same list, whoever wrote them and however often it is read.
+//! The sequence depends only on the records in the command topic, so every server derives the same
+//! sequence on every replay. A planned record is accepted only if its `after` offset equals the end
+//! of the last accepted record. Otherwise it was planned against a stale catalog and is void. If
+//! several accepted records supply a plan for the same earlier command, the first plan wins.
 
 use std::collections::BTreeMap;
 
@@ -8,18 +11,18 @@ use ottla_sql::engine::StatementPlan;
 
 use crate::commands::{Command, Planned};
 
-/// A command that counts.
+/// An accepted command.
 #[derive(Clone, Debug)]
 pub(crate) struct Entry {
     pub offset: i64,
     pub command: Command,
-    /// Decisions about its statement, or why this release cannot read them. None for a statement of an earlier release that
-    /// no server has planned again.
+    /// The statement's plan, or why this release cannot read it. `None` for a statement from an
+    /// earlier release that no server has planned yet.
     pub plan: Option<Result<StatementPlan, String>>,
 }
 
 impl Entry {
-    /// Command that decides about this one.
+    /// Returns the command that stores a plan for this entry.
     pub fn decision(&self, plan: StatementPlan, after: i64) -> Command {
         Command {
             id: format!("plan/{}/create", self.offset),
@@ -31,18 +34,18 @@ impl Entry {
     }
 }
 
-/// Meaning of a record.
+/// The effect of a record on the history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Meaning {
-    /// It is the last of the entries now.
+    /// The record was appended to the entries.
     Command,
-    /// It has the plan of an earlier command.
+    /// The record holds the plan for an earlier command.
     Decision,
-    /// It was planned without knowing the command before it. Its server plans it anew.
+    /// The record was planned without seeing the preceding command. Its server must plan it again.
     Void,
 }
 
-/// Commands so far.
+/// The commands read so far.
 #[derive(Debug, Default)]
 pub(crate) struct History {
     pub entries: Vec<Entry>,
@@ -52,12 +55,12 @@ pub(crate) struct History {
     pub read: i64,
     /// Offset of the first command whose plan this release cannot read, and why.
     pub unread: Option<(i64, String)>,
-    /// True while the entries will be carried out once more. Without that only the last one is of use.
+    /// Whether all entries are retained for another replay. Otherwise only the last entry is kept.
     pub is_kept: bool,
 }
 
 impl History {
-    /// History whose entries are all kept.
+    /// Creates a history that retains all entries.
     pub fn kept() -> Self {
         Self { is_kept: true, ..Self::default() }
     }
@@ -125,7 +128,7 @@ mod tests {
     fn commands_that_did_not_know_the_last_one_are_void() {
         let mut history = History::kept();
         assert_eq!(history.add(0, command(Some((0, None)))), Meaning::Command);
-        // Two servers have read up to offset 1. The first one to write is right.
+        // Two servers have read up to offset 1. The first writer wins.
         assert_eq!(history.add(1, command(Some((1, None)))), Meaning::Command);
         assert_eq!(history.add(2, command(Some((1, None)))), Meaning::Void);
         // A void command does not make others void.

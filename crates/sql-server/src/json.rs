@@ -1,4 +1,4 @@
-//! JSON of answers.
+//! Helpers for building JSON responses.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -7,12 +7,12 @@ use ottla_sql::json::Json;
 pub(crate) use ottla_sql::json::{map, number, object, text};
 use ottla_sql::types::{Column, ColumnRole, SqlType};
 
-/// List of texts.
+/// Creates an array of strings.
 pub(crate) fn texts(items: impl IntoIterator<Item = impl Into<String>>) -> Json {
     Json::Array(items.into_iter().map(text).collect())
 }
 
-/// A value as rows of queries have it: decimals are numbers, times are texts.
+/// Converts a value for a result row. Decimals become numbers, and dates and times become strings.
 pub(crate) fn datum(value: &Datum) -> Json {
     match value {
         Datum::Null => Json::Null,
@@ -36,7 +36,7 @@ pub(crate) fn datum(value: &Datum) -> Json {
     }
 }
 
-/// Description of a type.
+/// Describes a type.
 pub(crate) fn schema(kind: &SqlType) -> Json {
     let (fields, member) = match kind {
         SqlType::Struct(fields) => {
@@ -59,7 +59,7 @@ pub(crate) fn schema(kind: &SqlType) -> Json {
     Json::Object(description)
 }
 
-/// Description of a column.
+/// Describes a column.
 pub(crate) fn field(column: &Column) -> Json {
     let mut members =
         vec![("name".to_owned(), text(&column.name)), ("schema".to_owned(), schema(&column.kind))];

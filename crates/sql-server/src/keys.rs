@@ -1,4 +1,4 @@
-//! Keys of ksqlDB. Those of Kafka Streams and of clients are in their own tables.
+//! The table of ksqlDB settings. Kafka Streams and the clients have their own tables.
 
 use std::time::Duration;
 
@@ -9,11 +9,11 @@ use ottla_sql::expression::Settings;
 use ottla_sql::plan::{REPARTITION_WINDOWS, TABLE_FIRST};
 
 const TUNING: &str = "it tunes ksqlDB's own server";
-const METRICS: &str = "it is about metrics of Java";
+const METRICS: &str = "it configures Java metrics";
 
-/// Keys that only the server's own file sets.
+/// Settings that can be set only in the server's configuration file.
 pub static SERVER_KEYS: &[Key] = &[
-    Key::new("listeners", List, "Addresses for requests, with http:// or https://.")
+    Key::new("listeners", List, "Addresses to listen on, starting with http:// or https://.")
         .rule(Rule::AnyItems)
         .or("http://localhost:8088"),
     Key::new(
@@ -24,120 +24,125 @@ pub static SERVER_KEYS: &[Key] = &[
     Key::new(
         "ksql.service.id",
         Text,
-        "Name that servers with the same statements share; their topics begin with it.",
+        "ID of the service. Servers with the same ID share their statements, and the ID is \
+         part of their internal topic names.",
     )
     .or("default_"),
     Key::new(
         "ksql.queries.file",
         Text,
-        "File with the statements to run. Requests cannot change anything then.",
+        "File of statements to run in headless mode, in which requests cannot make changes.",
     )
     .or(""),
-    Key::new("ksql.extension.dir", Text, "Folder with functions of your own, in WebAssembly.")
+    Key::new("ksql.extension.dir", Text, "Directory of WebAssembly modules with user-defined functions.")
         .or(""),
     Key::new(
         "ksql.schema.registry.url",
         Text,
-        "Schema registry. Keys of its client stand behind ksql.schema.registry.",
+        "URL of the schema registry. Its client settings have the prefix ksql.schema.registry.",
     )
     .or(""),
     Key::new(
         "ksql.connect.url",
         Text,
-        "Worker of Kafka Connect. Its certificates stand behind ksql.connect.ssl.",
+        "URL of a Kafka Connect worker. Its TLS settings have the prefix ksql.connect.ssl.",
     )
     .or("http://localhost:8083"),
     Key::new(
         "ksql.connect.basic.auth.credentials.source",
         Text,
-        "FILE: log in there by a file, not as the user of the statement.",
+        "FILE: authenticate to the worker with credentials from a file instead of as the \
+         requesting user.",
     )
     .or("NONE"),
     Key::new(
         "ksql.connect.basic.auth.credentials.file",
         Text,
-        "File with username and password for the worker.",
+        "File with the username and password for the Connect worker.",
     )
     .or(""),
     Key::new(
         "ksql.access.validator.enable",
         Text,
-        "off: allow statements about topics that the server may not read or write itself.",
+        "off: accept statements on topics that the server is not authorized to read or write.",
     )
     .or("auto")
     .rule(Rule::OneOfAnyCase(&["on", "off", "auto"])),
     Key::new(
         "ksql.readonly.topics",
         List,
-        "Topics that no statement writes to, as names or patterns; internal ones without the key.",
+        "Names or patterns of topics that statements cannot write to. Defaults to the internal \
+         topics.",
     )
     .rule(Rule::AnyItems),
     Key::new(
         "ksql.hidden.topics",
         List,
-        "Topics that only SHOW ALL TOPICS has, as names or patterns; internal ones without the key.",
+        "Names or patterns of topics that only SHOW ALL TOPICS lists. Defaults to the internal \
+         topics.",
     )
     .rule(Rule::AnyItems),
-    Key::new("ksql.pull.queries.enable", Boolean, "Answer pull queries.").or("true"),
+    Key::new("ksql.pull.queries.enable", Boolean, "Allow pull queries.").or("true"),
     Key::new(
         "ksql.source.table.materialization.enabled",
         Boolean,
-        "Keep the rows of SOURCE tables for pull queries.",
+        "Materialize SOURCE tables for pull queries.",
     )
     .or("true"),
     Key::new(
         "ksql.query.persistent.active.limit",
         Int,
-        "Most queries that run until they are ended.",
+        "Maximum number of persistent queries.",
     )
     .or("2147483647"),
-    Key::new("ksql.heartbeat.enable", Boolean, "Servers tell each other that they run.")
+    Key::new("ksql.heartbeat.enable", Boolean, "Send heartbeats to the other servers.")
         .or("false"),
-    Key::new("ksql.heartbeat.send.interval.ms", Long, "Interval of these messages.").or("100"),
-    Key::new("ksql.heartbeat.window.ms", Long, "Time after which a silent server counts as gone.")
+    Key::new("ksql.heartbeat.send.interval.ms", Long, "Interval between heartbeats.").or("100"),
+    Key::new("ksql.heartbeat.window.ms", Long, "Time without a heartbeat after which a server is considered down.")
         .or("2000"),
     Key::new(
         "ksql.lag.reporting.enable",
         Boolean,
-        "Servers tell each other how far their tables lag.",
+        "Report state store lag to the other servers.",
     )
     .or("false"),
-    Key::new("ksql.lag.reporting.send.interval.ms", Long, "Interval of these messages.").or("5000"),
+    Key::new("ksql.lag.reporting.send.interval.ms", Long, "Interval between lag reports.").or("5000"),
     Key::new(
         "ksql.logging.processing.topic.auto.create",
         Boolean,
-        "Write a topic with the records that queries pass over.",
+        "Create and write the processing log topic, which reports the records that queries skip.",
     )
     .or("false"),
     Key::new(
         "ksql.logging.processing.topic.name",
         Text,
-        "Name of that topic; the service's id and ksql_processing_log without the key.",
+        "Name of the processing log topic. Defaults to the service ID followed by \
+         ksql_processing_log.",
     )
     .or(""),
-    Key::new("ksql.logging.processing.topic.partitions", Int, "Partitions of that topic.").or("1"),
-    Key::new("ksql.logging.processing.topic.replication.factor", Short, "Replicas of that topic.")
+    Key::new("ksql.logging.processing.topic.partitions", Int, "Number of partitions of the processing log topic.").or("1"),
+    Key::new("ksql.logging.processing.topic.replication.factor", Short, "Replication factor of the processing log topic.")
         .or("1"),
     Key::new(
         "ksql.logging.processing.stream.auto.create",
         Boolean,
-        "Create a stream over that topic.",
+        "Create a stream on the processing log topic.",
     )
     .or("false"),
-    Key::new("ksql.logging.processing.stream.name", Text, "Name of that stream.")
+    Key::new("ksql.logging.processing.stream.name", Text, "Name of the processing log stream.")
         .or("KSQL_PROCESSING_LOG"),
-    Key::new("ksql.logging.processing.rows.include", Boolean, "Put the rows into the topic, too.")
+    Key::new("ksql.logging.processing.rows.include", Boolean, "Include row data in the processing log.")
         .or("false"),
     Key::new(
         "ksql.properties.overrides.validation.mode",
         Text,
-        "denylist or allowlist: the list that decides what requests may set.",
+        "denylist or allowlist: the list that controls which settings requests may override.",
     )
     .or("denylist"),
-    Key::new("ksql.properties.overrides.denylist", List, "Further keys that requests cannot set.")
+    Key::new("ksql.properties.overrides.denylist", List, "Additional settings that requests cannot override.")
         .rule(Rule::AnyItems)
         .or(""),
-    Key::new("ksql.properties.overrides.allowlist", List, "The only keys that requests may set.")
+    Key::new("ksql.properties.overrides.allowlist", List, "The only settings that requests may override.")
         .rule(Rule::AnyItems)
         .or(""),
     Key::unused(
@@ -146,20 +151,20 @@ pub static SERVER_KEYS: &[Key] = &[
         "true",
         "settings of stored statements are always checked",
     ),
-    Key::unused("ksql.headers.columns.enabled", Boolean, "true", "columns may always be headers"),
-    Key::unused("ksql.internal.listener", Text, "", "the other servers use listeners"),
-    Key::unused("listeners.proxy.protocol", List, "", "connections begin with their requests"),
+    Key::unused("ksql.headers.columns.enabled", Boolean, "true", "header columns are always enabled"),
+    Key::unused("ksql.internal.listener", Text, "", "the other servers connect to the regular listeners"),
+    Key::unused("listeners.proxy.protocol", List, "", "the PROXY protocol is not supported"),
     Key::unused(
         "ksql.connect.worker.config",
         Text,
         "",
-        "a worker is a process of its own: ottla connect-distributed",
+        "the worker runs as a separate process: ottla connect-distributed",
     ),
     Key::unused(
         "ksql.connect.basic.auth.credentials.reload",
         Boolean,
         "true",
-        "the file is always read again",
+        "the file is always reloaded",
     ),
     Key::unused("ksql.connect.request.headers.plugin", Class, "", "there is no JVM"),
     Key::unused("ksql.connect.request.timeout.ms", Long, "5000", TUNING),
@@ -170,7 +175,7 @@ pub static SERVER_KEYS: &[Key] = &[
         "ksql.internal.ssl.client.authentication",
         Text,
         "NONE",
-        "the other servers use listeners; hint: remove the key, and set \
+        "the other servers connect to the regular listeners; hint: remove the setting, and set \
          ssl.client.authentication=REQUIRED for all callers",
     ),
     Key::refused(
@@ -182,25 +187,25 @@ pub static SERVER_KEYS: &[Key] = &[
     Key::refused("ksql.server.sni.check.enable", Boolean, "false", NO_NAMES),
 ];
 
-/// Keys that requests may set, too.
+/// Settings that requests may override.
 pub static QUERY_KEYS: &[Key] = &[
-    Key::new("ksql.output.topic.name.prefix", Text, "Beginning of the names of new topics.").or(""),
-    Key::new("ksql.persistence.default.format.key", Text, "Format of keys without KEY_FORMAT.")
+    Key::new("ksql.output.topic.name.prefix", Text, "Prefix for the default names of output topics.").or(""),
+    Key::new("ksql.persistence.default.format.key", Text, "Key format if KEY_FORMAT is not specified.")
         .or("KAFKA"),
     Key::new(
         "ksql.persistence.default.format.value",
         Text,
-        "Format of values without VALUE_FORMAT.",
+        "Value format if VALUE_FORMAT is not specified.",
     ),
     Key::new(
         "ksql.persistence.wrap.single.values",
         Boolean,
-        "Write a single column as a record with one field; the format decides without the key.",
+        "Write a single column as a record with one field. The default depends on the format.",
     ),
     Key::new(
         "ksql.timestamp.throw.on.invalid",
         Boolean,
-        "End a query at a record whose time cannot be read.",
+        "Fail a query if a record has an invalid timestamp.",
     )
     .or("false"),
     Key::new(
@@ -220,12 +225,12 @@ pub static QUERY_KEYS: &[Key] = &[
         Boolean,
         "A windowed aggregation by a key that uses the schema registry repartitions its source. Unset: only if the key schema has several versions.",
     ),
-    Key::new("ksql.functions.collect_list.limit", Int, "Most elements of COLLECT_LIST.")
+    Key::new("ksql.functions.collect_list.limit", Int, "Maximum number of elements in COLLECT_LIST.")
         .or("2147483647"),
-    Key::new("ksql.functions.collect_set.limit", Int, "Most elements of COLLECT_SET.")
+    Key::new("ksql.functions.collect_set.limit", Int, "Maximum number of elements in COLLECT_SET.")
         .or("2147483647"),
     Key::new("ksql.insert.into.values.enabled", Boolean, "Allow INSERT … VALUES.").or("true"),
-    Key::new("ksql.variable.substitution.enable", Boolean, "Replace variables of DEFINE.")
+    Key::new("ksql.variable.substitution.enable", Boolean, "Substitute variables set with DEFINE.")
         .or("true"),
     Key::new(
         "ksql.new.query.planner.enabled",
@@ -233,23 +238,23 @@ pub static QUERY_KEYS: &[Key] = &[
         "Allow a stream's selected columns to be its key.",
     )
     .or("false"),
-    Key::new("ksql.max.push.queries", Int, "Most push queries at a time.").or("100"),
+    Key::new("ksql.max.push.queries", Int, "Maximum number of concurrent push queries.").or("100"),
     Key::new(
         "ksql.query.push.v2.enabled",
         Boolean,
-        "Push queries read the rows of a running query where they can.",
+        "Push queries read the output of a running persistent query where possible.",
     )
     .or("false"),
     Key::new(
         "ksql.query.pull.table.scan.enabled",
         Boolean,
-        "Pull queries may read all rows of a table.",
+        "Allow table scans in pull queries.",
     )
     .or("true"),
     Key::new(
         "ksql.query.pull.range.scan.enabled",
         Boolean,
-        "Pull queries read a range of keys as one.",
+        "Allow key range scans in pull queries.",
     )
     .or("true"),
     Key::new("ksql.query.pull.stream.enabled", Boolean, "Pull queries may read streams.")
@@ -259,71 +264,71 @@ pub static QUERY_KEYS: &[Key] = &[
     Key::new(
         "ksql.query.pull.enable.standby.reads",
         Boolean,
-        "Pull queries read a copy when the server with the rows does not answer.",
+        "Pull queries read a standby replica when the active server is unavailable.",
     )
     .or("false"),
-    Key::new("ksql.query.pull.max.allowed.offset.lag", Long, "Most records that a copy may lack.")
+    Key::new("ksql.query.pull.max.allowed.offset.lag", Long, "Maximum offset lag of a standby replica that serves pull queries.")
         .or("9223372036854775807"),
     Key::new(
         "ksql.query.retry.backoff.initial.ms",
         Long,
-        "Pause before a failed query starts again; then twice as long.",
+        "Initial delay before a failed query restarts. The delay doubles after each failure.",
     )
     .or("15000"),
-    Key::new("ksql.query.retry.backoff.max.ms", Long, "Longest such pause.").or("900000"),
+    Key::new("ksql.query.retry.backoff.max.ms", Long, "Maximum delay before a failed query restarts.").or("900000"),
     Key::new(
         "ksql.server.command.response.timeout.ms",
         Long,
-        "Limit for a statement that all servers carry out.",
+        "Timeout for a statement that is distributed to all servers.",
     )
     .or("5000"),
-    Key::new("ksql.assert.topic.default.timeout.ms", Int, "Limit of ASSERT TOPIC without TIMEOUT.")
+    Key::new("ksql.assert.topic.default.timeout.ms", Int, "Default timeout for ASSERT TOPIC.")
         .or("1000"),
     Key::new(
         "ksql.assert.schema.default.timeout.ms",
         Int,
-        "Limit of ASSERT SCHEMA without TIMEOUT.",
+        "Default timeout for ASSERT SCHEMA.",
     )
     .or("1000"),
-    Key::unused("ksql.cast.strings.preserve.nulls", Boolean, "true", "the text of null is null"),
+    Key::unused("ksql.cast.strings.preserve.nulls", Boolean, "true", "casting null to a string always returns null"),
     Key::unused(
         "ksql.create.or.replace.enabled",
         Boolean,
         "true",
-        "CREATE OR REPLACE is always there",
+        "CREATE OR REPLACE is always enabled",
     ),
     Key::unused(
         "ksql.fail.on.deserialization.error",
         Boolean,
         "false",
-        "records that cannot be read are passed over and logged",
+        "records that cannot be deserialized are skipped and logged",
     ),
     Key::unused(
         "ksql.fail.on.production.error",
         Boolean,
         "false",
-        "results that no topic takes are passed over and logged",
+        "results that the topic would reject are skipped and logged",
     )
     .idle(&["true"]),
     Key::unused(
         "ksql.internal.topic.min.insync.replicas",
         Short,
         "1",
-        "ksql.streams.topic.min.insync.replicas counts",
+        "ksql.streams.topic.min.insync.replicas applies instead",
     ),
     Key::unused(
         "ksql.internal.topic.replicas",
         Short,
         "1",
-        "ksql.streams.replication.factor counts",
+        "ksql.streams.replication.factor applies instead",
     ),
-    Key::unused("ksql.lambdas.enabled", Boolean, "true", "lambdas are always there"),
-    Key::unused("ksql.suppress.enabled", Boolean, "true", "EMIT FINAL is always there"),
+    Key::unused("ksql.lambdas.enabled", Boolean, "true", "lambdas are always enabled"),
+    Key::unused("ksql.suppress.enabled", Boolean, "true", "EMIT FINAL is always enabled"),
     Key::unused(
         "ksql.udfs.enabled",
         Boolean,
         "true",
-        "functions of your own are there if ksql.extension.dir names them",
+        "user-defined functions are loaded whenever ksql.extension.dir is set",
     ),
     Key::unused("ksql.metrics.extension", Class, "", METRICS),
     Key::unused("ksql.metrics.tags.custom", Text, "", METRICS),
@@ -390,7 +395,7 @@ pub static QUERY_KEYS: &[Key] = &[
     Key::refused("ksql.query.push.v2.max.hourly.bandwidth.megabytes", Int, "2147483647", NO_LIMITS),
 ];
 
-/// Every key.
+/// Returns all settings.
 pub(crate) fn all() -> impl Iterator<Item = &'static Key> {
     SERVER_KEYS.iter().chain(QUERY_KEYS)
 }
@@ -399,12 +404,12 @@ fn value(settings: &Settings, name: &str) -> Value {
     all().find(|key| key.name == name).map_or(Value::Null, |key| key.value_in(settings))
 }
 
-/// True if a flag is on, by the settings or by default.
+/// Returns the value of a boolean setting, or its default.
 pub(crate) fn is_on(settings: &Settings, name: &str) -> bool {
     value(settings, name) == Value::Boolean(true)
 }
 
-/// A number of the settings, or its default.
+/// Returns the value of a numeric setting, or its default.
 pub(crate) fn number<N: TryFrom<i64>>(settings: &Settings, name: &str) -> Option<N> {
     match value(settings, name) {
         Value::Number(number) => N::try_from(number).ok(),
@@ -412,7 +417,7 @@ pub(crate) fn number<N: TryFrom<i64>>(settings: &Settings, name: &str) -> Option
     }
 }
 
-/// A time of the settings, or its default.
+/// Returns the value of a millisecond setting, or its default, as a duration.
 pub(crate) fn millis(settings: &Settings, name: &str) -> Duration {
     Duration::from_millis(number(settings, name).unwrap_or(0))
 }

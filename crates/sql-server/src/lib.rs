@@ -1,25 +1,29 @@
-//! A server for streams and tables in SQL: ksqlDB's interface over queries that run on Kafka Streams.
+//! A streaming SQL server that implements ksqlDB's API and runs its queries on Kafka Streams.
 //!
-//! Statements that change something are records of a topic, which every server of the same service reads: so all of them
-//! know the same streams and tables, and share the work of the same queries. The language is `ottla-sql`.
+//! Statements that change state are written to a command topic, which every server of the service
+//! reads. All servers therefore have the same streams and tables, and they share the work of each
+//! query. The language itself is implemented in `ottla-sql`.
 //!
 //! # Layout
-//! - [`config`]: ksqlDB's properties; [`keys`]: their table
-//! - `commands`: the topic of the statements; `history`: which of its records count
-//! - `earlier`: statements of earlier releases, which have no plans
-//! - `overrides`: the settings that requests may have
-//! - `server`: the state that follows the topic; `persistent`: queries that run until they are ended
-//! - `neighbours`: messages between the servers of a service
-//! - `limits`: what the topics of queries take
-//! - `processing_log`: records that queries have passed over
-//! - `start`: the one start of that state
-//! - `statements`: requests with statements, and the entities that answer them
-//! - `select`: push and pull queries, `PRINT`
-//! - `extensions`: functions of users, in WebAssembly
-//! - `lines`: lines out of bytes that come in pieces
-//! - `schemas`: the schema registry as the engine sees it
-//! - [`http`]: the interface
-//! - [`error`]: failures, and refusals as HTTP shows them
+//! - [`config`]: reading ksqlDB properties
+//! - [`keys`]: the table of settings
+//! - `commands`: the command topic
+//! - `history`: deciding which commands are accepted
+//! - `earlier`: statements from earlier releases, which have no plans
+//! - `overrides`: the settings that requests may override
+//! - `server`: the state built from the command topic
+//! - `persistent`: persistent queries
+//! - `neighbours`: heartbeats and lag reports between servers
+//! - `limits`: size and timestamp limits of output topics
+//! - `processing_log`: reporting the records that queries skip
+//! - `start`: one-time initialization of the server's state
+//! - `statements`: statement requests and their response entities
+//! - `select`: push queries, pull queries and `PRINT`
+//! - `extensions`: user-defined functions in WebAssembly
+//! - `lines`: splitting a byte stream into lines
+//! - `schemas`: the engine's schema registry client
+//! - [`http`]: the HTTP API
+//! - [`error`]: errors and their HTTP responses
 mod commands;
 pub mod config;
 mod earlier;

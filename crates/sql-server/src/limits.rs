@@ -1,4 +1,5 @@
-//! Limits of the topics that queries write to. They are asked for when a query begins, and again from time to time.
+//! Tracks the limits of the topics that queries write to. Limits are fetched when a query starts
+//! and refreshed periodically.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -16,7 +17,7 @@ const SIZE: &str = "max.message.bytes";
 const AHEAD: &str = "message.timestamp.after.max.ms";
 const TIME: &str = "message.timestamp.type";
 
-/// Interval between looks at the configurations of the topics.
+/// Interval between refreshes of the topic configurations.
 const INTERVAL: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
@@ -28,20 +29,20 @@ struct Known {
 #[derive(Default)]
 struct KnownTopic {
     limits: Arc<TopicLimits>,
-    /// False while the limits are none, or those that the cluster gives to new topics.
+    /// False while the limits are unknown or are the cluster's defaults for new topics.
     are_own: bool,
 }
 
-/// Sizes of what the producers of queries send.
+/// Producer settings that affect the size limit.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sent {
-    /// Most bytes of a batch.
+    /// Maximum size of a record batch.
     pub bytes_max: i64,
-    /// The size on the way is not the one of the record.
+    /// Whether batches are compressed, so that their size on the wire differs from the record size.
     pub is_compressed: bool,
 }
 
-/// Starts to follow the limits.
+/// Starts the task that tracks the limits.
 pub(crate) fn start(admin: Admin, sent: Sent) -> LimitsOf {
     let known = Arc::new(Known::default());
     tokio::spawn(follow(admin, Arc::downgrade(&known), sent));
@@ -49,7 +50,7 @@ pub(crate) fn start(admin: Admin, sent: Sent) -> LimitsOf {
         let mut by_topic = known.by_topic.lock();
         let topic = by_topic.entry(topic.to_owned()).or_default();
         if !topic.are_own {
-            // The topics of a query itself are created when it starts.
+            // A query's internal topics are created only when the query starts.
             known.is_asked.notify_one();
         }
         Arc::clone(&topic.limits)
@@ -58,7 +59,7 @@ pub(crate) fn start(admin: Admin, sent: Sent) -> LimitsOf {
 
 async fn follow(admin: Admin, known: Weak<Known>, sent: Sent) {
     while let Some(known) = known.upgrade() {
-        // The servers' engine goes with the server, and this task with the engine.
+        // This task exits once the server's engine has been dropped.
         let _ = tokio::time::timeout(INTERVAL, known.is_asked.notified()).await;
         let topics: Vec<String> = {
             let mut by_topic = known.by_topic.lock();
@@ -96,7 +97,8 @@ async fn follow(admin: Admin, known: Weak<Known>, sent: Sent) {
                     topic.are_own = true;
                     set(&topic.limits, &|key| own(entries, key));
                 }
-                // A topic that does not exist yet, or whose configuration this server may not see.
+                // The topic does not exist yet, or this server is not authorized to describe its
+                // configuration.
                 Err(_) if !topic.are_own => set(&topic.limits, &usual),
                 Err(_) => {}
             }
@@ -108,17 +110,18 @@ fn number(value: Option<&String>) -> i64 {
     value.and_then(|value| value.parse().ok()).unwrap_or(i64::MAX)
 }
 
-/// Limit of a topic.
+/// Returns a topic's effective limit.
 fn own(entries: &[ConfigEntry], key: &str) -> i64 {
     let value = |key| entries.iter().find(|entry| entry.name == key)?.value.as_ref();
     match value(TIME).map(String::as_str) {
-        // The brokers' clock gives the records their times.
+        // The broker overwrites the record timestamps.
         Some("LogAppendTime") if key == AHEAD => i64::MAX,
         _ => number(value(key)),
     }
 }
 
-/// Limit of topics that are created without one. It stands behind that of a topic.
+/// Returns the default limit for new topics, which is the first synonym that is not a topic
+/// override.
 fn of_new_topics(entries: &[ConfigEntry], key: &str) -> i64 {
     let mut synonyms =
         entries.iter().filter(|entry| entry.name == key).flat_map(|entry| &entry.synonyms);
@@ -132,7 +135,8 @@ mod tests {
 
     use super::*;
 
-    /// Entry with its values on the topic, if it has one, and on the broker, before Kafka's default.
+    /// Creates an entry whose synonyms are the optional topic override, the broker's value and
+    /// Kafka's default.
     fn entry(name: &str, topic: Option<i64>, broker: i64) -> ConfigEntry {
         let synonym = |value: i64, source| ConfigSynonym {
             name: String::new(),

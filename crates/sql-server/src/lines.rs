@@ -1,25 +1,25 @@
-//! Lines out of bytes that come in pieces.
+//! Splits a byte stream into lines.
 
 use bytes::{Bytes, BytesMut};
 
-/// Longest line.
+/// Maximum line length.
 const LINE_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// After a longer line the buffer is replaced, so that an idle stream does not keep its capacity.
 const RETAINED_BYTES_MAX: usize = 64 * 1024;
 
-/// Bytes that have come and were not taken yet.
+/// A buffer of received bytes that have not been consumed yet.
 #[derive(Default)]
 pub(crate) struct Lines {
     read: BytesMut,
-    /// Bytes at the beginning that have no end of a line.
+    /// Length of the prefix that is known to contain no newline.
     searched: usize,
 }
 
 impl Lines {
-    /// Adds bytes.
+    /// Appends received bytes.
     ///
     /// # Errors
-    /// A line is too long.
+    /// Fails if a line is too long.
     pub fn add(&mut self, bytes: &[u8]) -> Result<(), String> {
         if self.read.len() > LINE_BYTES_MAX {
             return Err("a line is too long".to_owned());
@@ -33,7 +33,7 @@ impl Lines {
         self.read.len()
     }
 
-    /// Next whole line with its end; blank ones are left out.
+    /// Returns the next complete line, including its newline. Skips blank lines.
     pub fn next(&mut self) -> Option<Bytes> {
         loop {
             let end = self.read[self.searched..].iter().position(|byte| *byte == b'\n');
@@ -52,7 +52,7 @@ impl Lines {
         }
     }
 
-    /// Last line, if it has no end.
+    /// Returns the last line if it has no trailing newline.
     pub fn rest(&mut self) -> Option<Bytes> {
         self.searched = 0;
         let rest = self.read.split().freeze();

@@ -1,6 +1,6 @@
-//! Messages between the servers of a service: that they run, and how far their tables lag behind.
+//! Heartbeats and lag reports between the servers of a service.
 //!
-//! `ksql.heartbeat.enable` and `ksql.lag.reporting.enable` turn them on.
+//! They are enabled by `ksql.heartbeat.enable` and `ksql.lag.reporting.enable`.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -18,18 +18,18 @@ use crate::json::{number, object, text};
 use crate::keys;
 use crate::server::Server;
 
-/// Longest wait for another server to take a message.
+/// Timeout for sending a message to another server.
 const SEND_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Latest words of another server on itself.
+/// The latest status that another server reported.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Report {
-    /// Milliseconds since 1970 of its last heartbeat here.
+    /// When the last heartbeat arrived, in milliseconds since the Unix epoch.
     pub heartbeat_ms: Option<i64>,
     pub lags: Option<Json>,
 }
 
-/// Reports of the other servers by their addresses.
+/// Reports from the other servers, by address.
 #[derive(Default)]
 pub(crate) struct Neighbours(Mutex<BTreeMap<String, Report>>);
 
@@ -38,7 +38,7 @@ impl Neighbours {
         self.0.lock().get(host).cloned().unwrap_or_default()
     }
 
-    /// Notes a message of another server; false if it is not understood.
+    /// Records a message from another server. Returns false if the message is malformed.
     pub fn note(&self, path: &str, body: &Json, now_ms: i64) -> bool {
         let member = if path == "lag" { "ksqlHost" } else { "hostInfo" };
         let Some(host) = body.get(member).and_then(address) else { return false };
@@ -52,7 +52,7 @@ impl Neighbours {
     }
 }
 
-/// `host:port` of a text, or of an object with both.
+/// Extracts `host:port` from a string or from an object with `host` and `port` fields.
 fn address(json: &Json) -> Option<String> {
     match json {
         Json::String(text) => Some(text.clone()),
@@ -63,13 +63,13 @@ fn address(json: &Json) -> Option<String> {
     }
 }
 
-/// True if other servers are expected to send heartbeats.
+/// Returns true if other servers are expected to send heartbeats.
 pub(crate) fn has_heartbeats(server: &Server) -> bool {
     keys::is_on(&server.config.settings, "ksql.heartbeat.enable")
 }
 
-/// True unless the heartbeats of another server have failed to come. Without heartbeats a server counts as alive while its
-/// queries are members of their groups.
+/// Returns true unless the server has missed its heartbeats. If heartbeats are disabled, a server
+/// is considered alive while its queries are members of their groups.
 pub(crate) fn is_alive(server: &Server, host: &str) -> bool {
     if !has_heartbeats(server) || host == server.config.setting("application.server") {
         return true;
@@ -80,16 +80,17 @@ pub(crate) fn is_alive(server: &Server, host: &str) -> bool {
     server.admin.cluster().now_ms() - seen <= window_ms
 }
 
-/// Warns when the servers turn each other's messages away.
+/// Warns if authentication would reject the other servers' messages.
 fn check_login(server: &Server, path: &str) {
     if server.config.http.login.as_ref().is_some_and(|login| !login.is_open(path)) {
         tracing::warn!(
-            "other servers need a login to report here: add {path} to authentication.skip.paths on all of them"
+            "reports from other servers will fail authentication: add {path} to \
+             authentication.skip.paths on all servers"
         );
     }
 }
 
-/// Begins to send what is turned on, until the server is gone.
+/// Starts sending the enabled reports until the server is dropped.
 pub(crate) fn start(server: &Arc<Server>) {
     let settings = &server.config.settings;
     if has_heartbeats(server) {
@@ -123,12 +124,14 @@ async fn send(server: Weak<Server>, path: &'static str, pause: Duration) {
             ]),
         };
         let body = Bytes::from(message.to_string());
-        // All at once: the others would wait for one that hangs, and take this server for dead.
+        // Send concurrently. Otherwise one hung server would delay the rest, which would then
+        // consider this server down.
         join_all(others.iter().map(|host| tell(&server, host, path, body.clone()))).await;
     }
 }
 
-/// Sends a message to another server. One that does not answer shows in its missing messages.
+/// Sends a message to another server. A failure is only logged, because missing heartbeats reveal a
+/// server that is down.
 async fn tell(server: &Server, host: &str, path: &str, body: Bytes) {
     let request = Request::builder()
         .method(Method::POST)

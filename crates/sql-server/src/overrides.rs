@@ -1,7 +1,8 @@
-//! The rule about what requests may set: by `SET`, by `ALTER SYSTEM`, and by the properties that come with a request.
+//! Controls which settings can be overridden by `SET`, `ALTER SYSTEM` and request properties.
 //!
-//! Settings reach the clients of queries, so one that names brokers, files or logins would have the server act elsewhere,
-//! or as another user. The server's own file alone decides about these.
+//! Settings are passed to the queries' clients. Overriding brokers, files or credentials could
+//! therefore make the server connect elsewhere or act as another user, so only the server's
+//! configuration file can set them.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +18,7 @@ const MODE: &str = "ksql.properties.overrides.validation.mode";
 const DENIED: &str = "ksql.properties.overrides.denylist";
 const ALLOWED: &str = "ksql.properties.overrides.allowlist";
 
-/// Keys that requests cannot set, beside those of the server's own table.
+/// Settings that requests cannot override, in addition to `SERVER_KEYS`.
 const OF_THE_SERVER: [&str; 5] = [
     "application.id",
     "application.server",
@@ -26,7 +27,7 @@ const OF_THE_SERVER: [&str; 5] = [
     "state.dir",
 ];
 
-/// Beginnings of keys that requests cannot set.
+/// Prefixes of settings that requests cannot override.
 const OF_THE_SERVER_FROM: [&str; 15] = [
     "access.control.",
     "authentication.",
@@ -47,15 +48,15 @@ const OF_THE_SERVER_FROM: [&str; 15] = [
 ];
 const OF_CLIENTS_FROM: [&str; 2] = ["sasl.", "ssl."];
 
-/// Prefixes that pass a key on to Kafka Streams, to its clients, or to its topics.
+/// Returns the prefixes that pass a setting to Kafka Streams, its clients or its topics.
 fn prefixes() -> impl Iterator<Item = &'static str> + Clone {
     [OF_STREAMS].into_iter().chain(KEY_PREFIXES)
 }
 
-/// Topic of records that fail.
+/// The setting for the dead-letter topic.
 const DEAD_LETTERS: &str = "errors.dead.letter.queue.topic.name";
 
-/// The key that a setting ends up with, whatever stands in front of it and however it is written.
+/// Normalizes a setting name by removing all prefixes and converting it to lowercase.
 fn bare(key: &str) -> String {
     let key = key.trim().to_lowercase();
     let mut rest = key.as_str();
@@ -65,7 +66,7 @@ fn bare(key: &str) -> String {
     rest.to_owned()
 }
 
-/// True for keys that only the server's own file sets.
+/// Returns true for settings that only the server's configuration file can set.
 pub(crate) fn is_of_the_server(key: &str) -> bool {
     let key = bare(key);
     let mut beginnings = OF_THE_SERVER_FROM.iter().chain(&OF_CLIENTS_FROM);
@@ -74,14 +75,15 @@ pub(crate) fn is_of_the_server(key: &str) -> bool {
         || beginnings.any(|start| key.starts_with(start))
 }
 
-/// Settings of a statement that was stored, without those that requests cannot set any more.
+/// Returns a stored statement's settings, except those that requests can no longer override.
 pub(crate) fn of_stored(properties: &Settings) -> impl Iterator<Item = (String, String)> {
     let pairs = properties.iter().filter(|(key, _)| {
         let is_skipped = is_of_the_server(key);
         if is_skipped {
             tracing::warn!(
                 key,
-                "skipped a setting of a stored statement: only the server's file may have it"
+                "skipped a setting of a stored statement: it is allowed only in the server's \
+                 configuration file"
             );
         }
         !is_skipped
@@ -89,12 +91,12 @@ pub(crate) fn of_stored(properties: &Settings) -> impl Iterator<Item = (String, 
     pairs.map(|(key, value)| (plain_key(key).to_owned(), value.clone()))
 }
 
-/// Settings that one server leaves to requests.
+/// The settings that this server allows requests to override.
 #[derive(Clone, Debug)]
 pub(crate) enum Overrides {
-    /// All but these keys, without prefixes.
+    /// A denylist of normalized setting names.
     AllBut(BTreeSet<String>),
-    /// These keys alone, as they are written.
+    /// An allowlist of exact setting names.
     Only(BTreeSet<String>),
 }
 
@@ -111,20 +113,20 @@ impl Overrides {
             "allowlist" => {
                 let allowed = list(ALLOWED);
                 if let Some(pattern) = allowed.iter().find(|name| name.contains(['*', '?'])) {
-                    return Err(format!("{ALLOWED} takes names, and {pattern} is a pattern"));
+                    return Err(format!("{ALLOWED} accepts only names, but {pattern} is a pattern"));
                 }
                 Ok(Self::Only(allowed.iter().map(|key| plain_key(key).to_owned()).collect()))
             }
-            other => Err(format!("{MODE} is denylist or allowlist, not {other}")),
+            other => Err(format!("{MODE} must be denylist or allowlist, not {other}")),
         }
     }
 
-    /// True if requests may set a key.
+    /// Returns true if requests may override the setting.
     pub fn allow(&self, key: &str) -> bool {
         key.contains('.') && !key.contains(char::is_whitespace) && self.leave(key)
     }
 
-    /// True if neither a list of the server nor the rule for all of them forbids a key.
+    /// Returns true if neither the configured list nor the built-in rules forbid the setting.
     fn leave(&self, key: &str) -> bool {
         let is_left = match self {
             Self::AllBut(denied) => !denied.contains(&bare(key)),
@@ -138,7 +140,7 @@ fn refusal(key: &str) -> String {
     format!("Cannot override property '{key}'")
 }
 
-/// Refuses a setting that a request must not have.
+/// Rejects a setting that a request may not override.
 pub(crate) fn check(settings: &Settings, key: &str, value: &str) -> Result<(), String> {
     if !is_recognised(key) {
         let problem = "Not recognizable as ksql, streams, consumer, or producer property";
@@ -150,7 +152,8 @@ pub(crate) fn check(settings: &Settings, key: &str, value: &str) -> Result<(), S
     check_stored(settings, key, value)
 }
 
-/// Refuses a setting of an `ALTER SYSTEM` that was stored. Earlier versions took in keys of all spellings, such as `acks`.
+/// Validates the setting of a stored `ALTER SYSTEM`. Earlier releases accepted names of any form,
+/// such as `acks`.
 pub(crate) fn check_stored(settings: &Settings, key: &str, value: &str) -> Result<(), String> {
     if !Overrides::read(settings)?.leave(key) {
         return Err(refusal(key));

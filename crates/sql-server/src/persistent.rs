@@ -1,7 +1,7 @@
-//! Queries that run until they are ended.
+//! Runs and supervises persistent queries.
 //!
-//! Each is an application of Kafka Streams: servers of one service share its tasks. One that fails starts again, after
-//! a time that doubles with each failure.
+//! Each query is a Kafka Streams application whose tasks are shared among the servers of the
+//! service. A failed query is restarted with exponential backoff.
 
 mod partitioning;
 
@@ -20,38 +20,39 @@ use tokio::sync::watch;
 use crate::earlier::Traces;
 pub(crate) use partitioning::PartitioningCheck;
 
-/// Errors of a query that are remembered.
+/// Number of recent errors kept per query.
 const ERRORS_MAX: usize = 10;
-/// Longest time for a query to commit and end.
+/// Timeout for a query to commit and shut down.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Longest pause of a query that waits for the cluster or the schema registry.
+/// Maximum restart delay while the cluster or the schema registry is unavailable.
 const OUTAGE_PAUSE: Duration = Duration::from_secs(5);
-/// Attempts to delete the group of an ended query: members of other servers may still be leaving.
+/// Number of attempts to delete a terminated query's group. Members on other servers may still be
+/// leaving.
 const CLEANUP_ATTEMPTS: u32 = 20;
 
-/// State that a query is to be in.
+/// The desired state of a query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Order {
     Run,
     Pause,
-    /// Its place in the cluster stays for the next start.
+    /// Stop the query, but keep its group and topics for the next start.
     Stop,
-    /// Its topics and offsets go with it.
+    /// Stop the query and delete its internal topics and offsets.
     Terminate,
 }
 
 /// A failure of a query.
 #[derive(Clone, Debug)]
 pub(crate) struct QueryError {
-    /// Milliseconds since 1970.
+    /// Milliseconds since the Unix epoch.
     pub time: i64,
     pub message: String,
 }
 
-/// A query as it runs.
+/// The runtime state of a persistent query.
 pub(crate) struct Running {
     pub query: PersistentQuery,
-    /// Text of its statement.
+    /// Text of the query's statement.
     pub statement: String,
     /// A query whose join misses matches continues to run, and its state is `ERROR`.
     pub partitioning: PartitioningCheck,
@@ -59,9 +60,9 @@ pub(crate) struct Running {
     has_ended: watch::Sender<bool>,
     streams: Mutex<Option<Arc<KafkaStreams>>>,
     errors: Mutex<VecDeque<QueryError>>,
-    /// True for a query without steps: it only keeps its place.
+    /// Whether the query is a placeholder whose topology could not be built.
     is_unbuilt: bool,
-    /// Time before the first restart, and the longest.
+    /// Initial and maximum restart delay.
     backoff: (Duration, Duration),
 }
 
@@ -85,7 +86,8 @@ impl Running {
         })
     }
 
-    /// A query that cannot run, and why. It keeps its group and its stores until it can, or is ended.
+    /// Creates a placeholder for a query that cannot run. Its group and state stores are kept until
+    /// it can run or is terminated.
     pub fn unbuilt(query: PersistentQuery, statement: String, cause: String) -> Arc<Self> {
         let backoff = (Duration::ZERO, Duration::ZERO);
         let running = Self {
@@ -103,7 +105,7 @@ impl Running {
         Arc::new(running)
     }
 
-    /// Runs the query, once the one that it replaces has ended.
+    /// Starts the query after the query that it replaces has stopped.
     pub fn start(self: &Arc<Self>, admin: Admin, replaced: Option<Arc<Self>>) {
         let running = Arc::clone(self);
         tokio::spawn(async move {
@@ -145,13 +147,13 @@ impl Running {
         });
     }
 
-    /// Waits until the query has ended and nothing of it is left to do.
+    /// Waits until the query has stopped and finished cleaning up.
     pub async fn ended(&self) {
         // The sender lives as long as `self`.
         let _ = self.has_ended.subscribe().wait_for(|has_ended| *has_ended).await;
     }
 
-    /// Instance of Kafka Streams, while there is one.
+    /// Returns the current Kafka Streams instance, if any.
     pub fn streams(&self) -> Option<Arc<KafkaStreams>> {
         self.streams.lock().clone()
     }
@@ -160,7 +162,7 @@ impl Running {
         self.errors.lock().iter().cloned().collect()
     }
 
-    /// Reason for which the query waits or has failed; none while it runs.
+    /// Returns why the query is blocked or has failed, or `None` if it is running normally.
     pub fn cause(&self) -> Option<String> {
         if *self.order.borrow() != Order::Pause && self.has_failed() {
             return self.errors.lock().front().map(|error| error.message.clone());
@@ -175,12 +177,12 @@ impl Running {
         )
     }
 
-    /// True for a query without steps.
+    /// Returns true if the query's topology could not be built.
     pub fn is_unbuilt(&self) -> bool {
         self.is_unbuilt
     }
 
-    /// Name of the state in answers.
+    /// Returns the state's name for API responses.
     pub fn state(&self) -> &'static str {
         if *self.order.borrow() == Order::Pause {
             return "PAUSED";
@@ -218,8 +220,8 @@ impl Running {
                 continue;
             };
             let causes = causes(&error);
-            // An outage is no fault of the query: it continues soon after the end, however long that took. A topic that was
-            // deleted may come back, too.
+            // An outage is not the query's fault, so resume soon after it ends, however long it
+            // lasted. A deleted topic may also be recreated.
             let is_outage = causes.iter().any(|cause| {
                 matches!(cause.kind(), ErrorKind::Timeout | ErrorKind::MissingSourceTopic)
             });
@@ -231,7 +233,7 @@ impl Running {
                 "query failed"
             );
             self.note(causes.join("\nCaused by: "));
-            // Another order ends the wait as well.
+            // A change of the desired state also ends the wait.
             let _ = tokio::time::timeout(pause, orders.changed()).await;
             if !is_outage {
                 backoff = (backoff * 2).min(self.backoff.1);
@@ -239,8 +241,9 @@ impl Running {
         }
     }
 
-    /// Runs until the query is to end, or fails. While it is paused it keeps its tasks, whose tables can be read.
-    /// `last` is the instance before, and this one in the end.
+    /// Runs the query until it is stopped or fails. A paused query keeps its tasks, so its tables
+    /// remain readable. `last` holds the previous Streams instance and is replaced with the new
+    /// instance.
     async fn run(
         &self,
         orders: &mut watch::Receiver<Order>,
@@ -283,7 +286,7 @@ impl Running {
         errors.push_front(QueryError { time, message });
     }
 
-    /// Removes the local stores. A query that has failed, or never ran, has none that it could remove itself.
+    /// Deletes the local state stores. A query that failed or never ran cannot delete them itself.
     fn remove_stores(&self) {
         let config = &self.query.config;
         let stores = config.get("state.dir").map(PathBuf::from);
@@ -296,7 +299,8 @@ impl Running {
         }
     }
 
-    /// Deletes the offsets and the internal topics, once no server works on the query any more: it would go on writing.
+    /// Deletes the offsets and then the internal topics. All servers must have stopped the query
+    /// first, or they would keep writing.
     async fn clean(&self, admin: &Admin) {
         let application = self.query.config.application_id().to_owned();
         self.delete_group(admin, &application).await;
@@ -331,18 +335,18 @@ impl Running {
     }
 }
 
-/// An error, and those that led to it.
+/// Returns an error and its chain of causes.
 fn causes(error: &Error) -> Vec<&Error> {
     std::iter::successors(Some(error), |error| error.cause()).collect()
 }
 
-/// Removes what queries have left that were ended while this server was down: local stores, and what another server could
-/// not delete.
+/// Cleans up after queries that were terminated while this server was down: deletes their local
+/// state stores and anything that other servers failed to delete.
 pub(crate) async fn clean_up(admin: Admin, ended: Vec<Arc<Running>>) {
     let traces = match Traces::find(&admin).await {
         Ok(traces) => traces,
         Err(error) => {
-            tracing::warn!(%error, "could not delete state stores and consumer groups of ended queries");
+            tracing::warn!(%error, "could not delete state stores and consumer groups of terminated queries");
             return;
         }
     };

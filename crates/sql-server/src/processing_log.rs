@@ -1,4 +1,4 @@
-//! The processing log: a topic with the records that queries have passed over.
+//! The processing log, a topic that reports skipped records and other processing errors.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,7 +19,7 @@ use crate::keys;
 use crate::server::Server;
 use crate::statements::{self, Session};
 
-/// Problems that wait to be written at most. Further ones are counted, not kept.
+/// Maximum number of queued entries. Further entries are counted and dropped.
 const WAITING_MAX: usize = 10_000;
 
 const COLUMNS: &str = "logger STRING, level STRING, time BIGINT, message STRUCT<`type` INTEGER, \
@@ -29,12 +29,12 @@ const COLUMNS: &str = "logger STRING, level STRING, time BIGINT, message STRUCT<
      BIGINT>, \
      productionError STRUCT<errorMessage STRING>>";
 
-/// Topic of the log.
+/// Returns the name of the processing log topic.
 fn topic(config: &SqlConfig) -> String {
     processing_log_topic(&config.settings)
 }
 
-/// Starts the log; the reporter takes problems and never waits.
+/// Starts the log writer. The returned reporter never blocks.
 pub(crate) fn start(
     config: &SqlConfig,
     producer: Producer,
@@ -70,7 +70,7 @@ pub(crate) fn start(
                 let record = ProducerRecord::new(topic.clone(), line.to_string());
                 let sent = producer.send(record).await;
                 let topic = topic.clone();
-                // The next problem does not wait for the acknowledgment.
+                // Do not delay the next entry while waiting for the acknowledgment.
                 tokio::spawn(async move {
                     if let Err(error) = async { sent?.await }.await {
                         tracing::warn!(%error, topic, "cannot write the processing log");
@@ -128,7 +128,7 @@ fn line(problem: &Problem, now: i64, shows_rows: bool) -> Json {
     ])
 }
 
-/// Creates the topic, where the configuration asks for it.
+/// Creates the topic if auto-creation is enabled.
 pub(crate) async fn prepare(config: &SqlConfig, admin: &Admin) -> Result<(), ottla_client::Error> {
     if !keys::is_on(&config.settings, "ksql.logging.processing.topic.auto.create") {
         return Ok(());
@@ -142,11 +142,11 @@ pub(crate) async fn prepare(config: &SqlConfig, admin: &Admin) -> Result<(), ott
         ),
         ..NewTopic::default()
     };
-    // Servers of a service share the topic, so it may be there.
+    // The servers of a service share the topic, so it may already exist.
     admin.create_topics(&[new], CreateTopicsOptions::default()).await.map(drop)
 }
 
-/// Creates the stream over the topic, where the configuration asks for it.
+/// Creates the stream on the topic if auto-creation is enabled.
 pub(crate) async fn create_stream(server: &Arc<Server>) -> Result<(), Refusal> {
     let name = match server.config.setting("ksql.logging.processing.stream.name") {
         "" => "KSQL_PROCESSING_LOG".to_owned(),

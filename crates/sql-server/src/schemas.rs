@@ -1,4 +1,4 @@
-//! The schema registry as the engine sees it: without async.
+//! A blocking schema registry client for the engine.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -17,14 +17,14 @@ use tokio::runtime::Handle;
 use crate::config::SqlConfig;
 use crate::error::StartError;
 
-/// A registry that is reached over HTTP. Its methods block, so no task of the runtime may call them.
+/// A registry accessed over HTTP. Its methods block, so they must not be called from an async task.
 struct Registry {
     client: Arc<RegistryClient>,
     rules: Arc<RuleSettings>,
     runtime: Handle,
 }
 
-/// Stands for the registry where none is configured.
+/// A stub that is used if no registry is configured.
 struct Nothing;
 
 impl Schemas for Nothing {
@@ -41,13 +41,13 @@ impl Schemas for Nothing {
     }
 }
 
-/// Schemas of the configured registry. Must be called inside a tokio runtime.
+/// Creates the client for the configured registry. Must be called inside a tokio runtime.
 pub(crate) fn schemas(config: &SqlConfig) -> Result<Arc<dyn Schemas>, StartError> {
     let Some(properties) = config.registry_properties() else { return Ok(Arc::new(Nothing)) };
     let client = RegistryClientConfig::from_properties(&properties).and_then(|config| {
         RegistryClient::new(RegistryClientConfig {
             timeout: Duration::from_secs(10),
-            // A new version counts from the next statement on.
+            // Disable caching, so that the next statement sees a new schema version.
             latest_ttl: Some(Duration::ZERO),
             ..config
         })
@@ -90,7 +90,7 @@ impl Registry {
     }
 }
 
-/// True for the codes of subjects, versions and schemas that are not there.
+/// Returns true for the not-found error codes of subjects, versions and schemas.
 fn is_missing(code: u32) -> bool {
     code == 404 || code / 100 == 404
 }
@@ -150,7 +150,7 @@ impl Schemas for Registry {
         let subject = subject.to_owned();
         self.wait(async move {
             match client.latest_details(&subject).await {
-                // Deleted versions count: the topic may still have their records.
+                // Include deleted versions, because the topic may still have records that use them.
                 Ok(latest) => Ok(latest.version.is_some_and(|version| version > 1)),
                 Err(ClientError::Refused { code, .. }) if is_missing(code) => Ok(false),
                 Err(error) => Err(error),

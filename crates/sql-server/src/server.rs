@@ -1,4 +1,4 @@
-//! The state of a server, which follows the topic of the statements: `follow` reads it.
+//! The server's state, which is built by applying the command topic. `follow` reads the topic.
 
 mod follow;
 
@@ -35,7 +35,7 @@ use crate::schemas;
 use crate::select::Selections;
 use crate::statements;
 
-/// Outcomes of commands that are remembered for the requests that wait for them.
+/// Number of command outcomes kept for waiting requests.
 const OUTCOMES_MAX: usize = 10_000;
 
 /// Outcome of a command.
@@ -44,30 +44,32 @@ pub(crate) struct CommandOutcome {
     /// `SUCCESS` or `ERROR`.
     pub status: &'static str,
     pub message: String,
-    /// Query that it started.
+    /// ID of the query that the command started, if any.
     pub query: Option<String>,
 }
 
-/// Status of a command that was planned without knowing the one before it. Its server plans it anew.
+/// Status of a command that was planned without seeing the preceding command. Its server must plan
+/// it again.
 pub(crate) const VOID: &str = "VOID";
 
-/// Streams, tables, and the statements that made them.
+/// Streams, tables and the statements that created them.
 #[derive(Clone)]
 pub(crate) struct Known {
     pub engine: Engine,
-    /// Statements by the names of the sources that they made.
+    /// The statement that created each source, by source name.
     pub statements: BTreeMap<String, String>,
     /// Streams and tables whose columns are not known yet, and why.
     pub waiting: BTreeMap<String, Wait>,
 }
 
-/// Streams, tables and queries that some commands have led to.
+/// The streams, tables and queries that result from a sequence of commands.
 struct Live {
     known: RwLock<Arc<Known>>,
     queries: Mutex<BTreeMap<String, Arc<Running>>>,
-    /// Queries that were ended while this server was down.
+    /// Queries that were terminated while this server was down.
     ended: Mutex<Vec<Arc<Running>>>,
-    /// Queries that were ended and may still clean up. One that has the id of such a query waits for it.
+    /// Terminated queries that may still be cleaning up. A new query with the same ID waits for the
+    /// cleanup.
     ending: Mutex<BTreeMap<String, Weak<Running>>>,
 }
 
@@ -86,7 +88,7 @@ impl Live {
         Arc::clone(&self.known.read())
     }
 
-    /// Ends a query for good.
+    /// Terminates a query permanently.
     fn terminate(&self, running: &Arc<Running>) {
         let mut ending = self.ending.lock();
         ending.retain(|_, running| running.strong_count() > 0);
@@ -114,29 +116,30 @@ struct Outcomes {
     by_id: BTreeMap<String, CommandOutcome>,
 }
 
-/// A running server behind its interface.
+/// The state of a running server, shared by the HTTP handlers.
 pub(crate) struct Server {
     pub config: SqlConfig,
     pub admin: Admin,
     pub cluster_id: String,
     pub producer: Producer,
-    /// Reaches the other servers of the service.
+    /// Client for the other servers of the service.
     pub http: HttpClient,
     pub selections: Selections,
-    /// Topic of the statements; none if they come from a file.
+    /// The command topic, or `None` if the statements come from a file.
     pub log: Option<CommandLog>,
     live: Arc<Live>,
-    /// Engine before the first statement.
+    /// The initial state, before any statement.
     blank: Known,
-    /// Offset behind the last command that counts. It is set after `known`, and read before it.
+    /// Offset after the last accepted command. It is written after `known` and must be read before
+    /// `known`.
     end: AtomicI64,
     history: tokio::sync::Mutex<History>,
-    /// Reason for which the topic of the statements cannot be read.
+    /// Why the command topic cannot be read, during an outage.
     outage: Mutex<Option<String>>,
-    /// Refusal of statements, as there are some of a later release.
+    /// The error for new statements if the topic has commands from a later release.
     later_release: Mutex<Option<String>>,
     outcomes: Mutex<Outcomes>,
-    /// Offset up to which commands are carried out.
+    /// Offset after the last applied command.
     applied: watch::Sender<i64>,
     followers: Mutex<Vec<JoinHandle<()>>>,
     next_number: AtomicU64,
@@ -144,21 +147,21 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// Reads the topic of the statements to its end, and starts the queries that are left.
+    /// Replays the command topic and starts the queries that have not been terminated.
     pub async fn start(config: &SqlConfig) -> Result<Arc<Self>, StartError> {
         let mut begun = None;
         let starting = tokio::time::timeout(config.start_timeout, Self::load(config, &mut begun));
         let started = starting.await.unwrap_or_else(|_| {
             let limit = config.start_timeout.as_millis();
             Err(StartError::new(
-                "cannot read the topic of the statements",
-                format!("not done within {limit} ms"),
+                "cannot read the command topic",
+                format!("timed out after {limit} ms"),
             ))
         });
         if started.is_err()
             && let Some(server) = begun
         {
-            // Its queries have a place that the next attempt needs.
+            // Stop this attempt's queries, because they hold resources that the next attempt needs.
             server.stop().await;
         }
         started
@@ -170,8 +173,8 @@ impl Server {
     ) -> Result<Arc<Self>, StartError> {
         let servers = config.client.bootstrap_servers.join(",");
         let failed = |error: Error| {
-            StartError::new(format!("cannot read the topic of the statements at {servers}"), error)
-                .hint("check bootstrap.servers, and that a broker runs there")
+            StartError::new(format!("cannot read the command topic at {servers}"), error)
+                .hint("check bootstrap.servers, and that a broker is running at that address")
         };
         let admin = Admin::new(Cluster::new(config.client.clone()).map_err(failed)?);
         let cluster = admin.describe_cluster(DescribeClusterOptions::default());
@@ -185,7 +188,7 @@ impl Server {
             client: config.client.clone(),
             linger: Duration::ZERO,
             max_block: Duration::from_secs(30),
-            // One that was deleted must not come back with other settings.
+            // A deleted topic must not be auto-created with different settings.
             create_topics: false,
             ..ProducerConfig::new("")
         };
@@ -241,7 +244,7 @@ impl Server {
         Ok(server)
     }
 
-    /// Ends the queries of this server; others may go on with them.
+    /// Stops this server's queries. Other servers may take over their tasks.
     pub async fn stop(&self) {
         self.followers.lock().drain(..).for_each(|follower| follower.abort());
         self.selections.end_all();
@@ -252,34 +255,34 @@ impl Server {
         }
     }
 
-    /// Offset behind the last command that counts. Read it before [`known`](Self::known): a plan for older streams and
-    /// tables is void, one for newer ones is not.
+    /// Returns the offset after the last accepted command. Call this before [`known`](Self::known):
+    /// a stale offset only makes a plan void, whereas a stale catalog would go undetected.
     pub fn end(&self) -> i64 {
         self.end.load(Ordering::SeqCst)
     }
 
-    /// Parts of the server as a health check lists them, with what is wrong.
+    /// Returns each component of the health check with its error, if any.
     pub fn health(&self) -> [(&'static str, Option<String>); 3] {
         let outage = self.outage.lock().clone();
         let waits =
             self.known().waiting.first_key_value().map(|(name, wait)| {
-                format!("the statement that made {name} waits: {}", wait.cause)
+                format!("the statement that created {name} is waiting: {}", wait.cause)
             });
         let problem = outage.clone().or_else(|| self.later_release()).or(waits);
         [("metastore", None), ("kafka", outage), ("commandRunner", problem)]
     }
 
-    /// Reason for which this server takes no statements: there are some of a later release.
+    /// Returns the error for new statements if the topic has commands from a later release.
     pub fn later_release(&self) -> Option<String> {
         self.later_release.lock().clone()
     }
 
-    /// Streams and tables as they are now.
+    /// Returns a snapshot of the current streams and tables.
     pub fn known(&self) -> Arc<Known> {
         self.live.known()
     }
 
-    /// Value of a setting, as the last `ALTER SYSTEM` has left it.
+    /// Returns a setting's current value, including changes by `ALTER SYSTEM`.
     pub fn setting(&self, key: &str) -> String {
         self.known().engine.settings.get(key).cloned().unwrap_or_default()
     }
@@ -292,7 +295,7 @@ impl Server {
         self.live.queries.lock().get(id).cloned()
     }
 
-    /// Waits until the queries that were ended write no more to a topic, on this server or another one.
+    /// Waits until terminated queries have stopped writing to a topic on every server.
     pub async fn wait_for_writers(&self, topic: &str) {
         let ending: Vec<_> = self.live.ending.lock().values().filter_map(Weak::upgrade).collect();
         for running in ending.iter().filter(|running| running.query.sink_topic == topic) {
@@ -300,18 +303,18 @@ impl Server {
         }
     }
 
-    /// Address of another server with its protocol: all are reached alike.
+    /// Returns another server's URL. All servers use the same scheme.
     pub fn url_of(&self, host: &str) -> String {
         let protocol = if self.config.client_tls.is_some() { "https" } else { "http" };
         format!("{protocol}://{host}")
     }
 
-    /// A number that no other query of this server has.
+    /// Returns a query number that is unique on this server.
     pub fn next_number(&self) -> u64 {
         self.next_number.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Outcome of the last command with an id.
+    /// Returns the outcome of the latest command with this ID.
     pub fn outcome(&self, id: &str) -> Option<CommandOutcome> {
         self.outcomes.lock().by_id.get(id).cloned()
     }
@@ -320,7 +323,7 @@ impl Server {
         self.outcomes.lock().by_id.clone()
     }
 
-    /// Waits until a command is carried out; none if that takes too long.
+    /// Waits for a command to be applied. Returns `None` on timeout.
     pub async fn applied(&self, offset: i64, timeout: Duration) -> Option<CommandOutcome> {
         let mut applied = self.applied.subscribe();
         let carried_out = applied.wait_for(|applied| *applied > offset);
@@ -328,14 +331,15 @@ impl Server {
         self.outcomes.lock().by_offset.get(&offset).map(|(_, outcome)| outcome.clone())
     }
 
-    /// Carries out a command by its plan, at once.
+    /// Applies a command immediately, according to its plan.
     pub fn apply(&self, command: &Command, plan: &StatementPlan) -> Result<CommandOutcome, String> {
         self.apply_to(&self.live, command, (plan, None), true)
     }
 
-    /// Carries out a command by its plan. The outcome depends on the commands before it alone.
+    /// Applies a command according to its plan. The outcome depends only on the preceding commands.
     ///
-    /// A statement that cannot be planned yet has a cause for that, and a plan which knows no columns.
+    /// For a statement that cannot be planned yet, `wait` gives the reason and the plan has no
+    /// columns.
     fn apply_to(
         &self,
         live: &Live,
@@ -353,7 +357,8 @@ impl Server {
         let parsed = match parsed {
             Ok(parsed) => parsed,
             Err(error) => {
-                // A later release may read less than the one that took the statement in.
+                // A later release may be unable to parse a statement that an earlier release
+                // accepted.
                 let made = plan.source.as_ref().map(|source| source.name.clone());
                 if plan.query.is_none() && made.is_none() {
                     return Err(error.message);
@@ -410,7 +415,7 @@ impl Server {
                 return done(format!("System property {key} was set to {value}."));
             }
             other => {
-                return Err(format!("{} is no statement that changes something", other.text()));
+                return Err(format!("{} is not a state-changing statement", other.text()));
             }
         };
         let named = parsed.statement.source();
@@ -479,7 +484,7 @@ impl Server {
         partitioning: PartitioningCheck,
         starts: bool,
     ) {
-        // Earlier statements are carried out beside what the server knows.
+        // During replay, `live` is separate from the server's current state.
         let known = live.known();
         let backoff = ["ksql.query.retry.backoff.initial.ms", "ksql.query.retry.backoff.max.ms"];
         let backoff = backoff.map(|key| keys::millis(&known.engine.settings, key)).into();
@@ -503,7 +508,7 @@ impl Server {
         }
     }
 
-    /// Partitions and replicas of all topics.
+    /// Returns the partition count and replication factor of every topic.
     pub async fn topics(&self) -> Result<BTreeMap<String, TopicSize>, Error> {
         let image = self.admin.cluster().metadata_of_all().await?;
         let size = |topic: &ottla_client::cluster::TopicMetadata| TopicSize {
@@ -517,7 +522,7 @@ impl Server {
     }
 }
 
-/// Gives an engine what a command was sent with: settings, and the sizes of topics.
+/// Applies a command's settings and topic sizes to an engine.
 pub(crate) fn prepare(engine: &mut Engine, command: &Command) {
     engine.settings.extend(overrides::of_stored(&command.properties));
     for (topic, size) in &command.topics {

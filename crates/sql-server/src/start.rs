@@ -1,5 +1,5 @@
-//! The start of the server behind its interface. It happens once, continues when the client that asked for it hangs up, and
-//! is tried again after a failure.
+//! Lazy startup of the server's state. Startup succeeds at most once, continues even if the client
+//! that triggered it disconnects, and is retried after a failure.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -13,16 +13,17 @@ use crate::error::{Refusal, StartError};
 use crate::processing_log;
 use crate::server::Server;
 
-/// First and longest pause after a failed attempt in the background.
+/// Initial and maximum backoff between background attempts.
 const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_mins(1));
 
-/// Time that a start has to come to an end before it is broken off, as it waits for brokers.
+/// How long shutdown waits for a startup attempt before aborting it. The attempt may be waiting for
+/// brokers.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// An attempt, which runs in a task of its own.
+/// A startup attempt, which runs in its own task.
 struct Attempt {
     task: JoinHandle<()>,
-    /// The failure, once there is one.
+    /// Receives the error if the attempt fails.
     outcome: watch::Receiver<Option<StartError>>,
 }
 
@@ -38,27 +39,27 @@ impl Start {
         Arc::new(Self { server: OnceLock::new(), last: Mutex::default(), is_over })
     }
 
-    /// The server, if it runs.
+    /// Returns the server if it is running.
     pub fn get(&self) -> Option<&Arc<Server>> {
         self.server.get()
     }
 
-    /// The server; starts it if need be.
+    /// Returns the server, starting it if necessary.
     pub async fn server(self: &Arc<Self>, config: &SqlConfig) -> Result<&Arc<Server>, StartError> {
         if let Some(server) = self.get() {
             return Ok(server);
         }
         let mut outcome = self.attempt(config);
-        // An attempt that succeeds drops its end.
+        // A successful attempt drops the sender.
         let failure = outcome.wait_for(Option::is_some).await.ok().and_then(|error| error.clone());
         self.get().ok_or_else(|| {
             let ended =
-                || StartError::new("the SQL server does not run", "its start was interrupted");
+                || StartError::new("the SQL server is not running", "startup was interrupted");
             failure.unwrap_or_else(ended)
         })
     }
 
-    /// The outcome of the attempt that is under way, or of a new one.
+    /// Returns a receiver for the current attempt's outcome, starting a new attempt if necessary.
     fn attempt(self: &Arc<Self>, config: &SqlConfig) -> watch::Receiver<Option<StartError>> {
         let mut last = self.last.lock();
         if let Some(attempt) = &*last
@@ -75,13 +76,13 @@ impl Start {
             match Server::start(&config).await {
                 Ok(server) => {
                     let server = start.server.get_or_init(|| server);
-                    // Requests that wait for the server go on now.
+                    // Wake the requests that are waiting for the server.
                     drop(failed);
-                    // The server runs by now, whatever becomes of this.
+                    // The server is already running, so a failure here is not fatal.
                     if let Err(Refusal { message, .. }) =
                         processing_log::create_stream(server).await
                     {
-                        tracing::warn!(message, "cannot create the stream of the processing log");
+                        tracing::warn!(message, "cannot create the processing log stream");
                     }
                 }
                 Err(error) => drop(failed.send_replace(Some(error))),
@@ -91,7 +92,7 @@ impl Start {
         outcome
     }
 
-    /// Starts the server once `when` has come, however many attempts that takes.
+    /// Starts the server once `when` completes, and retries until it succeeds.
     pub async fn run_after(self: Arc<Self>, config: SqlConfig, when: impl Future<Output = ()>) {
         let mut is_over = self.is_over.subscribe();
         let starting = async {
@@ -109,7 +110,7 @@ impl Start {
         }
     }
 
-    /// Ends the queries in order. There is no start after it.
+    /// Shuts the queries down cleanly and prevents further startup attempts.
     pub async fn stop(&self) {
         let last = {
             let mut last = self.last.lock();

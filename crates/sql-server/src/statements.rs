@@ -1,16 +1,17 @@
-//! Requests with statements: all are checked before the first is carried out.
+//! Handles statement requests. All statements in a request are validated before the first is
+//! executed.
 //!
 //! # Layout
-//! - `session`: settings and variables of a request
-//! - `distribute`: statements that change something become commands
+//! - `session`: a request's settings and variables
+//! - `distribute`: writing state-changing statements to the command topic
 //! - `insert`: `INSERT … VALUES`
-//! - `show`, `describe`: answers to questions
-//! - `repair`: queries of earlier releases that miss matches
-//! - `access`: topics that statements must not touch
-//! - `assert`: waits for topics and schemas
-//! - `connectors`: statements for a Connect worker
+//! - `show`, `describe`: `SHOW`, `DESCRIBE` and `EXPLAIN`
+//! - `repair`: queries from earlier releases that miss join matches
+//! - `access`: read-only and unauthorized topics
+//! - `assert`: waiting for topics and schemas
+//! - `connectors`: statements that are forwarded to a Connect worker
 //!
-//! A server with a file of statements takes no others that change something.
+//! A server that runs a queries file rejects all other state-changing statements.
 
 mod access;
 mod assert;
@@ -41,10 +42,11 @@ use crate::keys;
 use crate::server::Server;
 pub(crate) use session::{PARTITIONS, SKIPS_FORWARDING, Session};
 
-/// Longest wait for a command that another request names.
+/// How long to wait for the command in a request's `commandSequenceNumber`.
 const COMMAND_WAIT: Duration = Duration::from_secs(5);
 
-/// Carries out the statements of a request. Each but `INSERT … VALUES` and settings has an answer.
+/// Executes a request's statements. Returns one entity per statement, except for `INSERT … VALUES`
+/// and session statements.
 pub(crate) async fn run(
     server: &Arc<Server>,
     statements: &str,
@@ -67,7 +69,7 @@ pub(crate) async fn run(
     if insert::are_all(&parsed) {
         return insert::run(server, parsed, session).await.map(|()| Vec::new());
     }
-    // Questions such as SHOW QUERIES are answered while the cluster is away, too.
+    // Statements such as SHOW QUERIES must work even while the cluster is unavailable.
     let needs_topics = parsed.iter().any(|command| matches!(command, Parsed::Statement(_)));
     let topics = if needs_topics { server.topics().await? } else { BTreeMap::new() };
     let (trial, parsed) = rehearse(server, parsed, topics, &session).await?;
@@ -87,12 +89,13 @@ pub(crate) async fn run(
     Ok(answers)
 }
 
-/// Carries out the statements of the file that the configuration names. Settings in it serve those after them.
+/// Executes the statements in `ksql.queries.file`. A `SET` applies to the statements that follow
+/// it.
 pub(crate) async fn run_file(server: &Arc<Server>) -> Result<(), StartError> {
     let Some(path) = &server.config.queries_file else { return Ok(()) };
     let problem = || format!("cannot run the statements of {}", path.display());
     let text = std::fs::read_to_string(path)
-        .map_err(|error| StartError::new(problem(), error).hint("name a readable file"))?;
+        .map_err(|error| StartError::new(problem(), error).hint("specify a readable file"))?;
     let refused = |refusal: Refusal| StartError::new(problem(), refusal.message);
     let mut session = Session::default();
     for statement in session.parse(server, &text).map_err(refused)? {
@@ -118,7 +121,7 @@ pub(crate) async fn run_file(server: &Arc<Server>) -> Result<(), StartError> {
     Ok(())
 }
 
-/// Checks all statements on an engine of its own, on which nothing but the engine changes.
+/// Validates all statements on a copy of the engine, without side effects.
 async fn rehearse(
     server: &Arc<Server>,
     parsed: Vec<Parsed>,
@@ -174,7 +177,7 @@ async fn rehearse(
         }
         Ok((trial, parsed))
     };
-    // Schemas may be asked for, which takes its time.
+    // Schema lookups may block.
     tokio::task::spawn_blocking(check)
         .await
         .map_err(|error| Refusal::new(SERVER_ERROR, format!("Error while checking: {error}")))?
@@ -254,7 +257,7 @@ async fn question(
     outcome.map_err(refused)
 }
 
-/// Answer with the text of its statement behind its type.
+/// Adds the statement's text to a response entity, after the type field.
 fn with_statement(answer: Json, statement: &str) -> Json {
     let Json::Object(mut members) = answer else { return answer };
     let at = members.len().min(1);
@@ -263,7 +266,7 @@ fn with_statement(answer: Json, statement: &str) -> Json {
     Json::Object(members)
 }
 
-/// Answer with a list under a name.
+/// Creates a response entity that holds a named list.
 fn list(kind: &str, name: &str, items: Vec<Json>) -> Json {
     object([("@type", text(kind)), (name, Json::Array(items))])
 }

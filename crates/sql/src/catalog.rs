@@ -1,4 +1,4 @@
-//! Streams, tables and types by name.
+//! The catalog of streams, tables and custom types.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,19 +8,19 @@ use crate::parser::NamedTypes;
 use crate::parser::syntax::SourceKind;
 use crate::types::{Column, ColumnRole, SqlType};
 
-/// Kind of the windows that a source's keys belong to.
+/// Window type of a source with windowed keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyWindow {
-    /// Sessions: the bytes hold both ends.
+    /// Session windows. The serialized key includes the window's start and end.
     Session,
-    /// Hopping windows of a size in milliseconds.
+    /// Hopping windows, with the window size in milliseconds.
     Hopping(i64),
-    /// Tumbling windows of a size in milliseconds.
+    /// Tumbling windows, with the window size in milliseconds.
     Tumbling(i64),
 }
 
 impl KeyWindow {
-    /// Name in upper case.
+    /// Returns the name of the window type in uppercase.
     pub fn name(self) -> &'static str {
         match self {
             Self::Session => "SESSION",
@@ -30,71 +30,71 @@ impl KeyWindow {
     }
 }
 
-/// Column that holds the time of a record.
+/// The column that supplies a record's timestamp.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TimestampColumn {
-    /// Name.
+    /// Column name.
     pub name: String,
-    /// Pattern of its texts.
+    /// Date and time pattern, if the column is a string.
     pub format: Option<String>,
 }
 
-/// Where the records of a source are, and how they are written.
+/// A source's topic and serialization formats.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicFormat {
-    /// Topic.
+    /// Topic name.
     pub topic: String,
     /// Format of the keys.
     pub key: Format,
     /// Format of the values.
     pub value: Format,
-    /// True if a single key column has no object around it.
+    /// Whether a single key column is unwrapped, that is, serialized without an enclosing object.
     pub has_bare_key: bool,
-    /// True if a single value column has no object around it.
+    /// Whether a single value column is unwrapped.
     pub has_bare_value: bool,
-    /// Windows that the keys belong to.
+    /// Window type, or `None` if the keys are not windowed.
     pub window: Option<KeyWindow>,
 }
 
 /// A stream or a table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Source {
-    /// Name.
+    /// Name of the stream or table.
     pub name: String,
     /// Stream or table.
     pub kind: SourceKind,
-    /// Columns, those of the key first.
+    /// All columns, key columns first.
     pub columns: Vec<Column>,
-    /// Where the records are.
+    /// Topic and serialization formats.
     pub format: TopicFormat,
-    /// Column with the time of a record; none for that of the record itself.
+    /// Timestamp column, or `None` to use the record's timestamp.
     pub timestamp: Option<TimestampColumn>,
-    /// True if it was created to be read only.
+    /// Whether the source was created with `CREATE SOURCE`, which makes it read-only.
     pub is_read_only: bool,
-    /// Query that writes it.
+    /// ID of the query that populates the source, if any.
     pub query: Option<String>,
     /// Number of partitions.
     pub partitions: i32,
-    /// Number of replicas.
+    /// Replication factor.
     pub replicas: i16,
 }
 
-/// Columns that every row has besides its own.
+/// Pseudocolumns, which every row has in addition to its declared columns.
 pub const ROW_COLUMNS: [(&str, SqlType); 3] = [
     ("ROWTIME", SqlType::Bigint),
     ("ROWPARTITION", SqlType::Integer),
     ("ROWOFFSET", SqlType::Bigint),
 ];
-/// Columns with the ends of a row's window.
+/// Columns that hold the bounds of a row's window.
 pub const WINDOW_COLUMNS: [&str; 2] = ["WINDOWSTART", "WINDOWEND"];
 
-/// True for names that no column may be given.
+/// Returns true if `name` is a reserved column name.
 pub fn is_reserved(name: &str) -> bool {
     ROW_COLUMNS.iter().any(|(column, _)| *column == name) || WINDOW_COLUMNS.contains(&name)
 }
 
 impl Source {
-    /// Columns of the key.
+    /// Returns the key columns.
     pub fn key(&self) -> impl Iterator<Item = &Column> {
         self.columns.iter().filter(|column| column.role == ColumnRole::Key)
     }
@@ -104,12 +104,13 @@ impl Source {
         self.key().next().is_some()
     }
 
-    /// Columns of the value.
+    /// Returns the value columns.
     pub fn value(&self) -> impl Iterator<Item = &Column> {
         self.columns.iter().filter(|column| column.role == ColumnRole::Value)
     }
 
-    /// Columns of a row within a query: the value's, the headers', those of every row, the key's, the window's.
+    /// Returns the columns of a row inside a query, in this order: value columns, header columns,
+    /// pseudocolumns, key columns and window bounds.
     pub fn row_columns(&self) -> Vec<(String, SqlType)> {
         let pair = |column: &Column| (column.name.clone(), column.kind.clone());
         let headers =
@@ -124,11 +125,11 @@ impl Source {
     }
 }
 
-/// Everything that statements created.
+/// The streams, tables and types that statements have created.
 #[derive(Clone, Debug, Default)]
 pub struct Catalog {
     /// Streams and tables.
     pub sources: BTreeMap<String, Arc<Source>>,
-    /// Types.
+    /// Custom types.
     pub types: NamedTypes,
 }

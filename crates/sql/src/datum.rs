@@ -1,4 +1,4 @@
-//! Values of SQL's types.
+//! Runtime values of the SQL types.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -15,45 +15,45 @@ use ottla_java::order::HashCode;
 
 use crate::time;
 
-/// A value of a column. Equality of doubles is that of their bits, so that rows can be compared.
+/// A column value. Doubles are equal if their bits are equal, so that rows can be compared.
 #[derive(Clone, Debug, Default)]
 pub enum Datum {
-    /// No value.
+    /// SQL `NULL`.
     #[default]
     Null,
     /// True or false.
     Boolean(bool),
-    /// 32 bits.
+    /// A 32-bit integer.
     Integer(i32),
-    /// 64 bits.
+    /// A 64-bit integer.
     Bigint(i64),
     /// A floating-point number.
     Double(f64),
-    /// An exact number.
+    /// An exact decimal number.
     Decimal(Decimal),
-    /// Text.
+    /// A string.
     String(Arc<str>),
-    /// Bytes.
+    /// A byte string.
     Bytes(Bytes),
-    /// Days since 1970.
+    /// Days since the Unix epoch.
     Date(i32),
-    /// Milliseconds of a day.
+    /// Milliseconds since midnight.
     Time(i32),
-    /// Milliseconds since 1970.
+    /// Milliseconds since the Unix epoch.
     Timestamp(i64),
-    /// List.
+    /// An array.
     Array(Arc<[Datum]>),
-    /// Values by key.
+    /// A map, sorted by key.
     Map(Arc<BTreeMap<Datum, Datum>>),
-    /// Fields, with the names that the type has as well.
+    /// Struct fields, with the same names as in the struct's type.
     Struct(Arc<[(Arc<str>, Datum)]>),
 }
 
-/// Columns of a key or a value, as they travel through a topology.
+/// The column values of a record key or value inside a topology.
 pub type Row = Vec<Datum>;
 
 impl Datum {
-    /// Name of the type without its parameters.
+    /// Returns the type name without type parameters.
     pub fn base(&self) -> &'static str {
         match self {
             Self::Null => "NULL",
@@ -73,27 +73,27 @@ impl Datum {
         }
     }
 
-    /// Text.
+    /// Creates a string.
     pub fn text(text: impl AsRef<str>) -> Self {
         Self::String(text.as_ref().into())
     }
 
-    /// List of elements.
+    /// Creates an array.
     pub fn array(elements: impl IntoIterator<Item = Self>) -> Self {
         Self::Array(elements.into_iter().collect())
     }
 
-    /// Map of pairs; of equal keys the last one counts.
+    /// Creates a map. If a key occurs more than once, the last value wins.
     pub fn map(entries: impl IntoIterator<Item = (Self, Self)>) -> Self {
         Self::Map(Arc::new(entries.into_iter().collect()))
     }
 
-    /// True for null.
+    /// Returns true if the value is null.
     pub fn is_null(&self) -> bool {
         matches!(self, Self::Null)
     }
 
-    /// Text, if it is one.
+    /// Returns the string, or `None` for any other type.
     pub fn as_str(&self) -> Option<&str> {
         match self {
             Self::String(text) => Some(text),
@@ -101,7 +101,7 @@ impl Datum {
         }
     }
 
-    /// Whole number, if it is one.
+    /// Returns the integer representation of an integer, date, time or timestamp.
     pub fn as_i64(&self) -> Option<i64> {
         match self {
             Self::Integer(number) | Self::Date(number) | Self::Time(number) => {
@@ -112,7 +112,7 @@ impl Datum {
         }
     }
 
-    /// Any number as a double.
+    /// Converts a numeric value to a double.
     pub fn as_f64(&self) -> Option<f64> {
         match self {
             Self::Double(number) => Some(*number),
@@ -122,7 +122,7 @@ impl Datum {
         }
     }
 
-    /// Any exact number as a decimal.
+    /// Converts a numeric value to a decimal.
     pub fn as_decimal(&self) -> Option<Decimal> {
         match self {
             Self::Decimal(number) => Some(number.clone()),
@@ -131,7 +131,7 @@ impl Datum {
         }
     }
 
-    /// Order of the kinds of values, for maps with keys of several kinds.
+    /// Returns the sort order of the value's type, for maps with keys of mixed types.
     fn rank(&self) -> u8 {
         match self {
             Self::Null => 0,
@@ -173,7 +173,7 @@ impl Ord for Datum {
     }
 }
 
-/// Order of Java's strings.
+/// Compares strings by UTF-16 code units, as Java does.
 fn utf16_order(one: &str, two: &str) -> Ordering {
     if one.is_ascii() || two.is_ascii() {
         return one.cmp(two);
@@ -201,7 +201,7 @@ impl Hash for Datum {
     }
 }
 
-/// Numbers and strings as in Java, the others by their text.
+/// Hashes integers and strings as Java does, and other values by their string representation.
 impl HashCode for Datum {
     fn hash_code(&self) -> i32 {
         match self {
@@ -214,7 +214,7 @@ impl HashCode for Datum {
 }
 
 impl fmt::Display for Datum {
-    /// Text that `CAST(… AS STRING)` gives.
+    /// Formats the value as `CAST(… AS STRING)` does.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Null => f.write_str("null"),

@@ -1,16 +1,21 @@
-//! The engine: takes statements one after another.
+//! The SQL engine, which executes one statement at a time.
 //!
-//! It changes the catalog and returns what there is to do outside: queries to run, records to write.
+//! The engine updates the catalog and returns the work that the caller must do, such as running a
+//! query or producing a record.
 //!
 //! # Layout
-//! - `properties`: the properties behind `WITH`
-//! - `create`: streams and tables over topics
-//! - `queries`: `CREATE … AS SELECT`, `INSERT INTO … SELECT`
-//! - `running`: `TERMINATE`, `DROP`, `EXPLAIN`; `partitions`: which topics can be joined
-//! - `versions`: the rules by which a statement is planned
-//! - `select`: queries whose rows go to a client; `pull`: rows of tables as they are now
-//! - `values`: `INSERT INTO … VALUES`; `read_only`: topics that no statement writes to
-//! - `planning`: statements that are planned once; `statement_plan`: what is kept of it
+//! - `properties`: the properties of a `WITH` clause
+//! - `create`: streams and tables declared on topics
+//! - `queries`: `CREATE … AS SELECT` and `INSERT INTO … SELECT`
+//! - `running`: `TERMINATE`, `DROP` and `EXPLAIN`
+//! - `partitions`: co-partitioning checks for joins
+//! - `versions`: selecting the planning rules for a statement
+//! - `select`: queries that return rows to a client
+//! - `pull`: pull queries on tables
+//! - `values`: `INSERT INTO … VALUES`
+//! - `named_topics`: read-only and hidden topics
+//! - `planning`: planning a statement once and replaying the plan
+//! - `statement_plan`: the stored plan
 
 mod create;
 mod named_topics;
@@ -51,7 +56,8 @@ pub use pull::PullQuery;
 pub use select::{ClientQuery, ReadTopic};
 pub use statement_plan::{PlannedSchemas, QueryPlan, StatementPlan};
 
-/// Beginnings of the keys that a server with SQL has for itself: the applications behind queries don't know them.
+/// Prefixes of the SQL server's own settings, which are not passed to the queries' Streams
+/// applications.
 const OF_THE_SERVER: [&str; 9] = [
     "access.control.",
     "authentication.",
@@ -64,66 +70,66 @@ const OF_THE_SERVER: [&str; 9] = [
     "ssl.keystore.watch.",
 ];
 
-/// Number of partitions and replicas of a topic.
+/// A topic's partition count and replication factor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TopicSize {
-    /// Partitions.
+    /// Number of partitions.
     pub partitions: i32,
-    /// Replicas.
+    /// Replication factor.
     pub replicas: i16,
 }
 
-/// A query that runs until it is ended.
+/// A query that runs until it is terminated.
 pub struct PersistentQuery {
-    /// Id, such as `CSAS_COUNTS_0`.
+    /// Query ID, such as `CSAS_COUNTS_0`.
     pub id: String,
-    /// Topics that it reads.
+    /// Topics that the query reads.
     pub source_topics: Vec<String>,
-    /// Topic that it writes.
+    /// Topic that the query writes to.
     pub sink_topic: String,
-    /// Steps.
+    /// Kafka Streams topology.
     pub topology: Topology,
-    /// Settings of Kafka Streams.
+    /// Kafka Streams configuration.
     pub config: StreamsConfig,
 }
 
 /// A record to write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InsertedRecord {
-    /// Topic.
+    /// Topic name.
     pub topic: String,
     /// Key, or null.
     pub key: Option<Bytes>,
     /// Value, or null.
     pub value: Option<Bytes>,
-    /// Milliseconds since 1970.
+    /// Milliseconds since the Unix epoch.
     pub timestamp: i64,
 }
 
-/// Work that a statement leaves to do.
+/// The work that the caller must do after a statement is executed.
 pub enum Outcome {
-    /// Nothing.
+    /// Nothing is left to do.
     Done,
     /// Run a query.
     Query(Box<PersistentQuery>),
     /// Write a record.
     Insert(InsertedRecord),
-    /// End queries.
+    /// Terminate the queries with these IDs.
     Terminate(Vec<String>),
-    /// Show a text.
+    /// Display the output of `EXPLAIN`.
     Explained(String),
 }
 
-/// A persistent query as other statements see it.
+/// The information about a persistent query that other statements need.
 #[derive(Clone, Debug)]
 pub struct RunningQuery {
-    /// Streams and tables that it reads.
+    /// Streams and tables that the query reads.
     pub reads: Vec<String>,
-    /// Stream or table that it writes.
+    /// Stream or table that the query writes to.
     pub writes: String,
-    /// Its statement, its steps, and the topology of Kafka Streams.
+    /// Output of `EXPLAIN`: the statement, the plan and the Kafka Streams topology.
     pub explanation: String,
-    /// Store with the table that it writes.
+    /// State store that holds the result, if the result is a table.
     pub materialization: Option<Materialization>,
 }
 
@@ -132,7 +138,7 @@ pub struct RunningQuery {
 pub struct Engine {
     /// Streams, tables and types.
     pub catalog: Catalog,
-    /// Functions.
+    /// Function registry.
     pub functions: Functions,
     /// Settings of the session.
     pub settings: Settings,
@@ -140,34 +146,35 @@ pub struct Engine {
     pub topics: BTreeMap<String, TopicSize>,
     /// Schema registry.
     pub schemas: Arc<dyn Schemas>,
-    /// Clock and dice.
+    /// Clock and random number generator.
     pub surroundings: Surroundings,
-    /// Persistent queries by their ids.
+    /// Persistent queries by ID.
     pub running: BTreeMap<String, RunningQuery>,
-    /// Told of records that the queries pass over.
+    /// Callback for records that the queries skip.
     pub reporter: Option<Reporter>,
     /// Limits of the topics that queries write to.
     pub limits: Option<LimitsOf>,
-    /// Zone of times that name none, for new statements.
+    /// Default time zone for new statements.
     zone: String,
     variables: HashMap<String, String>,
     /// Number of the next query.
     queries: usize,
-    /// Numbers in the names of stores and internal topics that the next query was planned with.
+    /// Numbers that the stored plan assigns to the next query's state stores and internal topics.
     numbers: BTreeMap<String, u32>,
-    /// Queries by their ids, as they were built.
+    /// State layout of each query that was built, by query ID.
     built: BTreeMap<String, Built>,
-    /// True for a statement that was taken in before: later releases may refuse more.
+    /// Whether a previously accepted statement is being replayed. Checks added by later releases
+    /// must not reject it.
     is_replaying: bool,
     /// The rules by which the next statement is planned, unless it replaces a running query.
     version: PlanVersion,
 }
 
-/// State of a running query, which a replacement takes over.
+/// State layout of a running query, which a replacement inherits.
 #[derive(Clone)]
 struct Built {
     shape: QueryShape,
-    /// Numbers in the names of its stores and internal topics.
+    /// Numbers in the names of the query's state stores and internal topics.
     numbers: BTreeMap<String, u32>,
     version: PlanVersion,
     /// Source topics of its joins whose sides are not co-partitioned.
@@ -175,7 +182,7 @@ struct Built {
 }
 
 impl Engine {
-    /// Engine without streams and tables.
+    /// Creates an engine with an empty catalog.
     pub fn new(schemas: Arc<dyn Schemas>, surroundings: Surroundings) -> Self {
         let mut engine = Self {
             catalog: Catalog::default(),
@@ -195,15 +202,15 @@ impl Engine {
             is_replaying: false,
             version: PlanVersion::LATEST,
         };
-        // A zone without rules leaves UTC.
+        // Fall back to UTC if the rules of the server's time zone are unavailable.
         let _ = engine.set_zone(server_zone());
         engine
     }
 
-    /// Sets the zone of times that name none: a name such as `Europe/Berlin`, or a rule of POSIX.
+    /// Sets the default time zone, from a name such as `Europe/Berlin` or a POSIX `TZ` rule.
     ///
     /// # Errors
-    /// When there is no such zone.
+    /// Fails if the time zone is unknown.
     pub fn set_zone(&mut self, name: &str) -> Result<()> {
         if self.zone != name {
             self.functions.set_zone(zone_of_server(name).map_err(Error::new)?);
@@ -212,7 +219,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Parses statements. Variables are replaced by their texts.
+    /// Substitutes variables and parses the statements.
     pub fn parse(&self, text: &str) -> Result<Vec<Parsed>> {
         let text = substitute(text, &self.variables)?;
         parse(&text, &mut self.catalog.types.clone())
@@ -222,7 +229,7 @@ impl Engine {
         self.settings.get(key).map(String::as_str)
     }
 
-    /// Settings of the applications behind queries.
+    /// Returns the settings for the queries' Streams applications.
     fn application_settings(&self) -> impl Iterator<Item = (&str, &str)> {
         let all = self.settings.iter();
         let all = all.map(|(key, value)| (key.strip_prefix("ksql.streams.").unwrap_or(key), value));
@@ -230,7 +237,7 @@ impl Engine {
             .map(|(key, value)| (key, value.as_str()))
     }
 
-    /// Checks a statement and does what it asks for.
+    /// Validates and executes a statement.
     pub fn execute(&mut self, parsed: &Parsed) -> Result<Outcome> {
         match &parsed.statement {
             Statement::Create(create) => self.create(create),

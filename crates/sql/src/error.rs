@@ -1,40 +1,40 @@
-//! Errors of statements, with the words that ksqlDB uses.
+//! Statement errors, worded as in ksqlDB.
 
 use std::fmt;
 
-/// Result of everything that a statement can make fail.
+/// Result of an operation that can reject a statement.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// Stage at which a statement was refused.
+/// Stage at which a statement was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ErrorKind {
-    /// The text is not SQL.
+    /// The text is not valid SQL.
     Parse,
     /// The statement cannot be run.
     Statement,
 }
 
-/// A refused statement, and why.
+/// The reason why a statement was rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Error {
-    /// Stage at which it was refused.
+    /// Stage at which the statement was rejected.
     pub kind: ErrorKind,
-    /// Reason, for people.
+    /// Human-readable message.
     pub message: String,
 }
 
 impl Error {
-    /// Statement that cannot be run.
+    /// Creates an error for a statement that cannot be executed.
     pub fn new(message: impl Into<String>) -> Self {
         Self { kind: ErrorKind::Statement, message: message.into() }
     }
 
-    /// Text that is not SQL.
+    /// Creates a syntax error.
     pub fn parse(message: impl Into<String>) -> Self {
         Self { kind: ErrorKind::Parse, message: message.into() }
     }
 
-    /// The same error with words before its message.
+    /// Prepends `words` to the message.
     #[must_use]
     pub fn context(mut self, words: &str) -> Self {
         self.message.insert_str(0, words);
@@ -50,7 +50,7 @@ impl fmt::Display for Error {
 
 impl std::error::Error for Error {}
 
-/// Returns early with an error whose message is formatted.
+/// Returns early with a formatted error message.
 macro_rules! refuse {
     ($($message:tt)*) => {
         return Err($crate::error::Error::new(format!($($message)*)))

@@ -1,11 +1,15 @@
-//! Functions by name, and the choice of the one whose parameters fit.
+//! The function registry and overload resolution.
 //!
 //! # Layout
-//! - [`signature`]: parameters and their types; `choice`: the form of a function whose parameters fit
-//! - `arguments`: arguments of a call by their type
-//! - [`aggregate`]: functions over groups; the built-in ones are in `aggregates`, `moments`, `distinct`, `ranked`
-//! - `descriptions`: a sentence about each; `rows`: where those that make rows cannot stand
-//! - `text`, `numbers`, `times`, `collections`, `documents`, `urls`: the others by subject
+//! - [`signature`]: parameter lists and types
+//! - `choice`: overload resolution
+//! - `arguments`: typed access to call arguments
+//! - [`aggregate`]: the interface for aggregate functions
+//! - `aggregates`, `moments`, `distinct`, `ranked`: the built-in aggregate functions
+//! - `descriptions`: a one-sentence description of each function
+//! - `rows`: where table functions are allowed
+//! - `text`, `numbers`, `times`, `collections`, `documents`, `urls`: the other functions, by
+//!   category
 
 pub mod aggregate;
 mod aggregates;
@@ -42,38 +46,38 @@ use choice::resolve;
 pub use descriptions::description;
 use signature::{ParamType, Signature};
 
-/// Result of a call while records are processed; the error is for the processing log.
+/// Result of a function call at runtime. The error message is intended for the processing log.
 pub type CallResult = std::result::Result<Datum, String>;
 
-/// Work of a function.
+/// Implementation of a function.
 pub type Body = Arc<dyn Fn(&[Datum]) -> CallResult + Send + Sync>;
 
-/// Type of a result, made of the types of the arguments.
+/// Computes a function's return type from its argument types.
 pub type ResultRule = Arc<dyn Fn(&[Option<SqlType>]) -> Option<SqlType> + Send + Sync>;
 
-/// Clock and dice, which this crate does not have itself.
+/// The clock and random number generator, which the caller provides.
 #[derive(Clone)]
 pub struct Surroundings {
-    /// Milliseconds since 1970.
+    /// Returns the current time in milliseconds since the Unix epoch.
     pub now: Arc<dyn Fn() -> i64 + Send + Sync>,
-    /// Random bits.
+    /// Returns 64 random bits.
     pub random: Arc<dyn Fn() -> u64 + Send + Sync>,
 }
 
 impl Default for Surroundings {
-    /// Clock that stands at 0, and dice that always fall alike.
+    /// Returns a clock and a random number generator that always return 0.
     fn default() -> Self {
         Self { now: Arc::new(|| 0), random: Arc::new(|| 0) }
     }
 }
 
-/// One form of a function.
+/// One overload of a function.
 #[derive(Clone)]
 pub struct Overload {
     pub signature: Signature,
     /// Type of the result.
     result: ResultType,
-    /// True if the result is null as soon as an argument is.
+    /// Whether the result is null if any argument is null.
     is_strict: bool,
     body: Body,
 }
@@ -84,33 +88,33 @@ enum ResultType {
     Computed(ResultRule),
 }
 
-/// A function whose arguments are known.
+/// A function overload that was resolved for specific argument types.
 #[derive(Clone)]
 pub struct Resolved {
-    /// Types that the arguments are converted to; none where they stay as they are.
+    /// Type that each argument is converted to, or `None` if it needs no conversion.
     pub arguments: Vec<Option<SqlType>>,
-    /// Type of the result; none for null.
+    /// Return type, or `None` for an untyped null.
     pub result: Option<SqlType>,
-    /// True if the result is null as soon as an argument is.
+    /// Whether the result is null if any argument is null.
     pub is_strict: bool,
     pub body: Body,
 }
 
-/// All functions.
+/// The registry of scalar, table and aggregate functions.
 #[derive(Clone)]
 pub struct Functions {
     scalar: BTreeMap<String, Vec<Overload>>,
     table: BTreeMap<String, Vec<Overload>>,
     aggregate: BTreeMap<String, Vec<AggregateFunction>>,
-    /// Number of the last row that was added to a group, whatever partition it came from. It begins with the time, so
-    /// that it grows from one run to the next.
+    /// Sequence number of the last row added to an aggregate, across all partitions. It is
+    /// initialized from the clock so that it keeps increasing across restarts.
     pub(crate) last_row: Arc<AtomicI64>,
-    /// Zone of times that name none.
+    /// Default time zone.
     pub(crate) zone: TimeZone,
 }
 
 impl Default for Functions {
-    /// No functions.
+    /// Returns an empty registry.
     fn default() -> Self {
         Self {
             scalar: BTreeMap::new(),
@@ -122,11 +126,11 @@ impl Default for Functions {
     }
 }
 
-/// Functions that take a lambda; the compiler of expressions knows them.
+/// Functions that take a lambda. The expression compiler implements them.
 pub const WITH_LAMBDAS: [&str; 3] = ["FILTER", "REDUCE", "TRANSFORM"];
 
 impl Functions {
-    /// The built-in functions.
+    /// Creates a registry with the built-in functions.
     pub fn new(surroundings: &Surroundings) -> Self {
         let start_us = (surroundings.now)().saturating_mul(1000);
         let mut functions = Self { last_row: Arc::new(start_us.into()), ..Self::default() };
@@ -143,7 +147,7 @@ impl Functions {
         functions
     }
 
-    /// Sets the zone of times that name none.
+    /// Sets the default time zone.
     pub(crate) fn set_zone(&mut self, zone: TimeZone) {
         for name in ["TIMESTAMPTOSTRING", "STRINGTOTIMESTAMP"] {
             self.scalar.remove(name);
@@ -152,7 +156,7 @@ impl Functions {
         self.zone = zone;
     }
 
-    /// Adds a function that is null as soon as an argument is.
+    /// Adds a function that returns null if any argument is null.
     pub fn strict(
         &mut self,
         name: &str,
@@ -164,7 +168,7 @@ impl Functions {
         self.scalar(name, params, result, true, Arc::new(body));
     }
 
-    /// Adds a function that looks at nulls itself.
+    /// Adds a function that handles null arguments itself.
     pub fn lenient(
         &mut self,
         name: &str,
@@ -176,7 +180,8 @@ impl Functions {
         self.scalar(name, params, result, false, Arc::new(body));
     }
 
-    /// Adds a function with a rule for the type of its result. It is null as soon as an argument is.
+    /// Adds a function whose return type is computed by `rule`. It returns null if any argument is
+    /// null.
     pub fn ruled(
         &mut self,
         name: &str,
@@ -200,7 +205,7 @@ impl Functions {
         self.scalar.entry(name.to_owned()).or_default().push(overload);
     }
 
-    /// Adds a table function: its body gives an array with an element for each row.
+    /// Adds a table function. `body` returns an array with one element per output row.
     pub fn rows(
         &mut self,
         name: &str,
@@ -219,23 +224,23 @@ impl Functions {
         self.aggregate.entry(name.to_owned()).or_default().push(function);
     }
 
-    /// True for functions over groups.
+    /// Returns true if `name` is an aggregate function.
     pub fn is_aggregate(&self, name: &str) -> bool {
         self.aggregate.contains_key(name)
     }
 
-    /// True for functions that make rows.
+    /// Returns true if `name` is a table function.
     pub fn is_table_function(&self, name: &str) -> bool {
         self.table.contains_key(name)
     }
 
-    /// Names of all functions.
+    /// Returns the names of all functions.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         let names = self.scalar.keys().chain(self.table.keys()).chain(self.aggregate.keys());
         names.map(String::as_str).chain(WITH_LAMBDAS)
     }
 
-    /// True if a function has the name.
+    /// Returns true if a function with this name exists.
     pub fn is_known(&self, name: &str) -> bool {
         self.scalar.contains_key(name)
             || self.is_aggregate(name)
@@ -243,8 +248,8 @@ impl Functions {
             || WITH_LAMBDAS.contains(&name)
     }
 
-    /// Parameters of all forms of a function, each with the type of its result; none where that depends on the
-    /// arguments.
+    /// Returns the signature and return type of each overload. The return type is `None` if it
+    /// depends on the arguments.
     pub fn forms(&self, name: &str) -> Vec<(Signature, Option<String>)> {
         let written = |overload: &Overload| {
             let result = match &overload.result {
@@ -260,26 +265,27 @@ impl Functions {
         overloads.map(written).chain(aggregates).collect()
     }
 
-    /// Refuses a name that no function has.
+    /// Returns the error for an unknown function name.
     pub fn unknown(&self, name: &str) -> Error {
         let hint = nearest(name, self.names()).map(|near| format!("\nDid you mean {near}?"));
         let hint = hint.unwrap_or_default();
         Error::new(format!("Can't find any functions with the name '{name}'{hint}"))
     }
 
-    /// Scalar function for arguments of these types.
+    /// Resolves a scalar function for the given argument types.
     pub fn resolve(&self, name: &str, arguments: &[Option<SqlType>]) -> Result<Resolved> {
         let overloads = self.scalar.get(name).ok_or_else(|| self.unknown(name))?;
         resolve(name, overloads, arguments)
     }
 
-    /// Table function for arguments of these types. Its result is that of a row.
+    /// Resolves a table function for the given argument types. The return type is the type of one
+    /// output row.
     pub fn resolve_rows(&self, name: &str, arguments: &[Option<SqlType>]) -> Result<Resolved> {
         let overloads = self.table.get(name).ok_or_else(|| self.unknown(name))?;
         resolve(name, overloads, arguments)
     }
 
-    /// Forms of an aggregate function.
+    /// Returns the overloads of an aggregate function.
     pub(crate) fn aggregates(&self, name: &str) -> Result<&[AggregateFunction]> {
         self.aggregate.get(name).map(Vec::as_slice).ok_or_else(|| self.unknown(name))
     }

@@ -1,17 +1,19 @@
-//! Pure. Streams and tables in SQL: ksqlDB's language over the topologies of Kafka Streams.
+//! Pure. Streaming SQL: compiles ksqlDB's language to Kafka Streams topologies.
 //!
 //! # Layout
-//! - [`parser`]: text becomes statements; messages point at the word
-//! - [`types`], [`datum`]: SQL's types and their values
-//! - [`expression`]: expressions get a type and become functions of a row
-//! - [`functions`]: the functions that expressions call
-//! - [`formats`]: columns as bytes: JSON, DELIMITED, KAFKA, AVRO, PROTOBUF …
-//! - [`schemas`]: the schema registry as the engine sees it
-//! - [`stored`]: rows as stores, topics between steps and other servers have them
-//! - [`catalog`]: streams, tables and types by name
-//! - [`plan`]: a query, checked and typed; `topology` runs it on Kafka Streams
-//! - [`problems`]: records that a query passes over; [`limits`]: those that a topic would not take
-//! - [`engine`]: takes statements one after another
+//! - [`parser`]: parses text into statements
+//! - [`types`], [`datum`]: SQL types and values
+//! - [`expression`]: type-checks and compiles expressions
+//! - [`functions`]: the built-in functions
+//! - [`formats`]: serialization formats such as JSON, DELIMITED, KAFKA, AVRO and PROTOBUF
+//! - [`schemas`]: the engine's interface to the schema registry
+//! - [`stored`]: the row encoding for state stores, internal topics and requests between servers
+//! - [`catalog`]: streams, tables and custom types
+//! - [`plan`]: validated, typed query plans
+//! - `topology`: translates plans to Kafka Streams topologies
+//! - [`problems`]: reporting the records that a query skips
+//! - [`limits`]: detecting records that a topic would reject
+//! - [`engine`]: executes statements
 pub mod catalog;
 pub mod datum;
 pub mod engine;

@@ -1,6 +1,7 @@
-//! Parser: a text becomes statements.
+//! The SQL parser.
 //!
-//! Messages begin with the place of the word that was not expected, counted in the whole text.
+//! Error messages start with the line and column of the unexpected token, relative to the entire
+//! input.
 
 mod expression;
 mod lexer;
@@ -24,13 +25,14 @@ pub use statement::{STATEMENTS, property};
 use syntax::Parsed;
 use words::Parser;
 
-/// The most bytes that variables may insert into a text. Without a limit, each `DEFINE` could double a variable.
+/// Maximum number of bytes that variable substitution may insert. Without a limit, each `DEFINE`
+/// could double a variable's size.
 const SUBSTITUTED_BYTES_MAX: usize = 1 << 20;
 
-/// Types by the names that `CREATE TYPE` gave them.
+/// Custom types defined by `CREATE TYPE`, by name.
 pub type NamedTypes = HashMap<String, SqlType>;
 
-/// Words that cannot be names without quotes.
+/// Reserved words, which must be quoted when used as identifiers.
 pub const RESERVED: &[&str] = &[
     "AND", "AS", "BETWEEN", "BY", "CASE", "CAST", "CREATE", "DELETE", "DESCRIBE", "DISTINCT",
     "DROP", "ELSE", "END", "EXISTS", "FALSE", "FROM", "FULL", "GROUP", "HAVING", "IN", "INNER",
@@ -39,7 +41,7 @@ pub const RESERVED: &[&str] = &[
     "WINDOW", "WITH", "WITHIN",
 ];
 
-/// Parses statements, each of which ends with a semicolon. `types` grows with each `CREATE TYPE`.
+/// Parses semicolon-terminated statements. Each `CREATE TYPE` adds to `types`.
 pub fn parse(text: &str, types: &mut NamedTypes) -> Result<Vec<Parsed>> {
     let mut parser = Parser::new(text, types)?;
     let mut statements = Vec::new();
@@ -49,12 +51,12 @@ pub fn parse(text: &str, types: &mut NamedTypes) -> Result<Vec<Parsed>> {
     Ok(statements)
 }
 
-/// Replaces `${name}` by the texts of variables.
+/// Replaces each `${name}` with the variable's value.
 pub fn substitute(text: &str, variables: &HashMap<String, String>) -> Result<String> {
     substitute_within(text, variables, &mut 0)
 }
 
-/// Does the same, and adds the bytes that it inserts to `substituted_bytes`.
+/// Substitutes variables and adds the number of inserted bytes to `substituted_bytes`.
 fn substitute_within(
     text: &str,
     variables: &HashMap<String, String>,
@@ -80,7 +82,7 @@ fn substitute_within(
     Ok(replaced + rest)
 }
 
-/// True for names that need no quotes.
+/// Returns true if an identifier needs no quotes.
 pub fn is_plain_name(name: &str) -> bool {
     let is_word = |c: char| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_' || c == '@';
     name.starts_with(|c: char| c.is_ascii_uppercase() || c == '_')

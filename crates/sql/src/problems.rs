@@ -1,4 +1,4 @@
-//! Problems with single records, which a query passes over.
+//! Per-record processing errors, which a query reports without failing.
 
 use std::sync::Arc;
 
@@ -13,17 +13,17 @@ use crate::expression::{Scope, Typed};
 use crate::plan::Columns;
 use crate::row::RowRef;
 
-/// Partition of a record that came without it.
+/// Placeholder for an unknown partition.
 pub const UNKNOWN: i32 = -1;
 
-/// Record that a problem was met at.
+/// Location of the record that caused an error.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RecordPlace {
-    /// Topic, where it is known.
+    /// Topic, if known.
     pub topic: Option<String>,
-    /// Partition; [`UNKNOWN`] where only the offset is known.
+    /// Partition, or [`UNKNOWN`] if only the offset is known.
     pub partition: i32,
-    /// Offset.
+    /// Offset in the partition.
     pub offset: i64,
 }
 
@@ -33,35 +33,35 @@ impl RecordPlace {
         Self { topic: topic.as_deref().map(str::to_owned), partition: *partition, offset: *offset }
     }
 
-    /// Place that tells nothing of the topic, as the columns of a row do.
+    /// Returns a location without a topic, like a location read from a row's pseudocolumns.
     pub(crate) fn within_topic(metadata: &RecordMetadata) -> Self {
         Self { topic: None, partition: metadata.partition, offset: metadata.offset }
     }
 
-    /// The place in a sentence, where the topic is known.
+    /// Formats the location for use in a message. Returns an empty string if the topic is unknown.
     pub(crate) fn shown(&self) -> String {
         let at = |topic: &String| format!(" at offset {} of {topic}", self.offset);
         self.topic.as_ref().map(at).unwrap_or_default()
     }
 }
 
-/// A record that cannot be read, or an expression that has no value for one.
+/// A record that cannot be deserialized, or an expression that failed for a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
-    /// Id of the query.
+    /// Query ID.
     pub query: String,
-    /// Reason.
+    /// Error message.
     pub message: String,
-    /// Record, if it came straight out of a topic.
+    /// Location of the record, if it was read directly from a topic.
     pub place: Option<RecordPlace>,
-    /// Bytes of a value that cannot be read; none if an expression has failed.
+    /// The value that could not be deserialized, or `None` if an expression failed.
     pub unreadable: Option<Bytes>,
 }
 
-/// Takes note of problems.
+/// Callback for processing errors.
 pub type Reporter = Arc<dyn Fn(Problem) + Send + Sync>;
 
-/// Reports records that cannot be read, and goes on.
+/// An error handler that reports and skips records that cannot be deserialized.
 pub(crate) struct ReportUnreadable {
     pub query: String,
     pub reporter: Reporter,
@@ -72,7 +72,7 @@ pub(crate) const HANDLER: &str = "ottla.ReportUnreadable";
 
 impl ErrorHandler for ReportUnreadable {
     fn handle(&self, failure: &Failure<'_>) -> HandlerResponse {
-        // The record may be readable once its schema can be asked for.
+        // The record may be readable once the schema registry is available again.
         if failure.error.kind() == ErrorKind::Timeout {
             return HandlerResponse::fail();
         }
@@ -86,7 +86,7 @@ impl ErrorHandler for ReportUnreadable {
     }
 }
 
-/// Columns that say where a row's record lies, if its rows still have them.
+/// Indexes of the `ROWPARTITION` and `ROWOFFSET` columns, if the rows still have them.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PlaceColumns(Option<(usize, usize)>);
 
@@ -96,12 +96,12 @@ impl PlaceColumns {
         Self(place_of(ROW_COLUMNS[1].0).zip(place_of(ROW_COLUMNS[2].0)))
     }
 
-    /// Places of the columns.
+    /// Returns the column indexes.
     pub fn places(self) -> impl Iterator<Item = usize> {
         self.0.into_iter().flat_map(|(partition, offset)| [partition, offset])
     }
 
-    /// Place of a row's record.
+    /// Returns the location of a row's source record.
     pub fn read<'r>(self, row: impl Into<RowRef<'r>>) -> Option<RecordPlace> {
         let row = row.into();
         let number = |place: usize| row.get(place).and_then(Datum::as_i64);
@@ -111,7 +111,8 @@ impl PlaceColumns {
     }
 }
 
-/// Expression whose failures are reported, with the place of the row's record if the row still has it.
+/// Wraps an expression so that its errors are reported, with the source record's location if
+/// available.
 pub(crate) fn reported(
     typed: &Typed,
     columns: &Columns,

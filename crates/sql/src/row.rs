@@ -1,4 +1,4 @@
-//! Rows as the keys and values of records, and as expressions see them.
+//! Row representations for record keys and values and for expression evaluation.
 
 use std::ops::{Deref, DerefMut};
 
@@ -7,7 +7,8 @@ use ottla_streams_core::value::Value;
 
 use crate::datum::{Datum, Row};
 
-/// Columns of a key or a value on its way through a topology. A single one, as most keys have, takes no list.
+/// The columns of a key or value inside a topology. A single column, which is typical for keys,
+/// needs no vector.
 #[derive(Clone, Debug)]
 pub enum RowValue {
     /// The only column.
@@ -17,17 +18,17 @@ pub enum RowValue {
 }
 
 impl RowValue {
-    /// Row with a single column.
+    /// Creates a row with a single column.
     pub fn one(column: Datum) -> Self {
         Self::One([column])
     }
 
-    /// Columns of a value, if it is a row.
+    /// Returns a value's columns if it is a row.
     pub fn of(value: Nullable<'_>) -> Option<&[Datum]> {
         value.and_then(Value::get::<Self>).map(|row| &**row)
     }
 
-    /// List of the columns, which may grow.
+    /// Returns the columns as a growable vector.
     pub fn list(&mut self) -> &mut Row {
         if let Self::One([column]) = self {
             *self = Self::Many(vec![std::mem::take(column)]);
@@ -82,22 +83,22 @@ impl FromIterator<Datum> for RowValue {
     }
 }
 
-/// Columns that expressions read. Those of a join lie in two lists.
+/// A borrowed row for expression evaluation. A joined row consists of two slices.
 #[derive(Clone, Copy, Debug)]
 pub struct RowRef<'a> {
     left: &'a [Datum],
-    /// Number of columns before those of `right`.
+    /// Index of the first column in `right`.
     width: usize,
     right: &'a [Datum],
 }
 
 impl<'a> RowRef<'a> {
-    /// Columns of two rows, the left one with so many.
+    /// Combines two rows. The left row occupies the first `width` columns.
     pub fn joined(left: &'a [Datum], width: usize, right: &'a [Datum]) -> Self {
         Self { left, width, right }
     }
 
-    /// Column at a place; none behind the last one.
+    /// Returns the column at an index, or `None` if the index is out of range.
     pub fn get(self, place: usize) -> Option<&'a Datum> {
         match place.checked_sub(self.width) {
             None => self.left.get(place),

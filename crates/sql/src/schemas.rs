@@ -1,4 +1,4 @@
-//! The schema registry as the engine sees it.
+//! The engine's interface to the schema registry.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,71 +10,75 @@ use ottla_registry::state::content::{Content, Guid};
 /// A schema in the registry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RegisteredSchema {
-    /// Id, unique in the registry; 0 of a schema that was found by its GUID.
+    /// Schema ID, unique within the registry. It is 0 if the schema was looked up by GUID.
     pub id: u32,
-    /// Format.
+    /// Schema type.
     pub kind: SchemaType,
-    /// Text.
+    /// Schema definition.
     pub text: String,
-    /// Schemas that it refers to, each behind those that it needs itself.
+    /// Referenced schemas, each listed after its own dependencies.
     pub dependencies: Vec<Dependency>,
-    /// Reasons why no data are written or read with it.
+    /// Why the schema cannot be used for writing or reading.
     pub refusals: Refusals,
 }
 
-/// Reasons why a schema is not used: its rules would have to run, to encrypt data for example.
+/// Why a schema cannot be used: it has rules, such as encryption, that would have to be executed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Refusals {
-    /// Against writing.
+    /// Why the schema cannot be used for writing.
     pub writes: Option<String>,
-    /// Against reading.
+    /// Why the schema cannot be used for reading.
     pub reads: Option<String>,
 }
 
 /// Access to a schema registry.
 pub trait Schemas: Send + Sync {
-    /// Newest schema of a subject.
+    /// Returns the latest schema of a subject.
     fn latest(&self, subject: &str) -> Option<RegisteredSchema>;
 
-    /// Schema of an id.
+    /// Returns the schema with this ID.
     fn by_id(&self, id: u32) -> Option<RegisteredSchema>;
 
-    /// Registers a schema if the subject does not have it; returns its id.
+    /// Registers a schema unless the subject already has it, and returns its ID.
     fn register(&self, subject: &str, kind: SchemaType, text: &str) -> Result<u32, String>;
 
-    /// Deletes a subject, if it is there.
+    /// Deletes a subject if it exists.
     fn delete(&self, subject: &str) -> Result<(), String> {
-        Err(format!("the registry of subject {subject} deletes nothing"))
+        Err(format!("the registry does not support deleting subject {subject}"))
     }
 
-    /// Newest schema of a subject, or why the registry cannot answer.
+    /// Returns the latest schema of a subject. Fails if the registry is unavailable.
     fn ask_latest(&self, subject: &str) -> Result<Option<RegisteredSchema>, String> {
         Ok(self.latest(subject))
     }
 
-    /// Schema of an id, or why the registry cannot answer.
+    /// Returns the schema with this ID. Fails if the registry is unavailable.
     fn ask_by_id(&self, id: u32) -> Result<Option<RegisteredSchema>, String> {
         Ok(self.by_id(id))
     }
 
-    /// True if a subject has had more than one version, or why the registry cannot answer.
+    /// Returns true if a subject has had more than one version. Fails if the registry is
+    /// unavailable.
     fn has_several_versions(&self, _subject: &str) -> Result<bool, String> {
         Ok(false)
     }
 
-    /// Schema of a GUID, or why the registry cannot answer.
+    /// Returns the schema with this GUID. Fails if the registry is unavailable.
     fn ask_by_guid(&self, _guid: Guid) -> Result<Option<RegisteredSchema>, String> {
         Ok(None)
     }
 }
 
-/// Beginning of messages about a registry that cannot answer. Records are not passed over for it.
+/// Prefix of errors caused by an unavailable registry. These errors must not cause records to be
+/// skipped.
 pub(crate) const OUTAGE: &str = "The schema registry does not answer";
 
-/// Message about a format whose schema is missing: no record can be written, so none is passed over for it.
+/// The error for a missing writer schema. It affects every record, so it must not cause records to
+/// be skipped.
 pub(crate) const NO_SCHEMA: &str = "there is no schema to write with";
 
-/// Schema to read with; the error says whether the registry lacks it or does not answer, or why it is not used.
+/// Looks up a schema for reading. Fails if the schema is missing or unusable, or if the registry is
+/// unavailable.
 pub(crate) fn find(schemas: &dyn Schemas, id: SchemaId) -> Result<RegisteredSchema, String> {
     let found = match id {
         SchemaId::Id(id) => schemas.ask_by_id(id.cast_unsigned()),
@@ -88,12 +92,12 @@ pub(crate) fn find(schemas: &dyn Schemas, id: SchemaId) -> Result<RegisteredSche
     }
 }
 
-/// Message about a schema that the registry does not have.
+/// Returns the error message for a schema that is not in the registry.
 pub(crate) fn missing(id: SchemaId) -> String {
     format!("Schema {id} not found")
 }
 
-/// A registry in memory.
+/// An in-memory registry.
 #[derive(Default)]
 pub struct MemorySchemas(Mutex<Registered>);
 
@@ -108,7 +112,7 @@ impl MemorySchemas {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Registers a schema with what it refers to, under an id if one is given.
+    /// Registers a schema with its dependencies, optionally under a specific ID.
     pub fn add(
         &self,
         subject: &str,
@@ -167,14 +171,14 @@ impl Schemas for MemorySchemas {
     }
 }
 
-/// A registry that only seems to change: new schemas stay in memory, under ids from the top.
+/// A dry-run registry. New schemas are kept in memory, with IDs that count down from the maximum.
 pub struct Rehearsal {
     real: Arc<dyn Schemas>,
     added: MemorySchemas,
 }
 
 impl Rehearsal {
-    /// Registry that passes questions on to a real one, but keeps new schemas to itself.
+    /// Wraps a real registry, forwarding lookups but not registrations.
     pub fn over(real: Arc<dyn Schemas>) -> Self {
         Self { real, added: MemorySchemas::default() }
     }

@@ -1,12 +1,13 @@
-//! Room on the stack for long expressions: `a OR b OR c …` is a tree as high as it has operators.
+//! Stack growth for deep recursion. An expression such as `a OR b OR c …` is a tree with one level
+//! per operator.
 
 /// Stack that must remain before a function recurses. It covers the functions that walk a nested type or value without a
 /// check of their own, at the parser's maximum depth and in an unoptimized build.
 const REST_BYTES: usize = 1024 * 1024;
-/// Size of a further piece of stack.
+/// Size of each additional stack segment.
 const MORE_BYTES: usize = 4 * 1024 * 1024;
 
-/// Does work that may come back here, on a further piece of stack if little is left of this one.
+/// Runs recursive work, on a new stack segment if the current one is nearly full.
 pub fn with_room<T>(work: impl FnOnce() -> T) -> T {
     stacker::maybe_grow(REST_BYTES, MORE_BYTES, work)
 }

@@ -1,6 +1,7 @@
-//! Rows as stores and topics between the steps keep them.
+//! The internal row encoding for state stores and internal topics.
 //!
-//! A byte for the kind of each value, then the value; lengths are numbers of 4 bytes. Equal rows have equal bytes.
+//! Each value is a one-byte type tag followed by its data. Lengths are 4-byte integers. Equal rows
+//! have identical encodings.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -15,14 +16,14 @@ use ottla_streams_core::value::Value;
 use crate::datum::{Datum, Row};
 use crate::row::RowValue;
 
-/// Deepest nesting that is read.
+/// Maximum nesting depth when decoding.
 const DEPTH_MAX: u32 = 200;
 
-/// Serde of rows between the steps of a query.
+/// Serde for the internal row encoding.
 pub(crate) struct RowSerde;
 
 impl RowSerde {
-    /// The serde.
+    /// Returns a shared instance.
     pub fn shared() -> SerdeRef {
         Arc::new(Self)
     }
@@ -47,7 +48,7 @@ impl Serde for RowSerde {
     }
 
     fn deserialize(&self, _topic: &str, bytes: &Bytes) -> Result<Value> {
-        let broken = || Error::new(ErrorKind::Serialization, "the bytes are no row of this engine");
+        let broken = || Error::new(ErrorKind::Serialization, "the data is not a valid internal row");
         let mut rest = &bytes[..];
         let row = match count(&mut rest) {
             Some(1) => read(&mut rest, 1).map(RowValue::one),
@@ -58,18 +59,20 @@ impl Serde for RowSerde {
     }
 }
 
-/// Serde of rows that stay while the columns of their source may change.
+/// Serde for stored rows whose source may gain columns.
 ///
-/// A replaced stream or table may have more columns, which stand at the end of its value. Rows from before have null there.
+/// Replacing a stream or table may append value columns. Rows that were stored earlier are read
+/// with null in those columns.
 pub(crate) struct SourceRowSerde {
-    /// Number of the value's columns.
+    /// Number of value columns.
     values: usize,
-    /// Number of all columns: behind those of the value stand some that do not change.
+    /// Total number of columns. The columns that follow the value columns never change.
     width: usize,
 }
 
 impl SourceRowSerde {
-    /// The serde for rows with so many columns, of which so many come from the value.
+    /// Creates a serde for rows with `width` columns, of which the first `values` are value
+    /// columns.
     pub fn shared(values: usize, width: usize) -> SerdeRef {
         Arc::new(Self { values, width })
     }
@@ -98,32 +101,32 @@ impl Serde for SourceRowSerde {
     }
 
     fn exact_size(&self, value: &Value) -> Option<usize> {
-        // Rows of other widths are fitted when they are read.
+        // Rows with a different width are adjusted when they are read.
         let has_width = RowValue::of(Some(value))?.len() == self.width;
         RowSerde.exact_size(value).filter(|_| has_width)
     }
 
     fn deserialize(&self, _topic: &str, bytes: &Bytes) -> Result<Value> {
-        let broken = || Error::new(ErrorKind::Serialization, "the bytes are no row of this source");
+        let broken = || Error::new(ErrorKind::Serialization, "the data is not a valid row for this source");
         let row = read_row(bytes).and_then(|row| self.fit(row));
         row.map(|row| Value::new(RowValue::from(row))).ok_or_else(broken)
     }
 }
 
-/// Row of some bytes; none if they are no row.
+/// Decodes a row. Returns `None` if the data is malformed.
 pub fn read_row(bytes: &Bytes) -> Option<Row> {
     let mut rest = &bytes[..];
     read_all(&mut rest, 0).filter(|_| rest.is_empty())
 }
 
-/// Bytes of a row.
+/// Encodes a row.
 pub fn write_row(row: &[Datum]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(4 + row.iter().map(value_len).sum::<usize>());
     write_all(row, &mut bytes);
     bytes
 }
 
-/// Bytes that a value takes at most.
+/// Returns an upper bound on a value's encoded size.
 pub(crate) fn value_len(value: &Datum) -> usize {
     1 + match value {
         Datum::Null | Datum::Boolean(_) => 0,
@@ -143,8 +146,8 @@ pub(crate) fn value_len(value: &Datum) -> usize {
     }
 }
 
-/// Bytes of a value that stays the same when it is read again. None for what may have other bytes, or keep the memory of
-/// a whole fetch.
+/// Returns the exact encoded size of a value that round-trips unchanged. Returns `None` for types
+/// whose encoding may differ or that may keep an entire fetch buffer alive.
 pub(crate) fn exact_len(value: &Datum) -> Option<usize> {
     match value {
         Datum::Decimal(_)
@@ -156,7 +159,7 @@ pub(crate) fn exact_len(value: &Datum) -> Option<usize> {
     }
 }
 
-/// Takes a value from the beginning of some bytes.
+/// Decodes one value and advances `bytes` past it.
 pub(crate) fn read_value(bytes: &mut &[u8]) -> Option<Datum> {
     read(bytes, 1)
 }
@@ -179,7 +182,7 @@ fn write_all<'d>(
     row.for_each(|value| write(value, bytes));
 }
 
-/// Adds the bytes of a row with a single text, as most keys are.
+/// Encodes a row with a single string column, which is the common case for keys.
 fn write_only_text(text: &str, bytes: &mut BytesMut) {
     let mut head = [0, 0, 0, 1, 7, 0, 0, 0, 0];
     head[5..].copy_from_slice(&u32::try_from(text.len()).unwrap_or(u32::MAX).to_be_bytes());
@@ -187,7 +190,7 @@ fn write_only_text(text: &str, bytes: &mut BytesMut) {
     bytes.put_slice(text.as_bytes());
 }
 
-/// Adds the bytes of a value.
+/// Encodes a value and appends it to `bytes`.
 pub(crate) fn write(value: &Datum, bytes: &mut impl BufMut) {
     match value {
         Datum::Null => bytes.put_u8(0),

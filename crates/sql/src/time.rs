@@ -1,4 +1,4 @@
-//! Dates, times of day and timestamps: their texts and zones.
+//! Parsing, formatting and time zones for dates, times and timestamps.
 
 use std::sync::OnceLock;
 
@@ -10,12 +10,12 @@ use ottla_java::date_pattern::{Zone, ZonedTime, read_zone};
 pub use ottla_java::calendar::DAY_MS as DAY;
 pub use ottla_java::date_pattern::Pattern;
 
-/// Date such as `2020-01-31`.
+/// Formats a date, such as `2020-01-31`.
 pub fn date_text(day: i32) -> String {
     DateTime::from_ms(i64::from(day) * DAY).local_date_text()
 }
 
-/// Time such as `10:20`, `10:20:30` or `10:20:30.123`.
+/// Formats a time, such as `10:20`, `10:20:30` or `10:20:30.123`.
 pub fn time_text(milliseconds: i32) -> String {
     let (seconds, rest) = (milliseconds / 1000, milliseconds % 1000);
     let mut text = format!("{:02}:{:02}", seconds / 3600, seconds / 60 % 60);
@@ -28,7 +28,7 @@ pub fn time_text(milliseconds: i32) -> String {
     text
 }
 
-/// Timestamp such as `2020-01-31T10:20:30.000`.
+/// Formats a timestamp, such as `2020-01-31T10:20:30.000`.
 pub fn timestamp_text(milliseconds: i64) -> String {
     let moment = DateTime::from_ms(milliseconds);
     let (seconds, rest) = (moment.ms_of_day / 1000, moment.ms_of_day % 1000);
@@ -36,7 +36,7 @@ pub fn timestamp_text(milliseconds: i64) -> String {
     format!("{}T{hour:02}:{minute:02}:{second:02}.{rest:03}", moment.local_date_text())
 }
 
-/// Day of a text such as `2020-01-31`.
+/// Parses a date such as `2020-01-31` into days since the Unix epoch.
 pub fn parse_date(text: &str) -> Option<i32> {
     let mut parts = text.trim().splitn(3, '-').map(str::parse::<u32>);
     let year = i64::from(parts.next()?.ok()?);
@@ -48,7 +48,8 @@ pub fn parse_date(text: &str) -> Option<i32> {
     i32::try_from(days(year, month, day)).ok()
 }
 
-/// Time of a text such as `10`, `10:20`, `10:20:30` or `10:20:30.123`.
+/// Parses a time such as `10`, `10:20`, `10:20:30` or `10:20:30.123` into milliseconds since
+/// midnight.
 pub fn parse_time(text: &str) -> Option<i32> {
     let (whole, fraction) = text.trim().split_once('.').unwrap_or((text.trim(), ""));
     let mut factor = 3_600_000;
@@ -69,7 +70,8 @@ pub fn parse_time(text: &str) -> Option<i32> {
     Some(total)
 }
 
-/// Timestamp of a text that may be partial: `2020`, `2020-01-31T10`, `2020-01-31T10:20:30.123+01:00`.
+/// Parses a full or partial timestamp, such as `2020`, `2020-01-31T10` or
+/// `2020-01-31T10:20:30.123+01:00`.
 pub fn parse_timestamp(text: &str) -> Option<i64> {
     let text = text.trim();
     let (date, time) = text.split_once(['T', 't']).unwrap_or((text, ""));
@@ -92,31 +94,32 @@ pub fn parse_timestamp(text: &str) -> Option<i64> {
     }
 }
 
-/// Name of a zone that is always there.
+/// Name of the UTC time zone, which is always available.
 pub const UTC: &str = "UTC";
 
-/// Name of the server's zone, once it is told.
+/// Name of the server's time zone, once it is set.
 static SERVER_ZONE: OnceLock<String> = OnceLock::new();
 
-/// Zone of new statements, for times that name none: ksqlDB takes that of its server. UTC unless it is set.
+/// Returns the default time zone for new statements. As in ksqlDB, this is the server's time zone.
+/// It is UTC until set.
 pub fn server_zone() -> &'static str {
     SERVER_ZONE.get().map_or(UTC, String::as_str)
 }
 
-/// Sets the zone of the server before it takes any statement: a name such as `Europe/Berlin`, or a rule of POSIX. Later
-/// calls change nothing.
+/// Sets the server's time zone, from a name such as `Europe/Berlin` or a POSIX `TZ` rule. Call this
+/// before executing any statement. Later calls have no effect.
 pub fn set_server_zone(name: String) {
     SERVER_ZONE.get_or_init(|| name);
 }
 
-/// Zone of a server by its name, or by its rule.
+/// Parses a server's time zone from a name or a POSIX `TZ` rule.
 pub fn zone_of_server(name: &str) -> Result<TimeZone, String> {
     zone(name).or_else(|unknown| TimeZone::posix(name).map_err(|_| unknown))
 }
 
-/// Zone of a name such as `UTC`, `+01:00` or `Europe/Berlin`.
+/// Parses a time zone such as `UTC`, `+01:00` or `Europe/Berlin`.
 pub fn zone(name: &str) -> Result<TimeZone, String> {
-    // One digit suffices for the hours of `+1`, as it does behind `UTC`.
+    // Accept a single-digit hour in `+1`, as in `UTC+1`.
     let prefix = if name.starts_with(['+', '-']) { "UTC" } else { "" };
     let zone = match read_zone(&format!("{prefix}{name}")) {
         Some((Zone::Offset(offset_ms), "")) => i32::try_from(offset_ms / 1000)
@@ -128,13 +131,13 @@ pub fn zone(name: &str) -> Result<TimeZone, String> {
     zone.ok_or_else(|| format!("Unknown time-zone ID: {name}"))
 }
 
-/// Milliseconds that a zone is ahead of UTC at a moment.
+/// Returns a time zone's UTC offset at an instant, in milliseconds.
 pub fn offset(instant: i64, zone: &TimeZone) -> i64 {
     let Ok(instant) = Timestamp::from_millisecond(instant) else { return 0 };
     i64::from(zone.to_offset(instant).seconds()) * 1000
 }
 
-/// Text of a moment in a zone.
+/// Formats an instant in a time zone.
 pub fn format(pattern: &Pattern, instant: i64, zone: &TimeZone) -> String {
     let info = zone.to_offset_info(Timestamp::from_millisecond(instant).unwrap_or_default());
     pattern.format(&ZonedTime {
@@ -145,7 +148,7 @@ pub fn format(pattern: &Pattern, instant: i64, zone: &TimeZone) -> String {
     })
 }
 
-/// Moment of a text; parts that it lacks come from 1970-01-01T00:00 in the zone.
+/// Parses an instant. Missing fields default to 1970-01-01T00:00 in `zone`.
 pub fn parse(pattern: &Pattern, text: &str, zone: &TimeZone) -> Result<i64, String> {
     let parsed = pattern.parse(text)?;
     Ok(match parsed.zone {
@@ -186,8 +189,9 @@ const ABBREVIATIONS: [(&[&str], &str); 24] = [
     (&["NZST", "NZDT"], "Pacific/Auckland"),
 ];
 
-/// Moment of a local time in a zone such as `PST`. As in Java's `DateTimeFormatter`, the abbreviation names a region and the
-/// date decides about daylight saving time, except in the hour that occurs twice.
+/// Converts a local time in a zone such as `PST` to an instant. As in Java's `DateTimeFormatter`,
+/// the abbreviation selects a region and the date determines daylight saving time, except in the
+/// hour that occurs twice.
 fn in_abbreviated_zone(local_ms: i64, abbreviation: &str) -> Option<i64> {
     let (_, region) = ABBREVIATIONS
         .iter()
@@ -200,7 +204,8 @@ fn in_abbreviated_zone(local_ms: i64, abbreviation: &str) -> Option<i64> {
     Some(if is_later { later } else { to_instant(local_ms, &region) })
 }
 
-/// Moment at which the clocks of a zone show a time. Where they do so twice it is the first, where never the one after the gap.
+/// Converts a local time to an instant. An ambiguous time resolves to the earlier instant, and a
+/// skipped time to the instant after the gap.
 pub fn to_instant(local: i64, zone: &TimeZone) -> i64 {
     let before = offset(local - DAY, zone);
     let first = local - before;

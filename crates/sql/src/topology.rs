@@ -1,6 +1,7 @@
-//! Steps of a query as a topology of Kafka Streams.
+//! Translates a query plan into a Kafka Streams topology.
 //!
-//! Between the steps a value is a row, and a key is a row of the key's columns, perhaps in a window.
+//! Inside the topology, a record's value is a row, and its key is an optionally windowed row of the
+//! key columns.
 
 mod aggregate;
 mod client;
@@ -52,37 +53,38 @@ enum Rows {
     Table(Table),
 }
 
-/// Makes the nodes of a topology.
+/// Builds the nodes of a topology.
 pub(crate) struct Builder<'b> {
     pub streams: &'b StreamsBuilder,
-    /// Id of the application, with which the names of its topics begin.
+    /// Application ID, which is the prefix of the internal topic names.
     pub application: String,
     pub schemas: Arc<dyn Schemas>,
     /// All sources of the query.
     pub sources: Vec<Arc<Source>>,
-    /// True if a record without a readable time ends the query.
+    /// Whether a record with an invalid timestamp fails the query.
     pub fails_on_invalid_time: bool,
-    /// Zone of times that name none.
+    /// Default time zone.
     pub zone: TimeZone,
-    /// Where sources begin.
+    /// Offset reset policies for the sources.
     pub resets: Resets,
-    /// True if a record is left out that has no time, or one in the future.
+    /// Whether to skip records whose timestamp is missing or too far in the future.
     pub checks_times: bool,
-    /// Limits of the topics that it writes to.
+    /// Limits of the topics that the query writes to.
     pub limits: Option<QueryLimits>,
-    /// Id of the query, and what is told of its problems.
+    /// Query ID and the callback for processing errors.
     pub reports: Option<(String, Reporter)>,
     /// Numbers in the names of stores and internal topics.
     pub numbers: RefCell<Numbers>,
 }
 
-/// Numbers in the names of stores and internal topics, by the step that they belong to.
+/// Numbers in the names of state stores and internal topics, by plan step.
 ///
-/// Kafka Streams counts all steps of a topology, so a step more would give new names to the stores behind it, whose
-/// content would be lost. A query that was planned before keeps its numbers.
+/// Kafka Streams numbers all nodes of a topology consecutively. Adding a node would therefore
+/// rename all later stores and lose their contents, so a previously planned query keeps its
+/// numbers.
 #[derive(Debug, Default)]
 pub(crate) struct Numbers {
-    /// First number of each step whose names have numbers, such as `join-0`.
+    /// First number of each step that has numbered names, under a key such as `join-0`.
     pub planned: BTreeMap<String, u32>,
     steps: BTreeMap<&'static str, usize>,
 }
@@ -93,7 +95,7 @@ impl Numbers {
     }
 }
 
-/// Where the sources of a query begin that has no offsets yet.
+/// Where a query starts reading its sources if it has no committed offsets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Resets {
     pub streams: AutoOffsetReset,
@@ -101,7 +103,8 @@ pub(crate) struct Resets {
 }
 
 impl Resets {
-    /// Starting points by the settings of a session: without them streams begin with the next record, tables with the oldest.
+    /// Reads the policies from a session's settings. By default, streams start at the latest offset
+    /// and tables at the earliest.
     pub fn new(settings: &Settings) -> crate::error::Result<Self> {
         const KEYS: [&str; 2] = ["auto.offset.reset", "ksql.streams.auto.offset.reset"];
         let both = |reset| Ok(Self { streams: reset, tables: reset });
@@ -117,12 +120,12 @@ impl Resets {
         }
     }
 
-    /// True if a source begins with its oldest record.
+    /// Returns true if this kind of source starts at the earliest offset.
     pub fn is_earliest(self, kind: SourceKind) -> bool {
         self.of(kind) == AutoOffsetReset::Earliest
     }
 
-    /// Where a source begins.
+    /// Returns the policy for this kind of source.
     pub fn of(self, kind: SourceKind) -> AutoOffsetReset {
         match kind {
             SourceKind::Stream => self.streams,
@@ -131,7 +134,7 @@ impl Resets {
     }
 }
 
-/// Columns of a key, and its window.
+/// Returns a key's columns and window.
 fn key_of(key: Nullable<'_>) -> (&[Datum], Option<Window>) {
     if let Some(columns) = RowValue::of(key) {
         return (columns, None);
@@ -144,13 +147,13 @@ fn key_of(key: Nullable<'_>) -> (&[Datum], Option<Window>) {
     }
 }
 
-/// Key of some columns; a single null is no key.
+/// Builds a record key from columns. No columns, or a single null, give a null key.
 fn key_value(columns: RowValue) -> Option<Value> {
     let is_null = columns.is_empty() || columns.len() == 1 && columns[0].is_null();
     (!is_null).then(|| Value::new(columns))
 }
 
-/// Test that a row passes if a condition holds; a condition that fails does not.
+/// Converts a condition to a predicate. A row is dropped if evaluating the condition fails.
 fn predicate(test: &Typed) -> Predicate {
     let test = test.clone();
     Arc::new(move |_, value| {
@@ -158,13 +161,14 @@ fn predicate(test: &Typed) -> Predicate {
     })
 }
 
-/// Function that makes a new row of each; null stays null.
+/// Creates a mapper that transforms rows and passes null values through.
 fn row_mapper(map: impl Fn(Nullable<'_>, &[Datum]) -> RowValue + Send + Sync + 'static) -> Mapper {
     Arc::new(move |key, value| Ok(RowValue::of(value).map(|row| Value::new(map(key, row)))))
 }
 
 impl Builder<'_> {
-    /// Gives the step that comes next the numbers that it was planned with, or takes note of them.
+    /// Applies the planned numbers to the next step, or records the numbers if the step has none
+    /// yet.
     fn number(&self, step: &'static str) {
         let mut numbers = self.numbers.borrow_mut();
         let count = numbers.steps.entry(step).or_default();
@@ -176,7 +180,7 @@ impl Builder<'_> {
         }
     }
 
-    /// Expression over rows with these columns, whose failures are reported.
+    /// Wraps an expression over `columns` so that its errors are reported.
     fn reported(&self, typed: &Typed, columns: &Columns) -> Typed {
         match &self.reports {
             Some((query, reporter)) => reported(typed, columns, (query, reporter)),
@@ -184,13 +188,13 @@ impl Builder<'_> {
         }
     }
 
-    /// Expressions over rows with these columns, whose failures are reported.
+    /// Wraps several expressions over `columns` so that their errors are reported.
     fn all_reported(&self, expressions: &[Typed], columns: &Columns) -> Vec<Typed> {
         expressions.iter().map(|expression| self.reported(expression, columns)).collect()
     }
 
-    /// Columns that expressions over a relation read, and those that tell where a row came from if one may fail and its
-    /// record is not at hand any more.
+    /// Returns the columns that the expressions read. Includes the partition and offset columns if
+    /// an expression can fail when the source record's metadata is no longer available.
     fn used_by<'t>(
         &self,
         input: &Relation,
@@ -204,7 +208,8 @@ impl Builder<'_> {
         }
     }
 
-    /// Nodes of a relation and all that it is made of. Only the columns that are used behind it need to be there.
+    /// Builds the nodes for a relation and its inputs. Only the columns in `used` must be
+    /// populated.
     fn rows(&self, relation: &Relation, used: &Used) -> Result<Rows> {
         match &*relation.step {
             Step::Source(source) if relation.kind == SourceKind::Stream => {
@@ -263,7 +268,7 @@ impl Builder<'_> {
         }
     }
 
-    /// Rows of a table, with a store that suits the step that reads them.
+    /// Builds a table with a state store that suits the step that reads it.
     fn table(&self, relation: &Relation, used: &Used, table_use: TableUse<'_>) -> Result<Table> {
         match &*relation.step {
             Step::Source(source) => self.source(source, used, table_use),
@@ -281,7 +286,7 @@ impl Builder<'_> {
         }
     }
 
-    /// Rows as a stream with steps that are no nodes yet.
+    /// Builds a relation as a stream whose stateless steps are still pending.
     fn flow(&self, relation: &Relation, used: &Used) -> Result<Flow> {
         match self.rows(relation, used)? {
             Rows::Stream(flow) => Ok(flow),
@@ -289,13 +294,13 @@ impl Builder<'_> {
         }
     }
 
-    /// Rows as a stream.
+    /// Builds a relation as a stream.
     fn stream(&self, relation: &Relation, used: &Used) -> Result<Stream> {
         self.flow(relation, used)?.stream()
     }
 }
 
-/// True for rows of a stream that come straight out of its topic.
+/// Returns true if the rows come directly from a stream's topic.
 fn is_of_records(relation: &Relation) -> bool {
     match &*relation.step {
         Step::Source(source) => source.kind == SourceKind::Stream,
@@ -304,7 +309,7 @@ fn is_of_records(relation: &Relation) -> bool {
     }
 }
 
-/// Stream with the keys of a join. A record without a value takes no part in a join, so it needs no key.
+/// Rekeys a stream for a join. A record with a null value is never joined, so it needs no key.
 fn rekeyed(stream: &Stream, keys: Vec<Typed>) -> Result<Stream> {
     let mapper = Arc::new(move |_: Nullable<'_>, value: Nullable<'_>| {
         let new_key =
@@ -314,7 +319,7 @@ fn rekeyed(stream: &Stream, keys: Vec<Typed>) -> Result<Stream> {
     stream.map(mapper, None)
 }
 
-/// Row once for each row that the table functions make; the shorter ones end with nulls.
+/// Repeats a row for each output row of the table functions. Shorter outputs are padded with nulls.
 fn with_rows(row: &[Datum], calls: &[RowsCall]) -> Vec<Row> {
     let made = |call: &RowsCall| {
         let arguments: Row =

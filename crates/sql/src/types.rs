@@ -1,4 +1,4 @@
-//! SQL's types.
+//! SQL types and columns.
 
 use std::fmt;
 
@@ -7,34 +7,34 @@ use std::fmt;
 pub enum SqlType {
     /// True or false.
     Boolean,
-    /// 32 bits.
+    /// A 32-bit integer.
     Integer,
-    /// 64 bits.
+    /// A 64-bit integer.
     Bigint,
-    /// A floating-point number of 64 bits.
+    /// A 64-bit floating-point number.
     Double,
-    /// Exact number: digits in all, and digits after the point.
+    /// An exact number, with its precision and scale.
     Decimal(u32, u32),
-    /// Text.
+    /// A string.
     String,
-    /// Bytes.
+    /// A byte string.
     Bytes,
-    /// Day.
+    /// A calendar date.
     Date,
-    /// Time of a day.
+    /// A time of day.
     Time,
-    /// Milliseconds since 1970.
+    /// Milliseconds since the Unix epoch.
     Timestamp,
-    /// List.
+    /// An array, with its element type.
     Array(Box<SqlType>),
-    /// Values by key.
+    /// A map, with its key and value types.
     Map(Box<SqlType>, Box<SqlType>),
     /// Named fields in order.
     Struct(Vec<(String, SqlType)>),
 }
 
 impl SqlType {
-    /// Name of the type without its parameters.
+    /// Returns the type name without type parameters.
     pub fn base(&self) -> &'static str {
         match self {
             Self::Boolean => "BOOLEAN",
@@ -53,32 +53,32 @@ impl SqlType {
         }
     }
 
-    /// List of elements of a type.
+    /// Creates an array type.
     pub fn array(element: Self) -> Self {
         Self::Array(Box::new(element))
     }
 
-    /// Map with keys and values of these types.
+    /// Creates a map type.
     pub fn map(key: Self, value: Self) -> Self {
         Self::Map(Box::new(key), Box::new(value))
     }
 
-    /// True for numbers.
+    /// Returns true for numeric types.
     pub fn is_number(&self) -> bool {
         matches!(self, Self::Integer | Self::Bigint | Self::Double | Self::Decimal(..))
     }
 
-    /// True for dates, times and timestamps.
+    /// Returns true for dates, times and timestamps.
     pub fn is_time(&self) -> bool {
         matches!(self, Self::Date | Self::Time | Self::Timestamp)
     }
 
-    /// True for arrays, maps and structs.
+    /// Returns true for arrays, maps and structs.
     pub fn is_nested(&self) -> bool {
         matches!(self, Self::Array(_) | Self::Map(..) | Self::Struct(_))
     }
 
-    /// True if a test holds for this type or one inside it.
+    /// Returns true if this type or any nested type satisfies `test`.
     pub fn any(&self, test: &dyn Fn(&Self) -> bool) -> bool {
         test(self)
             || match self {
@@ -89,7 +89,7 @@ impl SqlType {
             }
     }
 
-    /// Digits before and after the point of a number, as decimals count them.
+    /// Returns the precision and scale of an exact numeric type.
     pub fn digits(&self) -> Option<(u32, u32)> {
         match self {
             Self::Integer => Some((10, 0)),
@@ -99,7 +99,7 @@ impl SqlType {
         }
     }
 
-    /// Narrowest decimal that holds two exact numbers.
+    /// Returns the narrowest decimal type that holds both pairs of precision and scale.
     pub fn widest_decimal(one: (u32, u32), two: (u32, u32)) -> Self {
         let scale = one.1.max(two.1);
         let whole = one.0.saturating_sub(one.1).max(two.0.saturating_sub(two.1));
@@ -123,35 +123,35 @@ impl fmt::Display for SqlType {
     }
 }
 
-/// Part of a record that a column lies in.
+/// The part of a record that stores a column.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ColumnRole {
-    /// Key.
+    /// The record key.
     Key,
-    /// Value.
+    /// The record value.
     Value,
-    /// Headers: all of them, or the last one of a name.
+    /// All headers, or the last header with the given key.
     Header(Option<String>),
 }
 
 /// A named column.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Column {
-    /// Name as it is, not in backquotes.
+    /// Unquoted column name.
     pub name: String,
-    /// Type.
+    /// Column type.
     pub kind: SqlType,
-    /// Part of the record.
+    /// The part of the record that stores the column.
     pub role: ColumnRole,
 }
 
 impl Column {
-    /// Column of a record's key.
+    /// Creates a key column.
     pub fn key(name: impl Into<String>, kind: SqlType) -> Self {
         Self { name: name.into(), kind, role: ColumnRole::Key }
     }
 
-    /// Column of a record's value.
+    /// Creates a value column.
     pub fn value(name: impl Into<String>, kind: SqlType) -> Self {
         Self { name: name.into(), kind, role: ColumnRole::Value }
     }
@@ -169,7 +169,7 @@ impl fmt::Display for Column {
     }
 }
 
-/// Columns as messages list them.
+/// Formats columns as a comma-separated list for messages.
 pub fn column_list<'a>(columns: impl IntoIterator<Item = &'a Column>) -> String {
     let columns: Vec<_> = columns.into_iter().map(Column::to_string).collect();
     columns.join(", ")

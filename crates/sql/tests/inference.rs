@@ -56,7 +56,7 @@ impl Topic {
         codec(&self.format, &layout, &self.schemas).expect("a codec")
     }
 
-    /// Reads data into the inferred columns, in upper case as those of a stream.
+    /// Reads data into the inferred columns, with uppercase names as in a stream.
     fn read(&self, data: &[u8]) -> Result<Row, String> {
         let row_type = registered::upper(SqlType::Struct(self.infer(PlanVersion::LATEST)?));
         let SqlType::Struct(columns) = row_type else { panic!("a struct") };

@@ -1,4 +1,4 @@
-//! Statements that are planned once and carried out again, and replacements of queries that have state.
+//! Tests for replaying stored plans and replacing stateful queries.
 
 #[path = "../../streams/tests/cases/partitioned.rs"]
 mod partitioned;
@@ -56,7 +56,7 @@ fn parse(engine: &Engine, statement: &str) -> Parsed {
     engine.parse(statement).expect(statement).remove(0)
 }
 
-/// Plans statements one after another, and keeps them as a topic does.
+/// Plans statements in order and serializes them as the command topic does.
 fn plan(engine: &mut Engine, statements: &[&str]) -> Vec<(String, String)> {
     let plan = |statement: &&str| {
         let planned = engine.plan(&parse(engine, statement)).expect(statement);
@@ -76,7 +76,7 @@ fn query(carried_out: CarriedOut) -> PersistentQuery {
     *query
 }
 
-/// Names of the internal topics of a query.
+/// Returns the names of a query's internal topics.
 fn internal_topics(query: &PersistentQuery) -> Vec<String> {
     let mut names = Vec::new();
     for topics in query.topology.topics(&query.config).expect("topics") {
@@ -150,7 +150,7 @@ fn stores_and_internal_topics_keep_their_names() {
     let mut done: Vec<_> = kept.iter().map(|kept| carry_out(&mut second, kept)).collect();
     let names = internal_topics(&query(done.remove(2)));
     assert_eq!(names.len(), 5, "{names:?}");
-    // Steps of another release have other numbers: those of the plan count.
+    // Another release may number the steps differently. The plan's numbers take precedence.
     let plan =
         StatementPlan::from_json(&Json::parse_exact(&kept[2].1).expect("JSON")).expect("a plan");
     let mut moved = plan.clone();
@@ -182,7 +182,7 @@ fn a_query_that_cannot_be_built_any_more_keeps_its_place() {
             "CREATE STREAM again AS SELECT page FROM upper;",
         ],
     );
-    // The function was one of a folder that is empty now.
+    // Simulate a user-defined function that was removed from the extension directory.
     kept[1].0 = kept[1].0.replace("UCASE", "SHOUT");
     let mut second = engine(Arc::new(MemorySchemas::default()));
     carry_out(&mut second, &kept[0]);
@@ -217,7 +217,7 @@ fn times_stay_in_the_zone_that_a_query_was_planned_in() {
         })
         .collect();
     const HOUR: i64 = 3_600_000;
-    // 2026-07-01 12:00 in Berlin, and in UTC, as releases without plans had it.
+    // 2026-07-01 12:00 in Berlin, and in UTC, which releases without stored plans used.
     let noon = 1_782_907_200_000;
     for (kept, time) in [(by_rule, noon - 2 * HOUR), (named, noon - 2 * HOUR), (again, noon)] {
         let mut engine = engine(Arc::new(MemorySchemas::default()));
@@ -301,7 +301,7 @@ fn a_query_has_an_id_of_its_own_while_the_one_before_it_ends() {
     let ids = |engine: &Engine| engine.running.keys().cloned().collect::<Vec<_>>();
     assert_eq!(ids(&engine), ["CTAS_B_0"]);
     plan(&mut engine, &["TERMINATE CTAS_B_0;"]);
-    // The earlier release has kept the id.
+    // The earlier release reused the ID.
     let parsed = parse(&engine, statements[2]);
     let again = engine.clone().plan_again(&parsed).expect("a plan");
     assert_eq!(again.query.expect("a query").id, "CTAS_B_0");
@@ -309,7 +309,7 @@ fn a_query_has_an_id_of_its_own_while_the_one_before_it_ends() {
     assert_eq!(ids(&engine), ["CTAS_B_2"]);
 }
 
-/// Refusal of the last of some statements.
+/// Runs the statements and returns the last statement's error, if any.
 fn refusal(statements: &[&str]) -> Option<String> {
     let mut engine = engine(Arc::new(MemorySchemas::default()));
     let (last, before) = statements.split_last().expect("statements");
@@ -350,7 +350,7 @@ fn replacements_go_on_with_the_state_of_their_predecessor() {
             ("STREAM b AS SELECT * FROM a PARTITION BY x", "STREAM b AS SELECT * FROM a PARTITION BY y"),
             "(Key columns must be identical. The following key columns are changed, missing or reordered: [`X` INTEGER KEY])",
         ),
-        // Steps with state.
+        // Stateful steps.
         (
             ("TABLE b WITH (KEY_FORMAT='JSON') AS SELECT x, y, COUNT(*) AS n FROM a GROUP BY x, y", "TABLE b WITH (KEY_FORMAT='JSON') AS SELECT x, y, COUNT(*) AS n FROM a GROUP BY y, x"),
             "Key columns must be identical.",
@@ -415,7 +415,7 @@ fn replacements_go_on_with_the_state_of_their_predecessor() {
     ];
     let refused = refusal(&inserts).expect("another source");
     assert!(refused.contains("must have matching topicName"), "{refused}");
-    // A query that was ended has left nothing to go on with.
+    // A terminated query leaves no state to inherit.
     let changed = [
         A,
         "CREATE TABLE b AS SELECT id, COUNT(x) AS n FROM a GROUP BY id;",
@@ -447,7 +447,7 @@ fn replaced_sources_keep_their_topic_and_their_first_columns() {
 fn topics_that_others_use_are_not_deleted() {
     const A: &str =
         "CREATE STREAM a (x INT) WITH (KAFKA_TOPIC='t', PARTITIONS=1, VALUE_FORMAT='JSON');";
-    // The topic is made by the statement before.
+    // The previous statement creates the topic.
     const B: &str = "CREATE STREAM b (x INT) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='JSON');";
     const C: &str = "CREATE STREAM c (x INT) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='JSON');";
     let refused = refusal(&[A, C, B, "DROP STREAM a DELETE TOPIC;"]);

@@ -1,4 +1,4 @@
-//! Statements from beginning to end: records go in, and records come out.
+//! End-to-end tests that run statements and check the output records.
 
 #[path = "queries/ksqldb.rs"]
 mod ksqldb;
@@ -34,7 +34,7 @@ fn engine() -> Engine {
     engine
 }
 
-/// Last query among some statements.
+/// Executes the statements and returns the last query.
 fn run(engine: &mut Engine, statements: &str) -> Option<PersistentQuery> {
     let mut last = None;
     for parsed in engine.parse(statements).expect(statements) {
@@ -45,7 +45,7 @@ fn run(engine: &mut Engine, statements: &str) -> Option<PersistentQuery> {
     last
 }
 
-/// Engine whose queries tell of problems, and what they told.
+/// Returns an engine whose queries report processing errors, and the list of reported errors.
 fn reporting() -> (Engine, Arc<Mutex<Vec<String>>>) {
     let mut engine = engine();
     let reported = Arc::new(Mutex::new(Vec::new()));
@@ -56,7 +56,7 @@ fn reporting() -> (Engine, Arc<Mutex<Vec<String>>>) {
     (engine, reported)
 }
 
-/// The same engine over topics that take so many bytes, and so many milliseconds ahead of the clock.
+/// Returns a reporting engine whose topics have the given size and timestamp limits.
 fn limited(bytes: i64, ahead: i64) -> (Engine, Arc<Mutex<Vec<String>>>) {
     let (mut engine, reported) = reporting();
     engine.limits = Some(Arc::new(move |_| {
@@ -82,7 +82,7 @@ fn refusal(statement: &str) -> (ErrorKind, String) {
 /// Key, value and timestamp of a record.
 type Sent = (Option<Bytes>, Option<Bytes>, i64);
 
-/// Records that a query writes.
+/// Returns the records that a query writes.
 fn output(query: &PersistentQuery, inputs: impl IntoIterator<Item = (String, Sent)>) -> Vec<Sent> {
     let mut driver = TopologyTestDriver::new(&query.topology, &query.config, 0).expect("a driver");
     for (topic, (key, value, timestamp)) in inputs {
@@ -97,7 +97,7 @@ fn sent((topic, key, value, timestamp): &(&str, &[u8], &str, i64)) -> (String, S
     ((*topic).to_owned(), (Some(Bytes::copy_from_slice(key)), value, *timestamp))
 }
 
-/// Records that a query writes: timestamp, key and value of each.
+/// Returns the timestamp, key and value of each record that a query writes.
 fn results(statement: &str, inputs: &[(&str, &[u8], &str, i64)]) -> Vec<String> {
     let query = run(&mut engine(), statement).expect("a query");
     let text = |bytes: Option<Bytes>| match bytes {
@@ -341,7 +341,7 @@ fn failures_within_a_row_are_reported() {
     assert!(reported[1].starts_with(place) && reported.len() == 2, "{reported:?}");
 }
 
-/// Values that a query writes for the clicks with these values.
+/// Returns the values that a query writes for the given clicks.
 fn values(query: &PersistentQuery, clicks: &[(&str, i64)]) -> Vec<String> {
     let sent = clicks.iter().map(|(value, time)| sent(&("clicks", b"/", value, *time)));
     let written = output(query, sent).into_iter();
@@ -371,7 +371,7 @@ fn decimal_sums_are_null_while_they_outgrow_their_column() {
 fn no_topic_of_a_query_gets_a_record_that_it_would_refuse() {
     const MOST: usize = 2000;
     let (mut engine, reported) = limited(MOST as i64, i64::MAX);
-    // An INTEGER takes 5 bytes between the steps, and 2 in JSON.
+    // An INTEGER takes 5 bytes in the internal encoding, and 2 in JSON.
     let numbers = |count: usize| format!(r#"{{"k":1,"v":[{}]}}"#, vec!["7"; count].join(","));
     let clicks = [numbers(10), numbers(500), numbers(20), numbers(300), numbers(300)];
     let clicks: Vec<_> = clicks.iter().map(|value| (&value[..], 5)).collect();
@@ -535,7 +535,7 @@ fn operator_limit_applies_to_each_expression_separately() {
     assert_eq!(results(&statement, &input).len(), 1);
 }
 
-/// A registry whose schemas have a rule that nobody runs.
+/// A registry whose schemas have a rule without an executor.
 struct Protected(MemorySchemas);
 
 impl Protected {

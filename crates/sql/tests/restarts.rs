@@ -1,4 +1,5 @@
-//! Servers that start again: without a registry, beside others, and with commands of earlier releases.
+//! Tests for server restarts: without a registry, alongside other servers, and with commands from
+//! earlier releases.
 
 #[path = "cases/rest/cluster.rs"]
 #[allow(dead_code, reason = "the cases need more of it")]
@@ -66,7 +67,7 @@ impl<'c> Sql<'c> {
         answer.get("message").and_then(Json::as_str).expect("a message").to_owned()
     }
 
-    /// Ids of the queries, with the reason why one does not run.
+    /// Returns each query's ID and, if the query is not running, the reason.
     fn queries(&self) -> Vec<(String, Option<String>)> {
         let answer = self.run("SHOW QUERIES;");
         let word =
@@ -108,7 +109,7 @@ fn queries_go_on_while_the_registry_is_away() {
          CREATE STREAM b WITH (VALUE_FORMAT='AVRO') AS SELECT * FROM a;
          CREATE TABLE c AS SELECT x, COUNT(*) AS n FROM a GROUP BY x;",
     );
-    // The number is the place of the command.
+    // The number is the command's offset.
     assert_eq!(sql.ids(), ["CSAS_B_1", "CTAS_C_2"]);
     sql.run("INSERT INTO a (x, v) VALUES (1, 1);");
     sql.wait_for("SELECT n FROM c WHERE x = 1;", "[1]");
@@ -120,7 +121,7 @@ fn queries_go_on_while_the_registry_is_away() {
     sql.wait_for("SELECT n FROM c WHERE x = 1;", "[2]");
     let refused = sql.refusal("CREATE STREAM d WITH (VALUE_FORMAT='AVRO') AS SELECT * FROM a;");
     assert!(refused.contains("Could not register schema"), "{refused}");
-    // The subjects of a topic go with it.
+    // Deleting a topic also deletes its subjects.
     let registry = cluster.registry(1, &address);
     let subjects = || cluster.send(&address, Method::GET, "/subjects", "*/*", String::new()).1;
     assert_eq!(subjects(), r#"["away_B-value"]"#);
@@ -178,7 +179,7 @@ fn records_with_a_new_schema_wait_for_the_registry() {
     cluster.stop();
 }
 
-/// Creates the topic of a service's commands, and one for its streams.
+/// Creates a service's command topic and a topic for its streams.
 fn create_topics(cluster: &Cluster, service: &str) {
     let topics = [&command_topic(service)[..], service].map(|name| NewTopic {
         name: name.to_owned(),
@@ -194,7 +195,7 @@ fn command_topic(service: &str) -> String {
     format!("_confluent-ksql-{service}_command_topic")
 }
 
-/// Writes commands as the releases did that kept their text alone.
+/// Writes commands without plans, as earlier releases did.
 fn write_earlier(cluster: &Cluster, service: &str, statements: &[&str]) {
     let name = command_topic(service);
     cluster.runtime.block_on(async {
@@ -219,7 +220,7 @@ fn commands_of_earlier_releases_are_decided_once_by_all_servers() {
         "old_",
         &[
             &format!("CREATE STREAM a (x INT KEY, v INT) {with};"),
-            // The registry is away: the query waits, and has the number that it had.
+            // The registry is unavailable, so the query waits but keeps its number.
             "CREATE STREAM b WITH (VALUE_FORMAT='AVRO') AS SELECT * FROM a;",
             "CREATE TABLE c AS SELECT x, COUNT(*) AS n FROM a GROUP BY x;",
             "CREATE STREAM d AS SELECT * FROM nothing;",
@@ -278,7 +279,7 @@ fn commands_of_earlier_releases_are_decided_once_by_all_servers() {
     cluster.stop();
 }
 
-/// Service of an earlier release that a server of this one takes over.
+/// A service that is upgraded from an earlier release.
 struct Earlier<'c> {
     cluster: &'c Cluster,
     service: &'static str,
@@ -286,7 +287,7 @@ struct Earlier<'c> {
 }
 
 impl<'c> Earlier<'c> {
-    /// The server after its first start. The queries with these ids have run before.
+    /// Starts the upgraded server. The queries in `have_run` ran under the earlier release.
     fn take_over(&self, statements: &[&str], have_run: &[&str]) -> Sql<'c> {
         let (cluster, service) = (self.cluster, self.service);
         let topic = format!("KAFKA_TOPIC='{service}'");
@@ -310,7 +311,7 @@ impl<'c> Earlier<'c> {
     }
 }
 
-/// Ids of queries that run.
+/// Returns the expected listing for running queries with these IDs.
 fn running(ids: &[&str]) -> Vec<(String, Option<String>)> {
     ids.iter().map(|id| ((*id).to_owned(), None)).collect()
 }
@@ -321,10 +322,10 @@ fn refused_commands_of_earlier_releases_stay_refused() {
     const COUNTS: &str = "CREATE TABLE c AS SELECT x, COUNT(*) AS n FROM a GROUP BY x;";
     let cluster = Cluster::start();
     let take_over = |service, statements: &[&str], have_run: &[&str]| {
-        // Without a registry, AVRO is refused.
+        // Without a registry, AVRO is rejected.
         Earlier { cluster: &cluster, service, registry: None }.take_over(statements, have_run)
     };
-    // The next attempt has the number of the refused one.
+    // The next attempt reuses the rejected statement's number.
     let mut sql = take_over(
         "again_",
         &[
@@ -337,7 +338,7 @@ fn refused_commands_of_earlier_releases_stay_refused() {
     );
     assert_eq!(sql.queries(), running(&["CSAS_B_0", "CTAS_C_1"]));
     sql.stop();
-    // A refused replacement leaves the query that is there.
+    // A rejected replacement leaves the existing query in place.
     let mut sql = take_over(
         "replaced_",
         &[
@@ -350,7 +351,7 @@ fn refused_commands_of_earlier_releases_stay_refused() {
     );
     assert_eq!(sql.queries(), running(&["CTAS_B_0", "CTAS_C_1"]));
     sql.stop();
-    // A refused stream does not come alive.
+    // A rejected stream is not created after the upgrade.
     let mut sql = take_over(
         "source_",
         &[
@@ -367,7 +368,8 @@ fn refused_commands_of_earlier_releases_stay_refused() {
     sql.run("INSERT INTO a (x, v) VALUES (1, 1);");
     sql.wait_for("SELECT n FROM c WHERE x = 1;", "[1]");
     sql.stop();
-    // The registry was away at the first attempt, and has other columns since the second.
+    // The registry was unavailable for the first attempt, and the second attempt registered
+    // different columns.
     let registry = cluster.registry(4, "127.0.0.1:0");
     let address = Some(format!("http://{}", registry.addresses[0]));
     let mut sql = Earlier { cluster: &cluster, service: "columns_", registry: address }.take_over(
@@ -415,7 +417,7 @@ fn queries_keep_their_ids_behind_a_statement_that_never_ran() {
     let mut sql = Earlier { cluster: &cluster, service: "never_", registry: url }.take_over(
         &[
             "CREATE STREAM a (x INT KEY, v INT) WITH (TOPIC, VALUE_FORMAT='JSON');",
-            // The registry has refused it then, and is away now.
+            // The registry originally rejected this statement and is now unavailable.
             "CREATE STREAM b WITH (VALUE_FORMAT='AVRO') AS SELECT * FROM a;",
             "CREATE TABLE c AS SELECT x, COUNT(*) AS n FROM a GROUP BY x;",
             "INSERT INTO a SELECT * FROM a WHERE v < 0;",
@@ -429,7 +431,7 @@ fn queries_keep_their_ids_behind_a_statement_that_never_ran() {
     cluster.stop();
 }
 
-/// Writes a command as a later release does, which has read all before it.
+/// Writes a command as a fully caught-up server of a later release would.
 fn write_later(cluster: &Cluster, service: &str, place: usize, statement: &str, plan: &str) {
     let text = Json::String(statement.to_owned());
     let value = format!(r#"{{"statement":{text},"after":{place},"plan":{plan}}}"#);
@@ -445,7 +447,7 @@ fn a_later_release_is_not_guessed_at() {
     const SOURCE: &str = r#""type":"stream","topic":"later_T","partitions":1,"replicas":1,
         "keyFormat":{"format":"NONE"},"valueFormat":{"format":"JSON"}"#;
     let column = |kind: &str| format!(r#""columns":[{{"name":"X","type":"{kind}"}}]"#);
-    // One has a type that is not known here, the other says that it must not be understood.
+    // One plan has an unknown type, and the other has an unsupported version.
     let unknown = [
         format!(r#"{{"version":1,"source":{{"name":"Z",{},{SOURCE}}}}}"#, column("INTERVAL")),
         format!(r#"{{"version":99,"source":{{"name":"Z",{},{SOURCE}}}}}"#, column("INTEGER")),
@@ -534,7 +536,7 @@ fn a_start_that_fails_leaves_no_query() {
     assert!(refused.to_string().contains("NOTHING"), "{refused}");
     write("");
     let start = Instant::now();
-    // A request that comes at once may still hear of the first attempt.
+    // An immediate request may still get the first attempt's error.
     while let Err(refused) = cluster.runtime.block_on(server.load()) {
         assert!(start.elapsed() < PATIENCE, "{refused}");
         std::thread::park_timeout(PAUSE);
@@ -584,7 +586,7 @@ fn stores_of_queries_that_were_ended_meanwhile_are_removed() {
 fn late_drops_delete_no_topic_that_others_use_by_then() {
     let cluster = Cluster::start();
     create_topics(&cluster, "late_");
-    // It takes connections, and never answers.
+    // This listener accepts connections but never responds.
     let silent = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let registry = format!("http://{}", silent.local_addr().expect("bound"));
     let mut config = cluster.config("late_", &registry, "late");
@@ -601,7 +603,7 @@ fn late_drops_delete_no_topic_that_others_use_by_then() {
     let with = "WITH (KAFKA_TOPIC='late_', VALUE_FORMAT='JSON')";
     sql.run(&format!("CREATE STREAM a (x INT) {with};"));
     wait_for_stream(&sql, "A");
-    // The server waits for the registry, and does not know yet that another one has made B.
+    // The server is waiting for the registry and has not yet seen that another server created B.
     let waits = "CREATE STREAM w (k INT KEY) WITH (KAFKA_TOPIC='late_', VALUE_FORMAT='AVRO');";
     write_earlier(&cluster, "late_", &[waits, &format!("CREATE STREAM b (x INT) {with};")]);
     let answer = sql.run("DROP STREAM a DELETE TOPIC;").to_string();
@@ -641,7 +643,7 @@ fn tables_have_what_was_written_while_their_server_was_down() {
         cluster.producer.flush().await;
     });
     sql.start();
-    // The first answer counts.
+    // The first response must already be complete.
     let (status, answer) = sql.ask("/query", &body("SELECT n FROM c;"));
     let full = format!("[{ROWS}]");
     let keys = answer.to_string().matches(&full).count();

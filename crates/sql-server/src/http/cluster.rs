@@ -1,5 +1,5 @@
-//! `GET /clusterStatus`: the servers of the service, as the groups of its queries know them. `POST /heartbeat` and
-//! `/lag`: messages of the others.
+//! `GET /clusterStatus`, which lists the service's servers from the metadata of the queries'
+//! groups, and `POST /heartbeat` and `POST /lag`, which receive reports from other servers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,7 +22,7 @@ fn partitions<'p>(partitions: impl IntoIterator<Item = &'p TopicPartition>) -> J
     Json::Array(partitions.into_iter().map(partition).collect())
 }
 
-/// Addresses of the servers that run queries.
+/// Returns the addresses of the servers that run queries.
 pub(crate) fn hosts(server: &Server) -> BTreeSet<String> {
     let queries = server.queries().into_iter().filter_map(|running| running.streams());
     let clients =
@@ -30,12 +30,12 @@ pub(crate) fn hosts(server: &Server) -> BTreeSet<String> {
     clients.map(|client| authority(&client.host_info.host, client.host_info.port)).collect()
 }
 
-/// How far the tables of this server are behind their topics.
+/// Returns the lag of this server's state stores.
 pub(crate) async fn host_store_lags(server: &Server) -> Json {
     let mut stores = Vec::new();
     for running in server.queries() {
         let Some(streams) = running.streams() else { continue };
-        // Lags are unknown while the cluster cannot be asked.
+        // The lag is unknown while the cluster is unreachable.
         for (store, lags) in streams.all_local_store_partition_lags().await.unwrap_or_default() {
             let lag = |(partition, lag): (i32, ottla_streams::LagInfo)| {
                 let lag = object([
@@ -59,7 +59,7 @@ pub(super) async fn status(server: &Arc<Server>) -> Json {
     let mut queries = BTreeMap::from([(own.clone(), Vec::new())]);
     for running in server.queries() {
         let Some(streams) = running.streams() else { continue };
-        // Nothing is known of the others before the first assignment.
+        // The other servers are unknown until the first assignment.
         for client in streams.metadata_for_all_streams_clients().unwrap_or_default() {
             let address = authority(&client.host_info.host, client.host_info.port);
             let tasks = object([
@@ -98,10 +98,10 @@ pub(super) async fn status(server: &Arc<Server>) -> Json {
     object([("clusterStatus", Json::Object(hosts))])
 }
 
-/// Takes a message of another server.
+/// Handles a heartbeat or lag report from another server.
 pub(super) fn note(server: &Arc<Server>, path: &str, body: &Json) -> Result<Response, Refusal> {
     if !server.neighbours.note(path, body, server.admin.cluster().now_ms()) {
-        return Err(Refusal::new(BAD_REQUEST, "The message names no server"));
+        return Err(Refusal::new(BAD_REQUEST, "The message does not identify a server"));
     }
     Ok(json(200, &object([("ok", Json::Boolean(true))])))
 }

@@ -1,4 +1,4 @@
-//! Checks in front of the requests: pages of other sites, and users.
+//! Cross-origin and authentication checks, which run before routing.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use ottla_http_server::{Denied, Foreign, Gate};
 use super::{App, refused, routes};
 use crate::error::{FORBIDDEN, Refusal, UNAUTHORIZED};
 
-/// Everything that a listener serves.
+/// Creates the router for a listener.
 pub(super) fn router(app: Arc<App>, gate: Gate) -> Router {
     let handler = move |request: Request| {
         let (app, gate) = (Arc::clone(&app), gate.clone());
@@ -45,17 +45,18 @@ async fn respond(app: Arc<App>, request: Request, is_question: bool) -> Response
     }
 }
 
-/// Refusal of a request that a page of another site may have sent.
+/// Returns the error for a request that may be cross-origin.
 fn refusal(foreign: Foreign<'_>) -> Refusal {
     let reason = match foreign {
         Foreign::Unnamed => "Host is missing".to_owned(),
-        Foreign::Host(host) => format!("Host names {host}"),
+        Foreign::Host(host) => format!("Host is {host}"),
         Foreign::Origin(origin) => {
             let reason = format!(
-                "Requests from pages of {origin} are refused: access.control.allow.origin does not name it"
+                "Cross-origin requests from {origin} are rejected: the origin is not listed in \
+                 access.control.allow.origin"
             );
             return Refusal::new(FORBIDDEN, reason);
         }
     };
-    Refusal::new(FORBIDDEN, format!("This server serves its own machine only: {reason}"))
+    Refusal::new(FORBIDDEN, format!("This server accepts only local requests: {reason}"))
 }

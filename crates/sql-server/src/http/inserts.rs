@@ -1,4 +1,5 @@
-//! Records that are sent row by row: a line about the stream, then a JSON object for each row.
+//! `POST /inserts-stream`. The body's first line identifies the target stream, and each further
+//! line is a row as a JSON object.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -29,7 +30,7 @@ use crate::server::Server;
 use crate::statements::Session;
 use crate::statements::insert::{self, InFlight};
 
-/// Lines of a body that is still being sent.
+/// Reads lines from a streaming request body.
 struct Rows {
     body: BodyDataStream,
     text: JsonPieces,
@@ -56,8 +57,8 @@ impl Rows {
         }
     }
 
-    /// Next lines, at most so many of those that are there: none after the last. Nothing is lost if they are not waited
-    /// for to the end.
+    /// Returns up to `lines_max` available lines, or an empty list at the end of the body. This
+    /// method is cancel safe.
     async fn next(&mut self, lines_max: usize) -> Result<Vec<Bytes>, String> {
         loop {
             let lines = std::iter::from_fn(|| self.lines.next()).take(lines_max);
@@ -114,7 +115,7 @@ pub(super) async fn run(server: &Arc<Server>, request: Request) -> Result<Respon
     let first =
         parse_line(&first).map_err(|error| refused(format!("Invalid JSON in request: {error}")))?;
     let Some(target) = first.get("target").and_then(Json::as_str) else {
-        return Err(refused("The first line has no member target".to_owned()));
+        return Err(refused("The first line has no 'target' field".to_owned()));
     };
     let session = Session::read(&first, "properties", &server.config)?;
     let target = name(target);
@@ -144,7 +145,7 @@ fn parse_line(line: &[u8]) -> Result<Json, String> {
     Json::parse_exact(line).map_err(|error| error.to_string())
 }
 
-/// Rows that come, and answers that go, in the same order.
+/// An insert stream, which acknowledges rows in the order in which they arrive.
 struct Inserts {
     server: Arc<Server>,
     target: Arc<String>,
@@ -157,7 +158,7 @@ struct Inserts {
 }
 
 impl Inserts {
-    /// Answers to the next rows that are written; none after the last.
+    /// Returns the next acknowledgments, or `None` after the last.
     async fn answers(&mut self) -> Option<String> {
         loop {
             let room = self.in_flight.room();
@@ -174,7 +175,7 @@ impl Inserts {
                     Ok(rows) if !rows.is_empty() => self.insert(rows).await,
                     Ok(_) => self.is_read = true,
                     Err(problem) => {
-                        // The rows behind it are not read, which the client must know.
+                        // Tell the client, because the remaining rows will not be read.
                         let refusal = Refusal::new(BAD_REQUEST, problem);
                         self.in_flight.add(&self.server, Err(refusal)).await;
                         self.is_read = true;
@@ -197,11 +198,11 @@ impl Inserts {
         format!("{}\n", Json::Object(answer))
     }
 
-    /// Begins to write rows.
+    /// Starts producing the rows.
     async fn insert(&mut self, rows: Vec<Bytes>) {
         let (known, settings) = (self.server.known(), Arc::clone(&self.settings));
         let (target, count) = (Arc::clone(&self.target), rows.len());
-        // Schemas may be asked for, which takes its time.
+        // Schema lookups may block.
         let make = move || -> Vec<_> {
             rows.iter().map(|row| record(&known.engine, &settings, &target, row)).collect()
         };
@@ -215,7 +216,7 @@ impl Inserts {
     }
 }
 
-/// Name as the language reads it: in upper case, unless it is in backquotes.
+/// Normalizes an identifier as the parser does: to uppercase, unless it is in backticks.
 fn name(written: &str) -> String {
     match written.strip_prefix('`').and_then(|name| name.strip_suffix('`')) {
         Some(exact) => exact.replace("``", "`"),
@@ -223,7 +224,7 @@ fn name(written: &str) -> String {
     }
 }
 
-/// Record of a row in JSON.
+/// Converts a JSON row to a record.
 fn record(
     engine: &Engine,
     settings: &Settings,
@@ -253,7 +254,8 @@ fn record(
     record.map_err(|error| refused(error.message))
 }
 
-/// Returns true if a value can be one of a type. Numbers with a fraction are none of the whole ones.
+/// Returns true if a JSON value can be converted to the type. Fractional numbers are not valid
+/// integers.
 fn fits(value: &Json, kind: &SqlType) -> bool {
     match (value, kind) {
         (Json::Null, _) | (Json::Boolean(_), SqlType::Boolean) => true,
@@ -278,7 +280,7 @@ fn fits(value: &Json, kind: &SqlType) -> bool {
     }
 }
 
-/// The class of which ksqlDB's refusal speaks.
+/// Returns the Java class name that ksqlDB uses in its error message.
 fn java_class(value: &Json) -> &'static str {
     match value {
         Json::Null => "null",
@@ -293,7 +295,8 @@ fn java_class(value: &Json) -> &'static str {
     }
 }
 
-/// A JSON value as a constant of a type. Decimals are rounded, unlike those of a statement.
+/// Converts a JSON value to a literal of the given type. Unlike in `INSERT` statements, decimals
+/// are rounded.
 fn expression(value: &Json, kind: Option<&SqlType>) -> Expr {
     let literal = Expr::Literal;
     match (value, kind) {

@@ -1,12 +1,13 @@
-//! The HTTP interface.
+//! The HTTP API.
 //!
 //! # Layout
-//! - `routes`: one arm for each request
-//! - `queries`: results that are written row by row
-//! - `websocket`: the same as messages
-//! - `inserts`: records that are sent row by row
-//! - `status`: the server and its commands; `cluster`: the other servers
-//! - `front`: what a request has to pass first
+//! - `routes`: request routing
+//! - `queries`: streaming query responses
+//! - `websocket`: query results over WebSocket
+//! - `inserts`: streaming inserts
+//! - `status`: server and command status
+//! - `cluster`: status of the other servers
+//! - `front`: cross-origin and authentication checks
 
 pub(crate) mod cluster;
 mod front;
@@ -57,7 +58,7 @@ impl App {
     }
 }
 
-/// A SQL server that listens.
+/// A running SQL server.
 pub struct SqlServer {
     /// The bound addresses.
     pub addresses: Vec<SocketAddr>,
@@ -66,12 +67,14 @@ pub struct SqlServer {
 }
 
 impl SqlServer {
-    /// Binds the listeners. Earlier statements are read with the first request, and cost nothing before.
+    /// Binds the listeners. The command topic is not read until the first request, so an unused
+    /// server costs nothing.
     ///
-    /// Its futures are boxed: so their code is compiled here, and optimised as this crate is.
+    /// The futures are boxed so that their code is compiled in this crate, with this crate's
+    /// optimization level.
     ///
     /// # Errors
-    /// When an address cannot be bound.
+    /// Fails if an address cannot be bound.
     pub fn start(config: SqlConfig) -> Boxed<'static, Result<Self, StartError>> {
         Box::pin(Self::listen(config))
     }
@@ -83,7 +86,7 @@ impl SqlServer {
                 StartError::new(format!("cannot listen on {listener} for SQL"), error).hint(hint)
             };
             let address = Address::parse(listener)
-                .ok_or_else(|| failed(&"another protocol is not served", "http and https are"))?;
+                .ok_or_else(|| failed(&"unsupported protocol", "use http or https"))?;
             let bound = HttpListener::bind(&address, config.http.https.as_ref()).await;
             listeners.push(bound.map_err(|error| failed(&error, "choose a free port"))?);
         }
@@ -99,58 +102,58 @@ impl SqlServer {
         Ok(Self { addresses, app, servers })
     }
 
-    /// Addresses with their protocol, such as `http://127.0.0.1:8088`.
+    /// Returns the listeners' URLs, such as `http://127.0.0.1:8088`.
     pub fn urls(&self) -> Vec<String> {
         self.servers.iter().map(HttpServer::url).collect()
     }
 
-    /// Reads earlier statements and starts their queries now.
+    /// Replays the stored statements and starts their queries now.
     ///
     /// # Errors
-    /// When they cannot be read.
+    /// Fails if the statements cannot be read.
     pub fn load(&self) -> Boxed<'_, Result<(), StartError>> {
         Box::pin(async { self.app.load().await.map(drop) })
     }
 
-    /// Starts the queries of earlier statements without a request, once `when` has come. What hinders them is logged, and
-    /// they are tried again until the server stops.
+    /// Starts the stored statements' queries once `when` completes, without waiting for a request.
+    /// Failures are logged and retried until the server stops.
     pub fn start_queries(&self, when: impl Future<Output = ()> + Send + 'static) {
         let App { config, start } = &*self.app;
         tokio::spawn(Arc::clone(start).run_after(config.clone(), when));
     }
 
-    /// Topic of the statements.
+    /// Returns the name of the command topic.
     pub fn command_topic(&self) -> String {
         self.app.config.command_topic()
     }
 
-    /// Streams, tables and types as they are now.
+    /// Returns a snapshot of the engine with the current streams, tables and types.
     ///
     /// # Errors
-    /// When earlier statements cannot be read.
+    /// Fails if the stored statements cannot be read.
     pub async fn engine(&self) -> Result<ottla_sql::Engine, StartError> {
         Ok(self.app.load().await?.known().engine.clone())
     }
 
-    /// Topics that a persistent query of this server reads.
+    /// Returns the input topics of a persistent query.
     pub fn topics_of(&self, query: &str) -> Vec<String> {
         let query = self.app.start.get().and_then(|server| server.query(query));
         query.map(|query| query.query.source_topics.clone()).unwrap_or_default()
     }
 
-    /// Number of queries whose rows go to clients right now.
+    /// Returns the number of queries that are currently streaming rows to clients.
     pub fn client_queries(&self) -> usize {
         self.app.start.get().map_or(0, |server| server.selections.count())
     }
 
-    /// True when all persistent queries of this server have their partitions.
+    /// Returns true if all of this server's persistent queries are in the running state.
     pub fn is_running(&self) -> bool {
         let state = |running: &Arc<Running>| running.streams().map(|streams| streams.state());
         let Some(server) = self.app.start.get() else { return true };
         server.queries().iter().all(|running| state(running) == Some(State::Running))
     }
 
-    /// Stops listening, and ends the queries of this server after a commit.
+    /// Closes the listeners, then commits and stops this server's queries.
     pub fn stop(self) -> Boxed<'static, ()> {
         Box::pin(async move {
             self.servers.iter().for_each(HttpServer::close);
@@ -159,8 +162,8 @@ impl SqlServer {
     }
 }
 
-/// Sets the address at which the other servers of the service ask for the rows that this one holds. They are all reached
-/// alike: with TLS, or without.
+/// Sets the address to which other servers forward pull queries. Either all servers of a service
+/// use TLS or none does.
 fn advertise(config: &mut SqlConfig, listeners: &[HttpListener]) {
     let given = config.setting("ksql.advertised.listener").to_owned();
     let bound = listeners.iter().find(|listener| !listener.address().ip().is_unspecified());
@@ -168,7 +171,8 @@ fn advertise(config: &mut SqlConfig, listeners: &[HttpListener]) {
     let given = Address::parse(&given).filter(|given| !given.authority.is_empty());
     match given.map(|given| (given.is_secure, given.authority)).or(own) {
         Some((is_secure, address)) => {
-            // It is compared with the addresses that other servers know.
+            // Normalize the address, because it is compared with the addresses that other servers
+            // report.
             let address = match address.rsplit_once(':') {
                 Some((host, port)) => authority(host, port),
                 None => address,
@@ -177,12 +181,13 @@ fn advertise(config: &mut SqlConfig, listeners: &[HttpListener]) {
             config.client_tls = config.client_tls.take().filter(|_| is_secure);
         }
         None => tracing::info!(
-            "set ksql.advertised.listener if there are other servers: they ask this one for rows of tables"
+            "set ksql.advertised.listener if there are other servers, so that they can forward \
+             pull queries to this server"
         ),
     }
 }
 
-/// A response with JSON.
+/// Creates a JSON response.
 fn json(status: u16, body: &Json) -> Response {
     respond(status, JSON, Body::from(body.to_string()))
 }

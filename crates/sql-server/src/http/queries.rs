@@ -1,4 +1,4 @@
-//! Results that are written row by row.
+//! Streams query results in HTTP responses.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -16,14 +16,15 @@ use crate::select::{self, Answer, Item, Rows, Selected};
 use crate::server::Server;
 use crate::statements::Session;
 
-/// Size up to which the rows of a table are sent as a whole.
+/// Maximum size of a pull query result that is buffered and sent in one piece.
 const WHOLE_BYTES_MAX: usize = 64 * 1024;
-/// Longest wait for the end of a table's rows before the first of them are sent.
+/// How long to wait for a pull query to finish before streaming its rows.
 const WHOLE_TIMEOUT: Duration = Duration::from_millis(100);
-/// Interval of keep-alive messages to another server whose answer is not complete.
+/// Interval between keep-alive messages while responding to a forwarded query.
 const SIGN_OF_LIFE: Duration = Duration::from_secs(1);
 
-/// Runs the query of a request. With `sends_warnings`, the result also tells of skipped records and failed expressions.
+/// Runs a request's query. With `sends_warnings`, the result also reports skipped records and
+/// failed expressions.
 pub(super) async fn run(
     server: &Arc<Server>,
     statement: &str,
@@ -45,7 +46,7 @@ pub(super) async fn run(
     }
 }
 
-/// Writes a result as its rows come. That of a table goes out as a whole if it is short.
+/// Streams a result as its rows arrive. A short result from a table is sent in one piece.
 async fn rows(style: Style, answer: Answer, sends_warnings: bool) -> Body {
     let (encoder, begin) = Encoder::begin(style, &answer, sends_warnings);
     let is_table = matches!(answer.rows, Rows::Table(_)) && style != Style::Stored;
@@ -57,7 +58,7 @@ async fn rows(style: Style, answer: Answer, sends_warnings: bool) -> Body {
                 written.add().await
             }
         };
-        // The rest takes longer.
+        // On timeout, stream the remaining rows.
         let _ = tokio::time::timeout(WHOLE_TIMEOUT, whole).await;
         if written.has_ended {
             return Body::from(written.text);
@@ -76,18 +77,19 @@ async fn rows(style: Style, answer: Answer, sends_warnings: bool) -> Body {
     }))
 }
 
-/// Part of a result that is written and not sent yet.
+/// Output that has been encoded but not yet sent.
 struct Written {
     encoder: Encoder,
     rows: Rows,
     text: String,
     has_ended: bool,
-    /// Reason for which another server must not take the result for whole: its connection breaks off.
+    /// An error that aborts the connection, so that the forwarding server does not treat the result
+    /// as complete.
     failure: Option<String>,
 }
 
 impl Written {
-    /// Writes what waits, and at least one part or the end.
+    /// Encodes the pending items, waiting for at least one item or the end of the result.
     async fn add(&mut self) {
         let items = match self.encoder.style() {
             Style::Stored => match tokio::time::timeout(SIGN_OF_LIFE, self.rows.next()).await {

@@ -1,4 +1,4 @@
-//! One arm for each request.
+//! Request routing, with one match arm per endpoint.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::select::output::{STORED, Style};
 use crate::server::Server;
 use crate::statements::{self, Session};
 
-/// Largest body: statements are text that people write.
+/// Maximum request body size, which is ample for handwritten statements.
 const BODY_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 pub(super) async fn answer(app: &Arc<App>, request: Request) -> Result<Response, Refusal> {
@@ -82,16 +82,16 @@ pub(super) async fn answer(app: &Arc<App>, request: Request) -> Result<Response,
             let server = app.server().await?;
             cluster::note(server, path, &body(request).await?)
         }
-        _ => Err(Refusal::new(NOT_FOUND, format!("There is no {path} here"))),
+        _ => Err(Refusal::new(NOT_FOUND, format!("Not found: {path}"))),
     }
 }
 
-/// Body of a request as JSON.
+/// Parses a request's body as JSON.
 async fn body(request: Request) -> Result<Json, Refusal> {
     headers_and_body(request).await.map(|(_, body)| body)
 }
 
-/// Headers of a request, and its body as JSON.
+/// Returns a request's headers and its body parsed as JSON.
 async fn headers_and_body(request: Request) -> Result<(HeaderMap, Json), Refusal> {
     let (parts, body) = request.into_parts();
     let bytes = read_json(body, BODY_BYTES_MAX).await;
@@ -102,19 +102,19 @@ async fn headers_and_body(request: Request) -> Result<(HeaderMap, Json), Refusal
         .map_err(|error| Refusal::new(BAD_REQUEST, format!("The body is not valid JSON: {error}")))
 }
 
-/// Text of a member of a body.
+/// Returns a string field of the request body.
 fn statement<'b>(body: &'b Json, member: &str) -> Result<&'b str, Refusal> {
     let text = body.get(member).and_then(Json::as_str);
-    text.ok_or_else(|| Refusal::new(BAD_REQUEST, format!("The body has no member {member}")))
+    text.ok_or_else(|| Refusal::new(BAD_REQUEST, format!("The request body has no '{member}' field")))
 }
 
-/// True if the request has the parameter `warnings=true`.
+/// Returns true if the request has the parameter `warnings=true`.
 fn wants_warnings(request: &Request) -> bool {
     let parameters = parameters(request.uri().query().unwrap_or_default());
     parameters.iter().any(|(name, value)| name == "warnings" && value == "true")
 }
 
-/// Form of the answer that a client of the newer interface asks for.
+/// Selects the response format for `/query-stream` from the `Accept` header.
 fn style(request: &Request) -> Style {
     let accept = request.headers().get(header::ACCEPT).and_then(|accept| accept.to_str().ok());
     let accept = accept.unwrap_or_default();

@@ -1,4 +1,4 @@
-//! The server, its commands, its cluster.
+//! Endpoints for server information, health checks, command status and cluster termination.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::overrides::Overrides;
 use crate::server::Server;
 use crate::statements::{self, Session};
 
-/// Version of ksqlDB whose interface this is.
+/// The ksqlDB version whose API this server implements.
 const VERSION: &str = "8.4.0";
 
 pub(super) fn answer(server: &Arc<Server>, path: &[&str]) -> Result<Response, Refusal> {
@@ -32,7 +32,8 @@ pub(super) fn answer(server: &Arc<Server>, path: &[&str]) -> Result<Response, Re
         )]),
         ["healthcheck"] => {
             let health = server.health();
-            // It needs no login, and the causes name streams and tables.
+            // This endpoint is unauthenticated, and the error messages contain stream and table
+            // names.
             let shows_causes = server.config.http.login.is_none();
             let is_healthy = health.iter().all(|(_, problem)| problem.is_none());
             let details = health.map(|(part, problem)| {
@@ -64,7 +65,7 @@ pub(super) fn answer(server: &Arc<Server>, path: &[&str]) -> Result<Response, Re
         },
         ["v1", "metadata"] => object([("version", text(VERSION)), ("clusterId", scope(server))]),
         ["v1", "metadata", "id"] => scope(server),
-        _ => return Err(Refusal::new(NOT_FOUND, format!("There is no /{} here", path.join("/")))),
+        _ => return Err(Refusal::new(NOT_FOUND, format!("Not found: /{}", path.join("/")))),
     };
     Ok(json(200, &body))
 }
@@ -90,7 +91,7 @@ pub(super) fn is_valid_property(config: &SqlConfig, key: &str) -> Result<Respons
     }
 }
 
-/// Ends all queries, and drops all streams and tables. The body names topics to delete.
+/// Terminates all queries and drops all streams and tables. The body lists the topics to delete.
 pub(super) async fn terminate(server: &Arc<Server>, body: &Json) -> Result<Response, Refusal> {
     let patterns = body.get("deleteTopicList").map_or(&[][..], Json::elements).iter();
     let patterns = patterns.filter_map(Json::as_str).map(|pattern| {
@@ -107,7 +108,7 @@ pub(super) async fn terminate(server: &Arc<Server>, body: &Json) -> Result<Respo
     let mut sources: Vec<_> = server.known().engine.catalog.sources.values().cloned().collect();
     while let Some(source) = sources.pop() {
         let topic = &source.format.topic;
-        // A topic goes with the last of its streams and tables.
+        // Delete a topic only with the last stream or table that uses it.
         let is_shared = sources.iter().any(|other| other.format.topic == *topic);
         let is_wanted = patterns.iter().any(|pattern| pattern.is_match(topic));
         let is_kept = is_shared || source.is_read_only || read_only.contains(topic);

@@ -1,6 +1,7 @@
-//! `GET /ws/query`: results as messages of a websocket (RFC 6455).
+//! `GET /ws/query`: query results over WebSocket (RFC 6455).
 //!
-//! The server only sends texts, and reads no more than pings and the end. So a dozen lines of framing are enough.
+//! The server sends only text messages and handles only ping and close frames, so a minimal framing
+//! implementation is enough.
 
 use std::sync::Arc;
 
@@ -24,11 +25,11 @@ use crate::select::{self, Item, Selected};
 use crate::server::Server;
 use crate::statements::Session;
 
-/// Text that the specification has in the handshake.
+/// The handshake GUID defined by RFC 6455.
 const HANDSHAKE: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
-/// Longest reason that fits into a control frame.
+/// Maximum length of a close reason in a control frame.
 const REASON_BYTES_MAX: usize = 123;
-/// Largest frame that is read: clients have nothing to say.
+/// Maximum size of an incoming frame. Clients are not expected to send data.
 const FRAME_BYTES_MAX: u64 = 64 * 1024;
 
 const TEXT: u8 = 1;
@@ -46,7 +47,7 @@ pub(super) fn run(server: &Arc<Server>, mut request: Request) -> Result<Response
     let accept = key.map(|key| STANDARD.encode(Sha1::digest(format!("{key}{HANDSHAKE}"))));
     let upgrade = request.extensions_mut().remove::<OnUpgrade>();
     let (Some(accept), Some(upgrade)) = (accept, upgrade) else {
-        return Err(Refusal::new(BAD_REQUEST, "This path is for websockets"));
+        return Err(Refusal::new(BAD_REQUEST, "This endpoint requires a WebSocket connection"));
     };
     let query = request.uri().query().unwrap_or_default().to_owned();
     let headers = request.headers().clone();
@@ -54,7 +55,7 @@ pub(super) fn run(server: &Arc<Server>, mut request: Request) -> Result<Response
     tokio::spawn(async move {
         match upgrade.await {
             Ok(upgraded) => serve(&server, (&query, &headers), TokioIo::new(upgraded)).await,
-            Err(error) => tracing::debug!(%error, "a websocket was not opened"),
+            Err(error) => tracing::debug!(%error, "WebSocket upgrade failed"),
         }
     });
     let mut response = Response::new(Body::empty());
@@ -68,7 +69,7 @@ pub(super) fn run(server: &Arc<Server>, mut request: Request) -> Result<Response
     Ok(response)
 }
 
-/// Sends a result, unless the client closes before its end.
+/// Sends a result until it ends or the client closes the connection.
 async fn serve(server: &Arc<Server>, request: (&str, &HeaderMap), socket: Socket) {
     let (mut reader, mut writer) = tokio::io::split(socket);
     let (pings, mut pinged) = tokio::sync::mpsc::channel(1);
@@ -85,7 +86,7 @@ async fn serve(server: &Arc<Server>, request: (&str, &HeaderMap), socket: Socket
         end -= 1;
     }
     let content = [&code.to_be_bytes()[..], &reason.as_bytes()[..end]].concat();
-    // The client may be gone.
+    // The client may have disconnected.
     let _ = writer.write_all(&frame(CLOSE, &content)).await;
     let _ = writer.shutdown().await;
 }
@@ -102,7 +103,7 @@ async fn send(
     let body = Json::parse_exact(request.as_bytes())
         .map_err(|error| refused(&format!("invalid request: {error}")))?;
     let statement = body.get("ksql").or_else(|| body.get("sql")).and_then(Json::as_str);
-    let statement = statement.ok_or_else(|| refused("the request has no member ksql"))?;
+    let statement = statement.ok_or_else(|| refused("the request has no 'ksql' field"))?;
     let session = Session::read(&body, "streamsProperties", &server.config)?.of_user(headers);
     let gone = |_: std::io::Error| Refusal::new(BAD_REQUEST, "the client has disconnected");
     match select::run(server, statement, session).await? {
@@ -135,7 +136,8 @@ async fn send(
     Ok(())
 }
 
-/// Messages of some parts of a result, and its end if it is among them.
+/// Encodes result items as frames. Also returns the outcome if the items include the end of the
+/// result.
 fn messages(items: &[Item]) -> (Vec<u8>, Option<Result<(), Refusal>>) {
     let mut bytes = Vec::new();
     for item in items {
@@ -153,7 +155,7 @@ fn messages(items: &[Item]) -> (Vec<u8>, Option<Result<(), Refusal>>) {
     (bytes, None)
 }
 
-/// A whole message as the server sends it.
+/// Encodes an unfragmented, unmasked frame.
 fn frame(kind: u8, content: &[u8]) -> Vec<u8> {
     let mut bytes = vec![0x80 | kind];
     match content.len() {
@@ -171,7 +173,7 @@ fn frame(kind: u8, content: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Reads until the client closes. Pings are passed on.
+/// Reads frames until the client closes the connection, and forwards pings.
 async fn read(reader: &mut ReadHalf<Socket>, pings: tokio::sync::mpsc::Sender<Vec<u8>>) {
     while let Ok((kind, content)) = read_frame(reader).await {
         match kind {

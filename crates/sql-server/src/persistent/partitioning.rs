@@ -1,7 +1,8 @@
-//! Detects that a query of an earlier release misses matches because its join is not co-partitioned.
+//! Detects that a query from an earlier release misses matches because its join is not
+//! co-partitioned.
 //!
-//! The plan names the topics that such a join reads. With one partition the join is correct, so the current partition counts
-//! decide.
+//! The plan lists the topics that such a join reads. The join is correct if they have a single
+//! partition, so the result depends on the current partition counts.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -10,7 +11,7 @@ use std::time::Duration;
 
 use ottla_client::{Admin, Error};
 
-/// Time between checks: a topic may be created again with more partitions.
+/// Interval between checks. A topic may be recreated with more partitions.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 const RETRY_BACKOFF: Duration = Duration::from_secs(5);
 

@@ -1,4 +1,5 @@
-//! A bound on the bytes that wait for a slow client. The channel to the client bounds only the number of rows.
+//! Limits the bytes buffered for a slow client. The channel to the client limits only the number of
+//! rows.
 
 use ottla_client::ConsumerRecord;
 use tokio::sync::mpsc;
@@ -18,7 +19,8 @@ impl Backlog {
         self.bytes += parts.map(|part| part.len()).sum::<usize>();
     }
 
-    /// Waits until the channel is empty or closed, if much has been read since the last time.
+    /// Waits until the channel is empty or closed, if the input read since the last wait has
+    /// reached the limit.
     pub async fn wait_for_client<T>(&mut self, sender: &mpsc::Sender<T>) {
         if self.bytes >= UNCONFIRMED_BYTES_MAX {
             // The caller notices a closed channel when it sends.

@@ -1,4 +1,4 @@
-//! Rows of a table that another server of the service holds.
+//! Forwards a pull query to the server that hosts the partitions.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,9 +19,9 @@ use crate::lines::Lines;
 use crate::server::Server;
 use crate::statements::{PARTITIONS, SKIPS_FORWARDING, Session};
 
-/// Longest silence within an answer: while it finds nothing, a server sends blank lines.
+/// Idle timeout for a response. A server sends blank lines while it has no rows.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
-/// Bytes of a refusal that are shown.
+/// Maximum number of bytes to read from an error response.
 const REFUSAL_BYTES_MAX: usize = 4096;
 
 /// The reason why partitions were not read.
@@ -46,7 +46,7 @@ impl ReadError {
     }
 }
 
-/// Rows of a result as another server sends them. It stops when they are dropped.
+/// Result rows streamed from another server. Dropping this value cancels the remote query.
 pub(super) struct ForwardedRows {
     host: String,
     body: OpenBody,
@@ -54,7 +54,7 @@ pub(super) struct ForwardedRows {
 }
 
 impl ForwardedRows {
-    /// Has a server read partitions of a table.
+    /// Requests the given partitions of a table from another server.
     pub async fn read(
         server: &Server,
         host: &str,
@@ -93,18 +93,19 @@ impl ForwardedRows {
                 .ok()
                 .and_then(|answer| answer.get("message")?.as_str().map(str::to_owned));
             let message = message.unwrap_or(answer);
-            return Err(ReadError::Failed(format!("the server {host} answered: {message}")));
+            return Err(ReadError::Failed(format!("the server {host} responded: {message}")));
         }
         Ok(Self { host: host.to_owned(), body, lines: Lines::default() })
     }
 
-    /// Next rows; none after the last. The problems that the other server reports are added to `problems`.
+    /// Returns the next rows, or `None` at the end. Processing errors from the other server are
+    /// added to `problems`.
     pub async fn next(&mut self, problems: &Problems) -> Result<Option<FoundRows>, String> {
         loop {
             let mut found = FoundRows::default();
             while let Some(line) = self.lines.next() {
                 decode(line.trim_ascii(), &mut found, problems)
-                    .ok_or_else(|| format!("cannot decode the answer of server {}", self.host))?;
+                    .ok_or_else(|| format!("cannot decode the response from server {}", self.host))?;
             }
             if !found.rows.is_empty() || !found.keys.is_empty() {
                 return Ok(Some(found));

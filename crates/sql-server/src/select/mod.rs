@@ -1,12 +1,14 @@
-//! Queries whose rows go to a client.
+//! Queries that return rows to a client.
 //!
 //! # Layout
-//! - `push`: runs a topology over topics, without a group or topics of its own
-//! - `pull`: rows of tables as they are now; `table`: those of this server; `forward`: those of others
+//! - `push`: runs a topology without a consumer group or internal topics
+//! - `pull`: pull queries on tables
+//! - `table`: reads local state stores
+//! - `forward`: reads from other servers
 //! - `print`: `PRINT`
 //! - `problems`: counts the records that a query skips
-//! - `backlog`: bounds the bytes that wait for a slow client
-//! - `output`: rows as clients want them written
+//! - `backlog`: limits the bytes buffered for a slow client
+//! - `output`: response formats
 
 mod backlog;
 mod forward;
@@ -35,12 +37,12 @@ use crate::statements::Session;
 pub(crate) use print::PrintedTopic;
 use problems::Warning;
 
-/// Rows that wait for a client at most.
+/// Maximum number of rows queued for a client.
 const WAITING_MAX: usize = 1000;
-/// Time for the brokers to learn of a topic that was just created.
+/// How long to wait for a newly created topic to appear in the metadata.
 const CREATION_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A part of a result.
+/// An item in a result stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Item {
     Row(ottla_sql::engine::ResultRow),
@@ -48,22 +50,23 @@ pub(crate) enum Item {
     Warning(Warning),
     /// Rows were found for the key with this index in a pull query. Only other servers receive it.
     KeyFound(usize),
-    /// The query has ended, and why.
+    /// The query has ended for the given reason.
     Final(&'static str),
     /// The query has failed.
     Error(String),
 }
 
-/// Rows that come one after another.
+/// A stream of result rows.
 pub(crate) enum Rows {
-    /// Rows of a table as it is now.
+    /// The rows of a pull query on a table.
     Table(mpsc::Receiver<Vec<Item>>),
-    /// Rows of a running query, which ends with the receiver.
+    /// The rows of a running query, which stops when the receiver is dropped.
     Live(mpsc::Receiver<Item>),
 }
 
 impl Rows {
-    /// Next parts that are there, at least one; none after the last. Nothing is lost if they are not waited for to the end.
+    /// Waits for at least one item and returns the available items, or `None` at the end. This
+    /// method is cancel safe.
     pub async fn next(&mut self) -> Option<Vec<Item>> {
         match self {
             Self::Table(items) => items.recv().await,
@@ -82,21 +85,21 @@ pub(crate) struct Answer {
     pub rows: Rows,
 }
 
-/// Anything that a client reads row by row.
+/// The streaming output of `SELECT` or `PRINT`.
 pub(crate) enum Selected {
     Rows(Answer),
     Printed(PrintedTopic),
 }
 
-/// Queries of clients that run, each with the switch that ends it.
+/// The running client queries, each with its cancellation signal.
 #[derive(Default)]
 pub(crate) struct Selections(Arc<Mutex<BTreeMap<String, watch::Sender<bool>>>>);
 
-/// Place of a running query among the others, until it is dropped.
+/// A running query's registration, which is removed on drop.
 pub(super) struct Registration {
     selections: Arc<Mutex<BTreeMap<String, watch::Sender<bool>>>>,
     id: String,
-    /// True once the query shall end.
+    /// Becomes true when the query must stop.
     pub ends: watch::Receiver<bool>,
 }
 
@@ -122,7 +125,7 @@ impl Selections {
         Ok(Registration { selections: Arc::clone(&self.0), id: id.to_owned(), ends })
     }
 
-    /// Ends a query; false if there is none with this id.
+    /// Stops a query. Returns false if no query has this ID.
     pub fn end(&self, id: &str) -> bool {
         let switch = self.0.lock().remove(id);
         switch.is_some_and(|switch| switch.send(true).is_ok())
@@ -203,7 +206,8 @@ async fn select(
     push::run(server, asked, own).await
 }
 
-/// Partitions of a topic that a statement may just have created; empty if it does not exist.
+/// Returns the partitions of a topic that may have just been created, or an empty list if it does
+/// not exist.
 async fn partitions_of(
     cluster: &Cluster,
     topic: &str,
@@ -212,7 +216,7 @@ async fn partitions_of(
     Ok(known.partitions_of(topic))
 }
 
-/// Number of push queries that may run at a time.
+/// Returns the maximum number of concurrent push queries.
 fn push_queries_max(server: &Server) -> usize {
     keys::number(&server.known().engine.settings, "ksql.max.push.queries").unwrap_or(0)
 }

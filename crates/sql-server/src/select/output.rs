@@ -1,4 +1,4 @@
-//! Rows as clients want them written.
+//! Encodes query results in the supported response formats.
 
 use std::sync::Arc;
 
@@ -17,18 +17,19 @@ use super::{Answer, Item, Rows};
 use crate::error::{Refusal, SERVER_ERROR};
 use crate::json::{datum, number, object, text, texts};
 
-/// Form of a result.
+/// A response format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Style {
     /// One array of objects, each with a header, a row or a message: `application/vnd.ksql.v1+json`.
     Objects,
-    /// The same with rows in Protobuf: `application/vnd.ksql.v1+protobuf`.
+    /// Like `Objects`, with Protobuf rows: `application/vnd.ksql.v1+protobuf`.
     Protobuf,
-    /// A line with an object about the columns, then one for each row: `application/vnd.ksqlapi.delimited.v1`.
+    /// A header line that describes the columns, then one line per row:
+    /// `application/vnd.ksqlapi.delimited.v1`.
     Lines,
-    /// The same in one array: `application/json`.
+    /// Like `Lines`, but as a single array: `application/json`.
     Array,
-    /// Rows as other servers of the service read them: [`STORED`].
+    /// The internal format for forwarded queries: [`STORED`].
     Stored,
 }
 
@@ -47,19 +48,20 @@ impl Style {
     }
 }
 
-/// Writes the parts of a result.
+/// Encodes the items of a result.
 pub(crate) struct Encoder {
     style: Style,
-    /// True if a separator follows each part at once: whoever reads line by line gets it without waiting for the next.
+    /// Whether each item is immediately followed by its separator, so that a line-based client need
+    /// not wait for the next item.
     is_live: bool,
-    /// True if the client has asked for warnings. ksqlDB's clients reject parts that they do not know.
+    /// Whether the client requested warnings. ksqlDB's clients reject unknown items.
     sends_warnings: bool,
     protobuf: Option<CodecRef>,
     has_ended: bool,
 }
 
 impl Encoder {
-    /// Encoder, and the beginning of the result.
+    /// Returns the encoder and the start of the response.
     pub fn begin(style: Style, answer: &Answer, sends_warnings: bool) -> (Self, String) {
         let is_live = matches!(answer.rows, Rows::Live(_));
         let mut encoder = Self { style, is_live, sends_warnings, protobuf: None, has_ended: false };
@@ -101,7 +103,7 @@ impl Encoder {
         self.style
     }
 
-    /// A part of the result.
+    /// Encodes one item.
     pub fn item(&mut self, item: &Item) -> String {
         if self.style == Style::Stored {
             return match item {
@@ -151,14 +153,14 @@ impl Encoder {
         }
     }
 
-    /// A message that ends the result.
+    /// Encodes the message that ends the result.
     fn last(&mut self, message: &Json) -> String {
         self.has_ended = true;
         let separator = if self.is_live { "" } else { ",\n" };
         format!("{separator}{message}]\n")
     }
 
-    /// End of the result.
+    /// Returns the text that closes the response.
     pub fn end(&self) -> &'static str {
         match self.style {
             Style::Lines | Style::Stored => "",
@@ -168,7 +170,7 @@ impl Encoder {
     }
 }
 
-/// A row as a message of its own, for websockets.
+/// Encodes a row as a standalone WebSocket message.
 pub(crate) fn row(columns: &[Datum]) -> Json {
     object([("row", object([("columns", Json::Array(columns.iter().map(datum).collect()))]))])
 }

@@ -1,7 +1,7 @@
-//! `PRINT`: the records of a topic as text.
+//! `PRINT`, which displays a topic's records as text.
 //!
-//! The formats are those of a stream or table on the topic. Without one, or for a record that does not fit them, they are
-//! guessed from the bytes.
+//! The formats are taken from a stream or table on the topic. If there is none, or if a record does
+//! not match them, the formats are guessed from the bytes.
 
 mod format;
 
@@ -26,7 +26,7 @@ use format::{Data, Format};
 
 const POLL_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Lines about a topic.
+/// The output lines of `PRINT`.
 pub(crate) struct PrintedTopic {
     pub lines: mpsc::Receiver<String>,
 }
@@ -108,7 +108,7 @@ async fn work(
         let mut records = match records {
             Ok(records) => records,
             Err(error) => {
-                // The client may be gone.
+                // The client may have disconnected.
                 let _ = sender.send(format!("error: {error}")).await;
                 return;
             }

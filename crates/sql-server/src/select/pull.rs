@@ -1,8 +1,13 @@
-//! Pull queries on tables: rows out of the stores of running queries.
+//! Pull queries on tables, which read the state stores of running queries.
 //!
-//! Each partition of a table is read on the server that writes it, one server after another; a query for keys reads their
-//! partitions alone. Rows go to the client as they are found. What fails before it has given a row is tried again, on the
-//! next copy of the partition if `ksql.query.pull.enable.standby.reads` allows that.
+//! Each partition is read on the server that hosts its active task, one server at a time. A key
+//! lookup starts with only the keys' partitions. If a key is not found and the table is partitioned
+//! like its source topic, the other partitions are searched too, because a producer may have used a
+//! different partitioner.
+//!
+//! Rows are streamed to the client as they are found. A read that fails before returning a row is
+//! retried, on the next standby replica if `ksql.query.pull.enable.standby.reads` is set. A read
+//! that fails later ends the query with an error, because a retry would send duplicate rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,15 +33,16 @@ use crate::persistent::Running;
 use crate::server::Server;
 use crate::statements::Session;
 
-/// Batches of rows that wait for a client at most.
+/// Maximum number of row batches queued for a client.
 const WAITING_MAX: usize = 2;
-/// Longest wait for a partition that no server can read now.
+/// How long to wait for an unavailable partition.
 const RESTORE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time after the start of a query for which its table is not read before it has what was written until then.
+/// How long after a query starts that reads wait for its table to catch up with the existing
+/// records.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
-/// Longest wait for a server if another one has a copy.
+/// Timeout for a server if a standby replica is available.
 const COPY_TIMEOUT: Duration = Duration::from_secs(2);
-/// Longest wait for a server that may have a key from another partitioner.
+/// Timeout for a server that may hold a key written with a different partitioner.
 const STRAY_TIMEOUT: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -67,7 +73,7 @@ pub(super) async fn run(
         .map_err(|error| Refusal::new(SERVER_ERROR, format!("Error while reading: {error}")))?;
     let query = Arc::new(prepared.map_err(|message| Refusal::new(BAD_REQUEST, message))?);
     let Some(running) = server.query(&query.query) else {
-        return Err(Refusal::new(BAD_REQUEST, format!("Query {} does not run", query.query)));
+        return Err(Refusal::new(BAD_REQUEST, format!("Query {} is not running", query.query)));
     };
     let (rows, receiver) = mpsc::channel(WAITING_MAX);
     let (begun, has_begun) = oneshot::channel();
@@ -92,12 +98,12 @@ pub(super) async fn run(
     Ok(Answer { id, columns: query.columns.clone(), rows: Rows::Table(receiver) })
 }
 
-/// Rows on their way to the client.
+/// Sends result rows to the client.
 struct ResultRows {
     rows: mpsc::Sender<Vec<Item>>,
-    /// Told of the first row, the end, or the failure before them.
+    /// Signaled at the first row, at the end of an empty result, or on an earlier failure.
     begun: Option<oneshot::Sender<Result<(), String>>>,
-    /// Rows that the client still wants.
+    /// Number of rows until the `LIMIT` is reached.
     left: usize,
     sent: usize,
     /// Indexes of the query's keys for which rows were found.
@@ -110,7 +116,7 @@ impl ResultRows {
         self.begun.take().map(|begun| begun.send(Ok(())));
     }
 
-    /// Hands rows on. A client that has gone ends the whole work.
+    /// Sends rows to the client. If the client has disconnected, the whole query is canceled.
     async fn send(&mut self, found: FoundRows) {
         let FoundRows { mut rows, keys } = found;
         self.found_keys.extend(&keys);
@@ -139,13 +145,13 @@ impl ResultRows {
     }
 }
 
-/// Progress with the partitions of a table.
+/// Tracks which partitions have been read.
 struct Progress {
     read: BTreeSet<i32>,
-    /// Servers that gave nothing when they were asked last.
+    /// Servers whose last request failed.
     silent: BTreeSet<String>,
     deadline: Instant,
-    /// True if a partition has failed whose first rows the client has already.
+    /// Whether a read failed after some of its rows were sent, so that it cannot be retried.
     is_torn: bool,
 }
 
@@ -155,7 +161,8 @@ impl Progress {
         Self { read, silent, deadline: Instant::now() + RESTORE_TIMEOUT, is_torn: false }
     }
 
-    /// Address of the server to ask for a partition: the one that writes it, or the next copy if that is silent.
+    /// Selects the server for a partition: the active host, or the next standby if the active host
+    /// is unavailable.
     fn server_of(
         &mut self,
         place: &KeyQueryMetadata,
@@ -174,7 +181,7 @@ impl Progress {
     }
 }
 
-/// Work behind a pull query.
+/// A running pull query.
 struct Pull {
     server: Arc<Server>,
     running: Arc<Running>,
@@ -201,7 +208,7 @@ impl Pull {
             return Ok(());
         }
         if self.session.skips_forwarding {
-            // The server that asks tries again by itself.
+            // The forwarding server handles retries.
             return self.read_here(self.session.partitions.as_ref(), result).await;
         }
         let mut progress = Progress::new();
@@ -230,7 +237,7 @@ impl Pull {
         }
     }
 
-    /// Instance of the query behind the table, or why there is none that can be read.
+    /// Returns the Streams instance that materializes the table, or why it cannot be read.
     fn streams(&self) -> Result<Arc<KafkaStreams>, String> {
         let id = &self.running.query.id;
         let streams = self.running.streams();
@@ -251,13 +258,14 @@ impl Pull {
         })
     }
 
-    /// Partitions of the table with the servers that have them; none if this server has no address, and so no others.
+    /// Returns the hosts of each partition. The list is empty if this server has no advertised
+    /// address and therefore runs alone.
     fn places(&self, streams: &KafkaStreams) -> Result<Vec<KeyQueryMetadata>, String> {
         let places = streams.query_metadata_for_partitions(&self.query.materialization.store);
         places.map_err(|error| error.message().to_owned())
     }
 
-    /// Value of a setting of the session or the server.
+    /// Returns a setting's value from the session, or else from the server.
     fn setting(&self, key: &str) -> String {
         let own = self.session.properties.get(key).cloned();
         own.unwrap_or_else(|| self.server.setting(key))
@@ -271,7 +279,7 @@ impl Pull {
         host == self.server.config.setting("application.server")
     }
 
-    /// Reads the partitions that were not read yet, those of this server first.
+    /// Reads the remaining partitions, local partitions first.
     async fn read_missing(
         &self,
         progress: &mut Progress,
@@ -329,7 +337,7 @@ impl Pull {
         problem.map_or(Ok(()), Err)
     }
 
-    /// Partitions that the query's keys belong to; none for all.
+    /// Returns the partitions of the query's keys, or `None` if all partitions must be read.
     async fn partitions_of_keys(
         &self,
         streams: &KafkaStreams,
@@ -341,16 +349,17 @@ impl Pull {
             let store = &self.query.materialization.store;
             match streams.query_metadata_for_input_key(store, &key).await {
                 Ok(Some(place)) => drop(partitions.insert(place.partition)),
-                Ok(None) => return Err("no server has the partition of a key now".to_owned()),
-                // The topic's keys have more than the query names, such as a window.
+                Ok(None) => return Err("no server currently hosts the key's partition".to_owned()),
+                // The topic's keys contain more than the query specifies, such as a window.
                 Err(_) => return Ok(None),
             }
         }
         Ok(Some(partitions))
     }
 
-    /// Looks for keys in the partitions where they do not belong. Clients with another partitioner have written them
-    /// there if the table takes them from a topic as they are. An unreachable server is skipped with a warning.
+    /// Searches the remaining partitions for missing keys. If the table is not repartitioned, a
+    /// producer with a different partitioner may have written the keys there. An unreachable server
+    /// is skipped with a warning.
     async fn read_strays(
         &self,
         progress: &mut Progress,
@@ -427,7 +436,8 @@ impl Pull {
         {
             stored = rest;
             if self.session.skips_forwarding {
-                // The server that asks waits for a sign that the partitions are here.
+                // The forwarding server is waiting for confirmation that this server hosts the
+                // partitions.
                 result.begin();
             }
             result.send(rows).await;
@@ -435,7 +445,7 @@ impl Pull {
         Ok(())
     }
 
-    /// Refuses copies that are further behind than the settings allow.
+    /// Rejects replicas whose lag exceeds the configured limit.
     async fn check_lag(
         &self,
         streams: &KafkaStreams,
@@ -452,7 +462,8 @@ impl Pull {
             own.filter(|(partition, _)| partitions.is_none_or(|asked| asked.contains(partition)));
         match asked.find(|(_, lag)| lag.offset_lag > allowed) {
             Some((partition, lag)) => Err(format!(
-                "partition {partition} lacks {} records here, and {allowed} are allowed",
+                "partition {partition} lags by {} records on this server, but the limit is \
+                 {allowed}",
                 lag.offset_lag
             )),
             None => Ok(()),

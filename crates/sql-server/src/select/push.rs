@@ -1,10 +1,11 @@
-//! Push queries, and queries over all records of a stream.
+//! Push queries, and pull queries on streams.
 //!
-//! A push query runs the same tasks as a persistent query, with its state in memory. It has no consumer group, no internal
-//! topics and no files, so nothing is left when the client disconnects.
+//! A push query runs the same tasks as a persistent query, with its state in memory. It has no
+//! consumer group, internal topics or files, so nothing needs to be cleaned up when the client
+//! disconnects.
 //!
 //! # Layout
-//! - `inputs`: reads the source partitions, and knows which of them have unread records
+//! - `inputs`: reads the source partitions and tracks which have unread records
 //! - `tasks`: processes the records in timestamp order
 
 mod inputs;
@@ -99,14 +100,14 @@ impl Push {
         let outcome = tokio::select! {
             outcome = self.read(&sender) => outcome,
             () = sender.closed() => return,
-            // The switch is gone when the server stops.
+            // The sender is dropped when the server stops.
             _ = registration.ends.changed() => Ok("Query Terminated"),
         };
         let last = match outcome {
             Ok(message) => Item::Final(message),
             Err(message) => Item::Error(message),
         };
-        // The client may be gone.
+        // The client may have disconnected.
         let _ = sender.send(last).await;
     }
 

@@ -1,6 +1,7 @@
-//! Rows of a table that this server holds.
+//! Reads a table's rows from local state stores.
 //!
-//! Each small batch waits for the thread that writes the table, which continues in between.
+//! Rows are read in small batches. Each batch waits for the stream thread that writes the table,
+//! and that thread continues processing between batches.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,17 +16,17 @@ use ottla_streams::{
     Error, ErrorKind, KafkaStreams, ReadOnlyStore, StoreIterator, StoreQueryParameters,
 };
 
-/// Rows of a result as they are found.
+/// A cursor over the matching rows in local state stores.
 pub(super) struct StoredRows {
     streams: Arc<KafkaStreams>,
     query: Arc<PullQuery>,
     partitions: Option<BTreeSet<i32>>,
     takes_copies: bool,
-    /// Batches that are left; none before the first look at the stores.
+    /// The remaining batches, or `None` until the stores are opened.
     batches: Option<Batches>,
 }
 
-/// Rows of stores that are read together, with the index of their key if they were looked up by key.
+/// Batches of stored rows, each with its key's index if it comes from a key lookup.
 type Batches = Box<dyn Iterator<Item = ottla_streams::Result<(Option<usize>, Vec<Stored>)>> + Send>;
 
 /// Result rows that were found together.
@@ -36,12 +37,12 @@ pub(super) struct FoundRows {
     pub keys: Vec<usize>,
 }
 
-/// Key, window, state and time of a row in a store.
+/// The key, window, value and timestamp of a stored row.
 type Stored = (Row, Option<Window>, Row, i64);
 
 impl StoredRows {
-    /// Rows in partitions of a table; in all that are here if none are named. With copies also those that another server
-    /// writes.
+    /// Creates a cursor for `partitions`, or for all local partitions if `None`. `takes_copies`
+    /// allows reading standby replicas.
     pub fn new(
         streams: Arc<KafkaStreams>,
         query: Arc<PullQuery>,
@@ -51,10 +52,10 @@ impl StoredRows {
         Self { streams, query, partitions, takes_copies, batches: None }
     }
 
-    /// Next rows; none after the last. The list is empty if a batch has none, and the first time, when all partitions are
-    /// found.
+    /// Returns the next rows, or `None` at the end. The list is empty if no row in a batch matches,
+    /// and on the first call, which only opens the stores.
     pub async fn next(self) -> Result<Option<(Self, FoundRows)>, String> {
-        // Waits for the thread that writes, but never for the client: there are not threads enough for that.
+        // Block on the stream thread but never on the client, which could exhaust the thread pool.
         let read = tokio::task::spawn_blocking(move || self.read().map_err(problem));
         read.await.map_err(|error| format!("the reader has failed: {error}"))?
     }
@@ -82,7 +83,8 @@ impl StoredRows {
     }
 }
 
-/// Stores with the partitions that are asked for. An error says that one of them is not here.
+/// Opens the stores for the requested partitions. Fails if a partition is not available on this
+/// server.
 fn stores(
     streams: &KafkaStreams,
     name: &str,
@@ -114,7 +116,7 @@ fn problem(error: Error) -> String {
     }
 }
 
-/// Batches of a store with the rows that a query asks for.
+/// Returns the batches that a query must read from a store.
 fn batches(store: ReadOnlyStore, query: &Arc<PullQuery>) -> ottla_streams::Result<Batches> {
     if let Some(keys) = &query.keys {
         let (keys, window) = (keys.clone(), query.materialization.window);
@@ -136,7 +138,7 @@ fn all<T>(
     batches.map(move |batch| Ok((None, batch?.into_iter().map(stored).collect())))
 }
 
-/// Rows of a key.
+/// Returns the rows for a key.
 fn look_up(
     store: &ReadOnlyStore,
     key: Row,

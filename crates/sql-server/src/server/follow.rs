@@ -1,4 +1,4 @@
-//! The way from records of the topic to streams, tables and queries.
+//! Reads the command topic and applies its records to the server's streams, tables and queries.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,9 +14,9 @@ use crate::history::{Entry, History, Meaning};
 use crate::persistent::{self, Running};
 
 const AFTER_FAILURE: Duration = Duration::from_secs(1);
-/// Longest wait for the next command before the cluster is asked whether it is there.
+/// How long to wait for a command before checking that the cluster is still reachable.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// Pause between two questions to a schema registry that is away.
+/// Interval between probes of an unavailable schema registry.
 const REGISTRY_PAUSE: Duration = Duration::from_secs(3);
 
 impl Server {
@@ -25,7 +25,7 @@ impl Server {
             let outcome = self.follow(&mut consumer).await;
             *self.outage.lock() = outcome.as_ref().err().map(ToString::to_string);
             if let Err(error) = outcome {
-                tracing::warn!(%error, "cannot read the topic of the statements, will retry");
+                tracing::warn!(%error, "cannot read the command topic, will retry");
                 tokio::time::sleep(AFTER_FAILURE).await;
             }
         }
@@ -36,7 +36,7 @@ impl Server {
         let Some(log) = &self.log else { return Ok(()) };
         log.check_reader(consumer)?;
         if records.is_empty() {
-            // A consumer does not tell a quiet topic from a cluster that is away.
+            // A consumer cannot distinguish an idle topic from an unreachable cluster.
             log.end().await?;
         }
         let mut history = self.history.lock().await;
@@ -54,7 +54,7 @@ impl Server {
         Ok(())
     }
 
-    /// Carries out the command of a new record.
+    /// Applies the command in a new record.
     async fn carry_out(self: &Arc<Self>, history: &mut History, record: &ConsumerRecord) {
         let Some(command) = decode(record) else {
             history.read = record.offset + 1;
@@ -76,7 +76,8 @@ impl Server {
         let Some(entry) = history.entries.last().cloned() else { return };
         let (server, hindrance) = (Arc::clone(self), hindrance(history, &entry));
         let carried_out = tokio::task::spawn_blocking(move || {
-            // Without a plan it is the command of an earlier release, which runs beside this one.
+            // A command without a plan comes from a server that is still running an earlier
+            // release.
             let decision = decide(&server.known(), &entry, &Evidence::default(), hindrance);
             server.finish(&server.live, &entry, decision, true);
         });
@@ -86,10 +87,11 @@ impl Server {
         self.end.store(history.end, Ordering::SeqCst);
     }
 
-    /// Carries out all commands from the first one on, and starts the queries that are left. Those that run go on.
+    /// Replays all commands and starts the queries that have not been terminated. Running queries
+    /// are not interrupted.
     ///
-    /// Statements of earlier releases are planned once more, and their plans written down for good. True if some wait for
-    /// the schema registry.
+    /// Statements from earlier releases are planned once more, and their plans are stored
+    /// permanently. Returns true if any statement is waiting for the schema registry.
     pub(super) async fn replay(
         self: &Arc<Self>,
         history: &mut History,
@@ -128,12 +130,12 @@ impl Server {
                 Decision::New(plan) if writes => Err(Box::new((entry, plan))),
                 decision => Ok(server.finish(&live, &entry, decision, false)),
             };
-            // Schemas may have to be asked for, which takes its time.
+            // Schema lookups may block.
             match tokio::task::spawn_blocking(carry_out).await {
                 Ok(Ok(is_waiting)) => waits |= is_waiting,
                 Ok(Err(new)) => {
                     let (entry, plan) = *new;
-                    // If another server was faster, its plan counts.
+                    // If another server wrote a plan first, that plan wins.
                     self.write_down(history, consumer, entry.decision(plan, history.end)).await?;
                     continue;
                 }
@@ -148,7 +150,7 @@ impl Server {
         Ok(waits)
     }
 
-    /// Writes the plan of an earlier release's command down, and reads on until it is there.
+    /// Stores the plan for an earlier release's command and reads the topic up to that record.
     async fn write_down(
         &self,
         history: &mut History,
@@ -166,18 +168,20 @@ impl Server {
         Ok(())
     }
 
-    /// Takes no statements from now on if there are some of a later release.
+    /// Rejects all further statements if the topic has commands from a later release.
     fn note_later_release(&self, history: &History) {
         let reason = |(offset, reason): &(i64, String)| {
             format!(
-                "The statements of this service are those of a later release: this one cannot read the plan at offset \
-                 {offset} ({reason}), so it changes nothing. Start the later release again."
+                "This service has statements from a later release. This release cannot read \
+                 the plan at offset {offset} ({reason}), so it accepts no changes. Start the \
+                 later release again."
             )
         };
         *self.later_release.lock() = history.unread.as_ref().map(reason);
     }
 
-    /// Starts the queries that are new. Those that run already take the places of their doubles.
+    /// Starts the new queries. A query that is already running is kept instead of its replayed
+    /// duplicate.
     fn start_queries(&self, queries: &mut BTreeMap<String, Arc<Running>>) {
         let mut before = self.live.queries.lock().clone();
         let mut started = 0;
@@ -197,7 +201,7 @@ impl Server {
         }
     }
 
-    /// Plans the statements that wait for the schema registry, once it answers.
+    /// Waits for the schema registry to become available, then plans the statements that need it.
     pub(super) async fn settle(self: Arc<Self>) {
         let mut waits = true;
         while waits {
@@ -216,13 +220,14 @@ impl Server {
             match replayed {
                 Ok(still) => waits = still,
                 Err(error) => {
-                    tracing::warn!(%error, "cannot carry out earlier statements yet, will retry")
+                    tracing::warn!(%error, "cannot execute earlier statements yet, will retry")
                 }
             }
         }
     }
 
-    /// Carries out a command by its plan, and keeps the outcome. True if its statement waits for the schema registry.
+    /// Applies a command and records the outcome. Returns true if the statement is waiting for the
+    /// schema registry.
     fn finish(&self, live: &Live, entry: &Entry, decision: Decision, starts_queries: bool) -> bool {
         let Entry { offset, command, .. } = entry;
         let (plan, waits) = match decision {
@@ -231,7 +236,7 @@ impl Server {
         };
         let applied = self.apply_to(live, command, (&plan, waits.clone()), starts_queries);
         let outcome = applied.unwrap_or_else(|message| {
-            // The last release took passwords in by ALTER SYSTEM.
+            // The previous release accepted passwords in ALTER SYSTEM, so do not log the text.
             let is_setting = command.id == ALTER_SYSTEM;
             let statement = if is_setting { "ALTER SYSTEM" } else { &command.statement[..] };
             tracing::warn!(message, offset, statement, "statement failed");
@@ -251,7 +256,7 @@ impl Server {
     }
 }
 
-/// Decision about a command; `hindrance` is the reason for which this server does not start its query.
+/// Determines a command's plan. `hindrance`, if set, is why this server must not start the query.
 fn decide(
     known: &Known,
     entry: &Entry,
@@ -271,15 +276,16 @@ fn decide(
     }
 }
 
-/// Reason for which the query of a command does not start: it may depend on a command that this release cannot read.
+/// Returns why a command's query must not start, if it may depend on a command that this release
+/// cannot read.
 fn hindrance(history: &History, entry: &Entry) -> Option<String> {
     let (first, _) = history.unread.as_ref().filter(|(first, _)| *first < entry.offset)?;
     Some(format!(
-        "the statement at offset {first}, before that of the query, is of a later release"
+        "the preceding statement at offset {first} was written by a later release"
     ))
 }
 
-/// Command of a record; none if it is no command.
+/// Decodes a record, or returns `None` if it is not a command.
 fn decode(record: &ConsumerRecord) -> Option<Command> {
     let (offset, topic) = (record.offset, &record.topic);
     let skipped = |error: &String| {

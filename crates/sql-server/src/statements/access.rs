@@ -1,6 +1,8 @@
-//! Topics that a statement must not touch: those that are only read, and those that the server's own login may not use.
+//! Rejects statements that modify read-only topics or use topics that the server's principal cannot
+//! access.
 //!
-//! A query begins after its statement was accepted, and would fail there again and again.
+//! A query starts only after its statement is accepted, so without these checks it would fail
+//! repeatedly in the background.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,17 +15,17 @@ use ottla_sql::parser::syntax::Statement;
 use crate::error::{FORBIDDEN_TOPIC, Refusal};
 use crate::server::Server;
 
-/// Partitions in an answer about topics.
+/// Maximum number of partitions per response when describing topics.
 const PAGE_SIZE: i32 = 2000;
 
-/// Refuses to delete the topic of a stream or table if it is only read.
+/// Rejects the deletion of a read-only topic.
 pub(super) fn check_deleted(engine: &Engine, statement: &Statement) -> Result<(), String> {
     let Statement::Drop { name, deletes_topic: true, .. } = statement else { return Ok(()) };
     let source = engine.catalog.sources.get(name);
     source.map_or(Ok(()), |source| check(engine, "delete", &source.format.topic))
 }
 
-/// Refuses a query that writes to a topic that is only read.
+/// Rejects a query that writes to a read-only topic.
 pub(super) fn check_written(engine: &Engine, topic: &str) -> Result<(), String> {
     check(engine, "insert into", topic)
 }
@@ -36,7 +38,7 @@ fn check(engine: &Engine, action: &str, topic: &str) -> Result<(), String> {
     }
 }
 
-/// Refuses statements about topics that the server may not read or write itself.
+/// Rejects statements on topics that the server is not authorized to read or write.
 pub(super) async fn check_rights(
     server: &Server,
     engine: &Engine,
@@ -51,7 +53,7 @@ pub(super) async fn check_rights(
     }
     let topics: Vec<_> = needed.iter().map(|(topic, _)| TopicRef::Name(topic.clone())).collect();
     let described = server.admin.describe_topics(&topics, PAGE_SIZE).await?;
-    // Topics that do not exist yet are the server's own.
+    // Skip topics that do not exist yet, because the server will create them.
     let described = described.into_iter().filter_map(|(_, topic)| topic.ok());
     let allowed: BTreeMap<String, i32> =
         described.filter_map(|topic| Some((topic.name, topic.authorized_operations?))).collect();
@@ -67,7 +69,7 @@ pub(super) async fn check_rights(
     Ok(())
 }
 
-/// Topics of statements, with what these do to them.
+/// Returns the topics and ACL operations that the statements require.
 fn needed(engine: &Engine, statements: &[Parsed]) -> BTreeSet<(String, AclOperation)> {
     let mut needed = BTreeSet::new();
     let mut add = |source: &str, operation| {

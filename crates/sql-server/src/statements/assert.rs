@@ -1,4 +1,4 @@
-//! `ASSERT`: waits until a topic or a schema is there, or is gone.
+//! `ASSERT`, which waits until a topic or schema exists or no longer exists.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::error::{ASSERTION_FAILED, Refusal, SERVER_ERROR};
 use crate::json::{number, object, text};
 use crate::server::Server;
 
-/// Time between two looks.
+/// Polling interval.
 const PAUSE: Duration = Duration::from_millis(50);
 
 pub(super) async fn run(

@@ -1,4 +1,4 @@
-//! Connectors: statements become requests to a worker of Kafka Connect.
+//! Translates connector statements into requests to a Kafka Connect worker.
 
 use std::time::Duration;
 
@@ -17,14 +17,15 @@ use crate::server::Server;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The worker, as the user of a request reaches it.
+/// A client for the Connect worker, with the credentials for one request.
 struct Worker<'a> {
     server: &'a Server,
     authorization: Option<HeaderValue>,
 }
 
 impl<'a> Worker<'a> {
-    /// Logs in with the name and password of `ksql.connect.basic.auth.credentials.file`, or as the user does here.
+    /// Uses the credentials in `ksql.connect.basic.auth.credentials.file` if configured, and
+    /// otherwise the requesting user's.
     fn new(server: &'a Server, session: &Session) -> Result<Self, Refusal> {
         const SOURCE: &str = "ksql.connect.basic.auth.credentials.source";
         const FILE: &str = "ksql.connect.basic.auth.credentials.file";
@@ -64,24 +65,25 @@ impl<'a> Worker<'a> {
         let client = HttpClient::new(config.connect_tls.clone());
         let response = client.exchange(request, TIMEOUT).await.map_err(|error| {
             broken(format!(
-                "The Connect worker at {} cannot be asked: {error}. Set ksql.connect.url to the address of a worker.",
+                "The Connect worker at {} cannot be reached: {error}. Set ksql.connect.url to \
+                 the address of a worker.",
                 without_logins(&config.connect_url)
             ))
         })?;
         let body = String::from_utf8_lossy(response.body());
         let json = match response.status().as_u16() {
-            // Its words for this are no JSON.
+            // The worker's 401 response is not JSON.
             401 => Ok(object([("message", text(body.as_ref()))])),
             _ if body.is_empty() => Ok(Json::Null),
             _ => Json::parse_exact(body.as_bytes()),
         };
         let json = json
-            .map_err(|error| broken(format!("The worker's answer is not valid JSON: {error}")))?;
+            .map_err(|error| broken(format!("The worker's response is not valid JSON: {error}")))?;
         Ok((response.status().as_u16(), json))
     }
 }
 
-/// Body of an answer, or the worker's refusal.
+/// Returns the body of a successful response, or the worker's error.
 fn accepted((status, body): (u16, Json), action: &str) -> Result<Json, Refusal> {
     if (200..300).contains(&status) {
         return Ok(body);

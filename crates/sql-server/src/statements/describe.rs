@@ -44,7 +44,7 @@ pub(super) async fn source(
     ]))
 }
 
-/// Description of a stream or a table.
+/// Describes a stream or table.
 pub(super) async fn description(
     server: &Arc<Server>,
     source: &Source,
@@ -96,7 +96,7 @@ pub(super) async fn description(
     ]))
 }
 
-/// Offsets of the queries that write a source, by the topics that they read.
+/// Returns the offsets of the queries that write to a source, grouped by input topic.
 async fn offsets(server: &Arc<Server>, source: &Source) -> Result<Vec<Json>, Refusal> {
     let known = server.known();
     let writes =
@@ -150,7 +150,7 @@ fn unreadable(subject: &impl Display, error: &impl Display) -> Refusal {
     Refusal::new(SERVER_ERROR, message)
 }
 
-/// Description of a running query.
+/// Describes a running query.
 pub(super) fn query(server: &Server, running: &Running) -> Json {
     let known = server.known();
     let id = &running.query.id;

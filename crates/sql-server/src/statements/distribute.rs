@@ -1,4 +1,5 @@
-//! Statements that change something become commands, which all servers of the service carry out.
+//! Writes state-changing statements to the command topic, from which every server of the service
+//! applies them.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -24,7 +25,7 @@ use crate::json::{number, object, text};
 use crate::keys;
 use crate::server::{Server, VOID};
 
-/// Id of a command: the thing that it changes, and how.
+/// Returns a command's ID, which consists of the entity type, its name and the action.
 fn id(command: &Parsed) -> String {
     let statement = match command {
         Parsed::Statement(parsed) => &parsed.statement,
@@ -49,14 +50,15 @@ fn id(command: &Parsed) -> String {
     }
 }
 
-/// Command for a statement with its plan. Its topic is created, and its schemas are registered.
+/// Plans a statement and returns its command. Also creates its topic and registers its schemas.
 pub(super) async fn command_of(
     server: &Server,
     command: &Parsed,
     session: &Session,
     trial: &Engine,
 ) -> Result<Command, Refusal> {
-    // In this order: a command that is carried out in between makes the plan void, not wrong.
+    // Read the offset before the catalog, so that a command applied in between makes the plan void
+    // instead of wrong.
     let after = server.end();
     let mut engine = server.known().engine.clone();
     engine.topics = trial.topics.clone();
@@ -72,7 +74,7 @@ pub(super) async fn command_of(
             if stores_plans {
                 engine.select_window_partitioning(&statement)?;
             } else {
-                // The statements of a file are planned at every start.
+                // Statements from a queries file are planned at every startup.
                 engine.select_version_by_topics(&statement);
             }
             Ok::<_, String>(engine)
@@ -87,7 +89,8 @@ pub(super) async fn command_of(
         plan = planned(rehearsal, parsed).await?;
         if let (Some(source), Some(properties)) = (&plan.source, properties(&parsed.statement)) {
             topics = prepare(server, parsed, source, properties).await?;
-            // The topic is there before its schemas, as with ksqlDB: many a topic is refused.
+            // As in ksqlDB, create the topic before registering its schemas, because topic creation
+            // can be rejected.
             let format = &source.format;
             if format.key.kind.has_registry() || format.value.kind.has_registry() {
                 engine.topics.extend(topics.clone());
@@ -106,7 +109,7 @@ pub(super) async fn command_of(
 
 async fn planned(mut engine: Engine, parsed: &ParsedStatement) -> Result<StatementPlan, Refusal> {
     let statement = parsed.clone();
-    // Schemas may be asked for, which takes its time.
+    // Schema lookups may block.
     let planned = tokio::task::spawn_blocking(move || engine.plan(&statement))
         .await
         .map_err(|error| planning_failed(&error))?;
@@ -117,7 +120,7 @@ fn planning_failed(error: &JoinError) -> Refusal {
     Refusal::new(SERVER_ERROR, format!("Error while planning: {error}"))
 }
 
-/// Writes a command and waits until this server has carried it out.
+/// Writes a command and waits until this server has applied it.
 pub(super) async fn run(
     server: &Arc<Server>,
     command: &Parsed,
@@ -126,7 +129,7 @@ pub(super) async fn run(
 ) -> Result<Json, Refusal> {
     let Some(log) = &server.log else {
         return Err(Refusal::of_statement(
-            "This server runs the statements of a file: requests cannot change anything",
+            "This server runs statements from a file: requests cannot change anything",
             command.text(),
         ));
     };
@@ -142,7 +145,7 @@ pub(super) async fn run(
         offset = log.append(&written).await?;
         outcome = server.applied(offset, timeout).await;
         match &outcome {
-            // Another server was faster: what it changed may matter.
+            // Another server wrote a command first, so plan again with its change.
             Some(outcome) if outcome.status == VOID => {}
             _ => break,
         }
@@ -158,7 +161,7 @@ pub(super) async fn run(
         }
         Some(outcome) => {
             if let Some(source) = dropped {
-                // It continues if the client does not wait for it.
+                // Use a separate task so that the deletion continues if the client disconnects.
                 let deleting = tokio::spawn(delete(Arc::clone(server), source));
                 let ended =
                     |error| Refusal::new(SERVER_ERROR, format!("Topic not deleted: {error}"));
@@ -181,7 +184,7 @@ pub(super) async fn run(
     ]))
 }
 
-/// Stream or table whose topic goes with it.
+/// Returns the stream or table whose topic the statement deletes.
 fn topic_to_delete(command: &Parsed, engine: &Engine) -> Option<Arc<Source>> {
     let Parsed::Statement(parsed) = command else { return None };
     match &parsed.statement {
@@ -192,8 +195,8 @@ fn topic_to_delete(command: &Parsed, engine: &Engine) -> Option<Arc<Source>> {
     }
 }
 
-/// Does what is left of a command after its client was told that it waits. It is sent once more if it turns out to be void,
-/// and the topic of a dropped stream or table is deleted only once it is dropped.
+/// Finishes a command after the client was told that it is queued. Resubmits the command if it is
+/// void, and deletes a dropped source's topic only after the drop has been applied.
 fn finish_later(
     (server, command, session, trial): (Arc<Server>, Parsed, Session, Engine),
     offset: i64,
@@ -208,7 +211,7 @@ fn finish_later(
         };
         if let Err(refusal) = finished {
             let statement = command.text();
-            tracing::warn!(statement, message = refusal.message, "a late statement was refused");
+            tracing::warn!(statement, message = refusal.message, "a queued statement was rejected");
         }
     })
 }
@@ -221,7 +224,7 @@ fn properties(statement: &Statement) -> Option<&Properties> {
     }
 }
 
-/// Creates the topic that a statement needs, unless it is there, and tells its size.
+/// Creates a statement's topic unless it exists, and returns the topic's size.
 async fn prepare(
     server: &Server,
     parsed: &ParsedStatement,
@@ -273,8 +276,8 @@ async fn create(server: &Server, source: &Source, properties: &Properties) -> Re
     Ok(())
 }
 
-/// Deletes the topic of a source that was dropped, and its subjects in the schema registry. Its queries write what they have
-/// before they end, so that is waited for.
+/// Deletes a dropped source's topic and schema registry subjects. Waits for its queries first,
+/// because they flush their output when they stop.
 async fn delete(server: Arc<Server>, source: Arc<Source>) -> Result<(), Refusal> {
     server.wait_for_writers(&source.format.topic).await;
     let topic = TopicRef::Name(source.format.topic.clone());

@@ -1,4 +1,4 @@
-//! `INSERT … VALUES`: rows become records, of which many are on their way at a time.
+//! `INSERT … VALUES`, which converts rows to records and keeps many records in flight at once.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,23 +14,23 @@ use super::{Session, is_for_the_session};
 use crate::error::{Refusal, SERVER_ERROR};
 use crate::server::{Known, Server};
 
-/// Records that wait for their topic at most.
+/// Maximum number of unacknowledged records.
 const IN_FLIGHT_MAX: usize = 500;
 
 const DISABLED: &str = "The server has disabled INSERT INTO ... VALUES functionality. To enable it, restart your ksqlDB \
                         server with 'ksql.insert.into.values.enabled'=true";
 
-/// Records on their way to their topics, the oldest first.
+/// Unacknowledged records, oldest first.
 #[derive(Default)]
 pub(crate) struct InFlight(VecDeque<Result<Delivery, Refusal>>);
 
 impl InFlight {
-    /// Number of records that there is room for.
+    /// Returns how many more records can be added.
     pub fn room(&self) -> usize {
         IN_FLIGHT_MAX.saturating_sub(self.0.len())
     }
 
-    /// Begins to write a record. One that was not made keeps its place among the outcomes.
+    /// Starts producing a record. An error is queued too, so that outcomes stay in order.
     pub async fn add(&mut self, server: &Server, record: Result<InsertedRecord, Refusal>) {
         let sent = match record {
             Ok(InsertedRecord { topic, key, value, timestamp }) => {
@@ -44,7 +44,8 @@ impl InFlight {
         self.0.push_back(sent);
     }
 
-    /// Outcome of the oldest record; none if there is none. Nothing is lost if it is not waited for to the end.
+    /// Waits for the oldest record's outcome, or returns `None` if the queue is empty. This method
+    /// is cancel safe.
     pub async fn next(&mut self) -> Option<Result<(), Refusal>> {
         if let Ok(delivery) = self.0.front_mut()? {
             let written = delivery.await;
@@ -55,7 +56,7 @@ impl InFlight {
     }
 }
 
-/// True if a request has nothing but `INSERT … VALUES` and settings.
+/// Returns true if a request contains only `INSERT … VALUES` and session statements.
 pub(super) fn are_all(parsed: &[Parsed]) -> bool {
     let is_insert = |statement: &Statement| matches!(statement, Statement::InsertValues { .. });
     let mut statements = parsed.iter().map(|command| match command {
@@ -67,14 +68,14 @@ pub(super) fn are_all(parsed: &[Parsed]) -> bool {
     statements.all(|is_one| is_one)
 }
 
-/// Settings of an engine with those of a session over them.
+/// Returns the engine's settings with the session's overrides applied.
 pub(crate) fn settings_of(known: &Known, session: &Session) -> Settings {
     let mut settings = known.engine.settings.clone();
     settings.extend(session.properties.clone());
     settings
 }
 
-/// Writes the rows of such a request. All are made before the first is written.
+/// Executes a request's inserts. All records are built before the first is produced.
 pub(super) async fn run(
     server: &Arc<Server>,
     parsed: Vec<Parsed>,
@@ -101,7 +102,7 @@ pub(super) async fn run(
         }
         is_disabled.map_or(Ok(made), Err)
     };
-    // Schemas may be asked for, which takes its time.
+    // Schema lookups may block.
     let made = tokio::task::spawn_blocking(make)
         .await
         .map_err(|error| Refusal::new(SERVER_ERROR, format!("Error while inserting: {error}")))?;

@@ -1,4 +1,4 @@
-//! Settings and variables of a request.
+//! The settings and variables of a request.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -16,28 +16,29 @@ use crate::error::{BAD_REQUEST, BAD_STATEMENT, Refusal};
 use crate::overrides;
 use crate::server::Server;
 
-/// Members of a request's `requestProperties`: that a server asks, which shall not ask others, and for which partitions.
+/// Fields of `requestProperties` in a forwarded pull query: a flag that prevents further
+/// forwarding, and the partitions to read.
 pub(crate) const SKIPS_FORWARDING: &str = "request.ksql.query.pull.skip.forwarding";
 pub(crate) const PARTITIONS: &str = "request.ksql.query.pull.partitions";
 
 /// Settings and variables that come with a request's statements.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Session {
-    /// Settings, without `ksql.streams.` in front.
+    /// Settings, without the `ksql.streams.` prefix.
     pub properties: BTreeMap<String, String>,
-    /// Texts for `${name}`.
+    /// Values to substitute for `${name}`.
     pub variables: HashMap<String, String>,
-    /// Offset of a command that has to be carried out first.
+    /// Offset of a command that must be applied before the request runs.
     pub command: Option<i64>,
-    /// True if a pull query reads this server alone.
+    /// Whether a pull query reads only from this server.
     pub skips_forwarding: bool,
-    /// Partitions that it reads there; none for all.
+    /// Partitions that a forwarded pull query reads, or `None` for all.
     pub partitions: Option<BTreeSet<i32>>,
-    /// `Authorization` of the request, for other servers that take part in the answer.
+    /// The request's `Authorization` header, which is forwarded to other servers.
     pub authorization: Option<HeaderValue>,
 }
 
-/// Refuses a setting that requests must not have.
+/// Rejects a setting that requests may not override.
 fn check(config: &SqlConfig, key: &str, value: &str) -> Result<(), Refusal> {
     overrides::check(&config.settings, key, value)
         .map_err(|problem| Refusal::new(BAD_REQUEST, problem))
@@ -48,7 +49,8 @@ fn text(value: &Json) -> String {
 }
 
 impl Session {
-    /// Session of a request's body. `properties` is the member with the settings, which `config` may forbid.
+    /// Reads a session from a request body. `properties` is the field that holds the settings,
+    /// which are validated against `config`.
     pub fn read(body: &Json, properties: &str, config: &SqlConfig) -> Result<Self, Refusal> {
         let mut session = Self::default();
         for (key, value) in body.get(properties).map_or(&[][..], Json::members) {
@@ -72,7 +74,7 @@ impl Session {
         Ok(session)
     }
 
-    /// The same with the user of a request.
+    /// Adds the request's credentials to the session.
     pub fn of_user(self, headers: &HeaderMap) -> Self {
         Self { authorization: headers.get(AUTHORIZATION).cloned(), ..self }
     }
@@ -81,7 +83,7 @@ impl Session {
         self.properties.insert(plain_key(key).to_owned(), value.to_owned());
     }
 
-    /// Takes note of a statement about the session itself.
+    /// Applies a `SET`, `UNSET`, `DEFINE` or `UNDEFINE` statement.
     pub fn note(&mut self, statement: &Statement) -> Result<(), Refusal> {
         match statement {
             Statement::Set(key, value) => self.set(key, value),
@@ -95,21 +97,22 @@ impl Session {
         Ok(())
     }
 
-    /// Gives an engine the settings; returns those that it had.
+    /// Applies the session's settings to an engine and returns the engine's previous settings.
     pub fn apply_to(&self, engine: &mut Engine) -> Settings {
         let own = engine.settings.clone();
         engine.settings.extend(self.properties.clone());
         own
     }
 
-    /// True unless a setting of the session or the server is `false`. What the server's file turns off stays off.
+    /// Returns true unless the session or the server sets the setting to `false`. Requests cannot
+    /// enable what the server's configuration disables.
     pub fn is_on(&self, server: &Server, key: &str) -> bool {
         let of_server = [&server.config.settings, &server.known().engine.settings];
         is_on(&self.properties, key) && of_server.iter().all(|settings| is_on(settings, key))
     }
 
-    /// Parses statements with the variables and the types that there are. Settings in them are those that the server
-    /// lets requests have.
+    /// Parses statements with the current variables and custom types, and rejects overrides that
+    /// the server does not allow.
     pub fn parse(&self, server: &Server, statements: &str) -> Result<Vec<Parsed>, Refusal> {
         let known = server.known();
         let mut types = known.engine.catalog.types.clone();

@@ -1,4 +1,4 @@
-//! `SHOW`: what there is.
+//! `SHOW` statements.
 
 use std::sync::Arc;
 
@@ -115,7 +115,7 @@ fn listed(source: &Source) -> Json {
     ])
 }
 
-/// A query in a list.
+/// Returns a query's entry in a query listing.
 pub(super) fn running(server: &Server, running: &Running) -> Json {
     let (known, id) = (server.known(), &running.query.id);
     let sink = known.engine.running.get(id).map(|query| query.writes.clone());
@@ -136,7 +136,8 @@ pub(super) fn running(server: &Server, running: &Running) -> Json {
     shown
 }
 
-/// Topics that groups read, with the number of members of each group.
+/// Returns an entry for each topic that each group has offsets for. The member count is always
+/// reported as 1.
 async fn consumers(server: &Server) -> Result<Vec<(String, usize)>, Refusal> {
     let (groups, _) = server.admin.list_groups(&Default::default()).await?;
     let mut reading = Vec::new();

@@ -1,4 +1,4 @@
-//! Streams and tables over topics.
+//! `CREATE` and `ALTER` for streams and tables that are declared on a topic.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::schemas::OUTAGE;
 use crate::time::Pattern;
 use crate::types::{Column, ColumnRole, SqlType, column_list};
 
-/// Partitions of a topic that nothing says more about.
+/// Default partition count and replication factor.
 const DEFAULT_SIZE: TopicSize = TopicSize { partitions: 1, replicas: 1 };
 
 fn role(constraint: &Constraint) -> ColumnRole {
@@ -26,7 +26,8 @@ fn role(constraint: &Constraint) -> ColumnRole {
 }
 
 impl Engine {
-    /// Refuses a name that is taken; true if there is nothing to do.
+    /// Rejects a name that is already in use. Returns true if `IF NOT EXISTS` makes the statement a
+    /// no-op.
     pub(super) fn is_there(
         &self,
         kind: SourceKind,
@@ -38,7 +39,8 @@ impl Engine {
             let mut queries = self.running.iter().filter(|_| !self.is_replaying);
             if let Some((id, _)) = queries.find(|(_, query)| query.writes == name) {
                 refuse!(
-                    "Cannot add {} '{name}': the query {id} makes it, and waits. Drop it first.",
+                    "Cannot add {} '{name}': the query {id} is waiting to create it. Drop it \
+                     first.",
                     kind.name()
                 );
             }
@@ -90,7 +92,8 @@ impl Engine {
             check_replaced(known, &source).map_err(|_| error)?;
         }
         match self.register(&source) {
-            // A statement that was taken in before needs no answer: its schemas are there.
+            // A replayed statement does not need the registry, because its schemas are already
+            // registered.
             Err(error) if self.is_replaying && error.message.starts_with(OUTAGE) => {}
             registered => registered?,
         }
@@ -98,7 +101,7 @@ impl Engine {
         Ok(Outcome::Done)
     }
 
-    /// Stream or table that a statement describes.
+    /// Returns the stream or table that a statement declares.
     pub fn source_of(&self, create: &CreateSource) -> Result<Source> {
         self.source_with(create, self.version)
     }
@@ -164,7 +167,8 @@ impl Engine {
         })
     }
 
-    /// Size of a topic that is there, or that was made for another stream or table a moment ago.
+    /// Returns the size of a topic that exists or that was just created for another stream or
+    /// table.
     fn size_of(&self, topic: &str) -> Option<TopicSize> {
         let made = || {
             let made = self.catalog.sources.values().find(|source| source.format.topic == topic)?;
@@ -193,7 +197,7 @@ impl Engine {
         Ok((with.with_properties("KEY", key, None)?, with.with_properties("VALUE", value, None)?))
     }
 
-    /// Declared columns, and those that come from the schema registry.
+    /// Returns the declared columns and the columns inferred from the schema registry.
     fn columns(
         &self,
         create: &CreateSource,
@@ -281,7 +285,7 @@ impl Engine {
             .collect())
     }
 
-    /// True if a single value column has no object around it.
+    /// Returns true if a single value column is serialized unwrapped.
     pub(super) fn is_bare(
         &self,
         format: &Format,
@@ -311,7 +315,7 @@ impl Engine {
             && wraps.is_some_and(|wraps| wraps.eq_ignore_ascii_case("false")))
     }
 
-    /// Registers the schemas of a source's columns where its formats have them.
+    /// Registers a source's key and value schemas if their formats use the schema registry.
     pub fn register(&self, source: &Source) -> Result<()> {
         let format = &source.format;
         let pair = |column: &Column| (column.name.clone(), column.kind.clone());
@@ -368,7 +372,7 @@ impl Engine {
         Ok(Outcome::Done)
     }
 
-    /// Refuses columns that the formats cannot hold, and times that are none.
+    /// Rejects columns that the formats do not support, and invalid timestamp columns.
     pub(super) fn check_source(
         &self,
         columns: &[Column],
@@ -405,7 +409,7 @@ impl Engine {
     }
 }
 
-/// Avro record of a source's keys or values.
+/// Returns the Avro record name for a source's keys or values.
 fn record_name(source: &str, is_key: bool) -> String {
     if !is_key {
         return avro::VALUE_RECORD.to_owned();
@@ -422,7 +426,7 @@ fn create_property<'c>(create: &'c CreateSource, part: &str) -> Option<&'c str> 
     create.properties.iter().any(|(property, _)| *property == name).then_some("")
 }
 
-/// True if a format writes a single key column without an object around it.
+/// Returns true if the format serializes a single key column unwrapped.
 pub(super) fn is_bare_key(format: &Format) -> bool {
     !matches!(format.kind, FormatKind::Protobuf | FormatKind::ProtobufNosr)
 }
@@ -445,8 +449,8 @@ fn check_header(constraint: &Constraint, kind: &SqlType) -> Result<()> {
     }
 }
 
-/// Refuses a replacement whose records those who read the source would misunderstand: other keys, a changed topic, columns
-/// that are gone, changed or in another place.
+/// Rejects a replacement that would break the source's readers: one that changes the key, the topic
+/// or the timestamp column, or that removes, changes or reorders columns.
 pub(super) fn check_replaced(known: &Source, new: &Source) -> Result<()> {
     let format = |format: &Format| match format.properties.is_empty() {
         true => format.kind.to_string(),
@@ -488,7 +492,8 @@ pub(super) fn check_replaced(known: &Source, new: &Source) -> Result<()> {
     }
 }
 
-/// Problem with the columns of a replacement: those of the key must be the same, others may be added at the end.
+/// Describes an incompatible column change, if there is one. Key columns must be identical, and
+/// other columns may only be appended.
 fn changed_columns(known: &Source, new: &Source) -> Option<String> {
     let different = |old: Vec<&Column>, new: Vec<&Column>| -> Vec<Column> {
         let places = old.into_iter().enumerate();

@@ -1,23 +1,23 @@
-//! Topics that settings name: those that no statement writes to, as what other parts of a cluster keep there must not change
-//! behind their backs, and those that `SHOW TOPICS` leaves out.
+//! Topic lists defined by settings. Statements cannot write to read-only topics, because other
+//! components of the cluster store their state there. `SHOW TOPICS` omits hidden topics.
 
 use fancy_regex::Regex;
 
 use crate::error::{Error, Result};
 use crate::expression::Settings;
 
-/// Keys with names of topics, or patterns for them.
+/// Settings that list topic names or patterns.
 const READ_ONLY: &str = "ksql.readonly.topics";
 const HIDDEN: &str = "ksql.hidden.topics";
 
-/// Topics without these keys.
+/// Default value of both settings.
 const DEFAULT: &str = "_confluent.*,__confluent.*,_schemas,__consumer_offsets,__transaction_state,__share_group_state,\
      connect-configs,connect-offsets,connect-status,connect-statuses";
 
-/// Beginning of the topics that a server with SQL has for itself, whatever the keys say.
+/// Prefix of the SQL server's internal topics, which are always read-only and hidden.
 const OF_THE_SERVER: &str = "_confluent-ksql-";
 
-/// The topics of one key.
+/// The topics that one setting lists.
 pub struct NamedTopics {
     entries: Vec<Entry>,
 }
@@ -29,20 +29,20 @@ enum Entry {
 }
 
 impl NamedTopics {
-    /// Topics that are only read, by the settings of a server.
+    /// Returns the read-only topics defined by the server's settings.
     ///
     /// # Errors
-    /// A pattern is no regular expression.
+    /// Fails if a pattern is not a valid regular expression.
     pub fn read_only(settings: &Settings) -> Result<Self> {
         let mut topics = Self::read(settings, READ_ONLY)?;
         topics.entries.push(Entry::Name(processing_log_topic(settings)));
         Ok(topics)
     }
 
-    /// Topics that only `SHOW ALL TOPICS` has.
+    /// Returns the hidden topics, which only `SHOW ALL TOPICS` lists.
     ///
     /// # Errors
-    /// A pattern is no regular expression.
+    /// Fails if a pattern is not a valid regular expression.
     pub fn hidden(settings: &Settings) -> Result<Self> {
         Self::read(settings, HIDDEN)
     }
@@ -55,7 +55,7 @@ impl NamedTopics {
         Ok(Self { entries })
     }
 
-    /// True if a topic is one of them.
+    /// Returns true if `topic` matches an entry.
     pub fn contains(&self, topic: &str) -> bool {
         self.entries.iter().any(|entry| match entry {
             Entry::Name(name) => name == topic,
@@ -65,7 +65,8 @@ impl NamedTopics {
     }
 }
 
-/// Most entries are names or beginnings, which cost less than a pattern.
+/// Parses an entry. Most entries are names or prefixes, which are cheaper than a regular
+/// expression.
 fn entry(key: &str, text: &str) -> Result<Entry> {
     let is_literal =
         |text: &str| text.chars().all(|char| char.is_ascii_alphanumeric() || "_-".contains(char));
@@ -84,7 +85,7 @@ fn entry(key: &str, text: &str) -> Result<Entry> {
     Ok(Entry::Pattern(pattern))
 }
 
-/// Topic with the records that queries have passed over.
+/// Returns the name of the processing log topic, where queries report the records that they skip.
 pub fn processing_log_topic(settings: &Settings) -> String {
     let text = |key: &str| settings.get(key).map_or("", String::as_str);
     match text("ksql.logging.processing.topic.name") {

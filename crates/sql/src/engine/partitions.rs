@@ -1,4 +1,4 @@
-//! Joins read partitions side by side: those with the same number hold the same keys.
+//! Co-partitioning checks. A join requires partitions with the same number to hold the same keys.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,9 +16,10 @@ impl Engine {
         self.built.get(id).map_or(&[], |built| &built.mispartitioned_topics)
     }
 
-    /// Refuses a query that joins topics with different numbers of partitions.
+    /// Rejects a query that joins topics with different partition counts.
     ///
-    /// It is no part of [`execute`](Self::execute): a statement that was taken in stays valid when a topic grows.
+    /// This check is separate from [`execute`](Self::execute), because an accepted statement must
+    /// stay valid when partitions are added to a topic.
     pub fn check_partitions(&self, query: &PersistentQuery) -> Result<()> {
         let refused = |error: ottla_streams_core::Error| Error::new(error.message().to_owned());
         let counts: PartitionCounts = self

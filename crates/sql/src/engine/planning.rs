@@ -1,4 +1,5 @@
-//! Statements are planned once, and carried out as they were planned from then on.
+//! Planning and replay. A statement is planned once, and every execution then follows the stored
+//! plan.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,38 +23,39 @@ const REPARTITIONED_TABLE_IDLE_MS: &str = "1000";
 /// The Streams setting that keeps the timestamp order across repartition topics.
 const KEEP_ORDER: &str = "ottla.repartition.keep.order";
 
-/// A statement that was not planned.
+/// The reason why a statement could not be planned.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PlanError {
-    /// Refusal.
+    /// The error that planning returned.
     pub error: Error,
-    /// Reason for which the schema registry did not answer, if planning asked it in vain: the statement may be right.
+    /// Why the schema registry was unavailable, if a request to it failed. In that case the
+    /// statement may be valid.
     pub outage: Option<String>,
 }
 
-/// A statement that was carried out as it was planned.
+/// The result of executing a statement from its plan.
 #[non_exhaustive]
 pub struct CarriedOut {
     /// Work that is left to do.
     pub outcome: Outcome,
-    /// Reason for which the query of the outcome cannot run. It has its id, and no steps.
+    /// Why the outcome's query cannot run. Such a query keeps its ID but has an empty topology.
     pub problem: Option<Error>,
 }
 
 impl Engine {
-    /// Sets the number in the id of the next query. Without it they are counted.
+    /// Sets the number in the next query's ID. By default, queries are numbered consecutively.
     pub fn number_queries_from(&mut self, number: usize) {
         self.queries = number;
     }
 
-    /// Carries out a statement and returns what was decided on the way.
+    /// Executes a statement and returns the decisions that planning made.
     ///
-    /// Schemas are registered. The queries of this engine are not meant to run: those come from
-    /// [`carry_out`](Self::carry_out).
+    /// This registers schemas. The queries that it builds are not meant to be run; use
+    /// [`carry_out`](Self::carry_out) to get a runnable query.
     ///
     /// # Errors
-    /// When the statement is refused.
+    /// Fails if the statement is rejected.
     pub fn plan(&mut self, parsed: &Parsed) -> std::result::Result<StatementPlan, PlanError> {
         let asked = Arc::new(AskedRegistry::over(self.schemas.clone()));
         let real = std::mem::replace(&mut self.schemas, asked.clone());
@@ -89,11 +91,11 @@ impl Engine {
         Ok(plan)
     }
 
-    /// Plans a statement that an earlier release took in, whose times without a zone were in UTC. What later ones refuse
-    /// besides is let through.
+    /// Plans a statement that an earlier release accepted. Uses UTC as the default time zone, as
+    /// that release did, and skips the checks that later releases added.
     ///
     /// # Errors
-    /// When the statement is refused.
+    /// Fails if the statement is rejected.
     pub fn plan_again(&mut self, parsed: &Parsed) -> std::result::Result<StatementPlan, PlanError> {
         self.is_replaying = true;
         self.version = PlanVersion::V1;
@@ -103,8 +105,8 @@ impl Engine {
         plan.unwrap_or_else(|error| Err(PlanError { error, outage: None }))
     }
 
-    /// Plan of a statement by its text alone, for as long as it cannot be planned: the id of its query, and what it reads
-    /// and writes.
+    /// Returns a provisional plan for a statement that cannot be planned yet. The plan has only
+    /// what the statement's text determines: the query's ID, sources and sink.
     pub fn foresee(&self, parsed: &Parsed) -> StatementPlan {
         let reads = |query: &Query| query.sources().map(str::to_owned).collect::<Vec<_>>();
         let query = match &parsed.statement {
@@ -136,12 +138,14 @@ impl Engine {
         StatementPlan { query, ..StatementPlan::with_settings(&self.settings) }
     }
 
-    /// Carries out a statement as it was planned, whatever the schema registry has by now.
+    /// Executes a statement according to its plan, regardless of the current contents of the schema
+    /// registry.
     ///
-    /// A query that cannot be built any more keeps its id, its stream or table, and all that others know of it.
+    /// A query that can no longer be built keeps its ID, its stream or table, and its dependencies.
     ///
     /// # Errors
-    /// When the statement was refused then, or refers to something that is not there.
+    /// Fails if the statement was rejected when it was planned, or if it refers to something that
+    /// does not exist.
     pub fn carry_out(&mut self, parsed: &Parsed, plan: &StatementPlan) -> Result<CarriedOut> {
         if let Some(refusal) = &plan.refusal {
             return Err(Error::new(refusal));
@@ -162,7 +166,8 @@ impl Engine {
         done
     }
 
-    /// Keeps the stream or table of a statement that this release cannot read any more, and the id of its query.
+    /// Registers the stream or table and the query ID of a statement that this release can no
+    /// longer parse.
     pub fn carry_out_unread(
         &mut self,
         plan: &StatementPlan,
@@ -200,7 +205,7 @@ impl Engine {
         }
     }
 
-    /// Does something with another zone for times that name none.
+    /// Runs `work` with a different default time zone.
     fn in_zone<T>(&mut self, name: &str, work: impl FnOnce(&mut Self) -> T) -> Result<T> {
         let own = self.zone.clone();
         self.set_zone(name)?;
@@ -208,7 +213,7 @@ impl Engine {
         self.set_zone(&own).map(|()| done)
     }
 
-    /// Counts on from the number in the id of a query that is new.
+    /// Continues query numbering from the number in a new query's ID.
     fn count_from(&mut self, query: &QueryPlan) {
         let made = self.catalog.sources.get(&query.writes);
         let is_known = made.is_some_and(|made| made.query.as_ref() == Some(&query.id))
@@ -226,7 +231,7 @@ impl Engine {
         }
     }
 
-    /// Steps of a query that was planned before.
+    /// Builds the topology of a previously planned query.
     fn build(
         &mut self,
         parsed: &Parsed,
@@ -268,7 +273,7 @@ impl Engine {
         Ok(query)
     }
 
-    /// A query without steps, which others know all the same.
+    /// Registers a query with an empty topology, so that other statements still see the query.
     fn unbuilt(&mut self, plan: &QueryPlan, problem: &Error) -> PersistentQuery {
         let running = RunningQuery {
             reads: plan.reads.clone(),
@@ -294,14 +299,16 @@ impl Engine {
 }
 
 impl Engine {
-    /// Id of the query behind a stream or table: a replacement keeps that of its predecessor.
+    /// Returns the ID of the query that populates a stream or table. A replacement keeps its
+    /// predecessor's ID.
     pub(super) fn id_of(&self, create: &CreateAs) -> String {
         let prefix = if create.kind == SourceKind::Stream { "CSAS" } else { "CTAS" };
         let start = format!("{prefix}_{}_", create.name);
         let known = self.catalog.sources.get(&create.name).and_then(|known| known.query.clone());
-        // One that was terminated may still be ending, here or on another server, and clean up after itself.
+        // Do not reuse the ID of a terminated query. It may still be shutting down, on any server,
+        // and will then delete its state.
         let known = known.filter(|id| self.is_replaying || self.running.contains_key(id));
-        // While the columns are not known there is a query alone.
+        // Until the columns are known, the query exists without its stream or table.
         let waiting = || {
             let mut running = self.running.iter();
             let own = running.find(|(id, query)| {
@@ -317,7 +324,8 @@ impl Engine {
     }
 }
 
-/// Gives values the types that their columns have. Another release may find others for the same expressions.
+/// Converts the result values to the sink's column types. A different release may infer different
+/// types for the same expressions.
 pub(super) fn convert(planned: &mut Planned, sink: &Source) -> Result<()> {
     let fits = planned.columns.len() == sink.columns.len()
         && planned.columns.iter().zip(&sink.columns).all(|(one, two)| {

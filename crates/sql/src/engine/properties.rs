@@ -1,4 +1,4 @@
-//! Properties behind `WITH`.
+//! The properties of a `WITH` clause.
 
 use std::collections::BTreeMap;
 
@@ -38,16 +38,16 @@ const ALWAYS: [&str; 21] = [
 ];
 const OF_SOURCES: [&str; 2] = ["WINDOW_TYPE", "WINDOW_SIZE"];
 
-/// Names of all properties that may stand behind `WITH`.
+/// Returns the names of all `WITH` clause properties.
 pub fn property_names() -> impl Iterator<Item = &'static str> {
     ALWAYS.into_iter().chain(OF_SOURCES)
 }
 
-/// Checked properties of a statement.
+/// The validated properties of a statement.
 pub(super) struct With<'p>(&'p Properties);
 
 impl<'p> With<'p> {
-    /// Refuses properties that there are not.
+    /// Rejects unknown and conflicting properties.
     pub fn new(properties: &'p Properties, is_source: bool) -> Result<Self> {
         let known = ALWAYS.iter().chain(if is_source { &OF_SOURCES[..] } else { &[] });
         for (name, _) in properties {
@@ -77,12 +77,12 @@ impl<'p> With<'p> {
         Ok(Self(properties))
     }
 
-    /// Property as a text.
+    /// Returns a property as a string.
     pub fn text(&self, name: &str) -> Option<String> {
         property(self.0, name).map(Datum::to_string)
     }
 
-    /// Property as a whole number.
+    /// Returns a property as an integer.
     pub fn number(&self, name: &str) -> Result<Option<i64>> {
         let Some(text) = self.text(name) else { return Ok(None) };
         match text.parse() {
@@ -91,7 +91,7 @@ impl<'p> With<'p> {
         }
     }
 
-    /// Property as a truth value.
+    /// Returns a property as a boolean.
     pub fn truth(&self, name: &str) -> Result<Option<bool>> {
         let Some(text) = self.text(name) else { return Ok(None) };
         match truth(&text) {
@@ -100,13 +100,13 @@ impl<'p> With<'p> {
         }
     }
 
-    /// Format of the key or the value; none if it is not named.
+    /// Returns the key or value format, or `None` if it is not specified.
     pub fn format(&self, part: &str) -> Result<Option<FormatKind>> {
         let name = self.text(&format!("{part}_FORMAT")).or_else(|| self.text("FORMAT"));
         name.map(|name| FormatKind::named(&name)).transpose()
     }
 
-    /// A format with the properties that are named for it.
+    /// Returns a format with the properties that the clause sets for it.
     pub fn with_properties(
         &self,
         part: &str,
@@ -141,7 +141,7 @@ impl<'p> With<'p> {
         Ok(format)
     }
 
-    /// Windows that the keys belong to.
+    /// Returns the window type of the keys, if specified.
     pub fn window(&self) -> Result<Option<KeyWindow>> {
         let Some(kind) = self.text("WINDOW_TYPE") else { return Ok(None) };
         let size = self.text("WINDOW_SIZE").map(|size| parse_duration(&size)).transpose()?;
@@ -159,7 +159,7 @@ impl<'p> With<'p> {
         }
     }
 
-    /// Column with the time of a record.
+    /// Returns the timestamp column, if specified.
     pub fn timestamp(&self) -> Option<TimestampColumn> {
         let name = self.text("TIMESTAMP")?;
         let name = match name.strip_prefix('`').and_then(|name| name.strip_suffix('`')) {

@@ -1,4 +1,4 @@
-//! Pull queries on tables: the rows that a running query holds right now.
+//! Pull queries on tables, which read the current rows from a running query's state store.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,31 +15,32 @@ use crate::problems::{Reporter, reported};
 use crate::topology::Builder;
 use crate::types::{Column, ColumnRole, SqlType};
 
-/// Keys that are looked up one by one at most; beyond them all rows are read.
+/// Maximum number of key lookups. A query with more keys scans the table instead.
 const LOOKUPS_MAX: usize = 1000;
-/// Alternatives of a condition that are looked at where all rows must not be read.
+/// Maximum number of disjuncts in a condition when table scans are disabled.
 const DISJUNCTS_MAX: usize = 10_000;
 
-/// A query for rows of a table as they are now.
+/// A query for the current rows of a table.
 pub struct PullQuery {
-    /// Table.
+    /// The table to read.
     pub source: Arc<Source>,
-    /// Query that holds the table.
+    /// ID of the query that materializes the table.
     pub query: String,
-    /// Its store.
+    /// State store that holds the table.
     pub materialization: Materialization,
     /// Columns of the result.
     pub columns: Vec<Column>,
-    /// Keys to look up; none to read all rows.
+    /// Keys to look up, or `None` to scan the table.
     pub keys: Option<Vec<Row>>,
-    /// Number of rows after which it ends.
+    /// Maximum number of rows to return.
     pub limit: Option<usize>,
     filter: Option<Typed>,
     values: Vec<Typed>,
 }
 
 impl PullQuery {
-    /// Columns of the result for a row of the table; none if the row does not pass the condition.
+    /// Returns the result row for a table row, or `None` if the row does not match the `WHERE`
+    /// clause.
     pub fn result(&self, row: &Row) -> Option<Row> {
         let passes =
             |test: &Typed| test.value(row).is_ok_and(|value| value == Datum::Boolean(true));
@@ -51,7 +52,8 @@ impl PullQuery {
 }
 
 impl Engine {
-    /// Checks a query for rows of a table. Expressions that fail are passed to the `reporter`, without a query id.
+    /// Plans a pull query on a table. Expression errors are passed to `reporter` without a query
+    /// ID.
     pub fn pull_query(&self, query: &Query, reporter: &Reporter) -> Result<PullQuery> {
         self.check_pull_clauses(query)?;
         let planner = Planner {
@@ -103,7 +105,7 @@ impl Engine {
         })
     }
 
-    /// Query that keeps a table over a topic for pull queries. The engine knows it from now on.
+    /// Creates and registers the query that materializes a source table for pull queries.
     pub fn materialize(&mut self, name: &str) -> Result<Outcome> {
         let source = self.catalog.sources.get(name).cloned();
         let is_wanted = is_on(&self.settings, "ksql.source.table.materialization.enabled");
@@ -122,12 +124,12 @@ impl Engine {
         Ok(Outcome::Query(Box::new(query)))
     }
 
-    /// Id of the query that keeps a table over a topic.
+    /// Returns the ID of the query that materializes a source table.
     pub(super) fn id_of_table(&self, name: &str) -> String {
         format!("CST_{name}_{}", self.queries)
     }
 
-    /// Steps of the query that keeps a table over a topic.
+    /// Builds the query that materializes a source table.
     pub(super) fn hold(&mut self, source: &Source, id: String) -> Result<PersistentQuery> {
         let name = &source.name;
         let (streams, mut config) = self.application(&id)?;
@@ -153,7 +155,7 @@ impl Engine {
         Ok(PersistentQuery { id, source_topics, sink_topic: String::new(), topology, config })
     }
 
-    /// Refuses `LIKE` and `BETWEEN` with operands of wrong types.
+    /// Rejects `LIKE` and `BETWEEN` with operands of the wrong type.
     fn check_predicates(&self, source: &Source, filter: Option<&Expr>) -> Result<()> {
         let columns = source.row_columns();
         let kind = |expression: &Expr| {
@@ -190,7 +192,7 @@ impl Engine {
         problem.map_or(Ok(()), |problem| Err(Error::new(problem)))
     }
 
-    /// Value of an expression without columns, as one of a column's type.
+    /// Evaluates a constant expression and converts the result to the column's type.
     fn constant(&self, expression: &Expr, column: &Column) -> Result<Option<Datum>> {
         if has_column(expression) {
             return Ok(None);
@@ -202,7 +204,7 @@ impl Engine {
             .and_then(|typed| typed.value(&[]).ok()))
     }
 
-    /// Whole keys that a condition asks for; none if other rows may pass as well.
+    /// Returns the complete keys that a condition selects, or `None` if other rows may also match.
     fn lookups(&self, source: &Source, filter: &Expr) -> Result<Option<Vec<Row>>> {
         let keys: Vec<_> = source.key().cloned().collect();
         let Some(found) = self.constraints(&keys, filter)? else { return Ok(None) };
@@ -220,7 +222,8 @@ impl Engine {
         Ok(Some(rows))
     }
 
-    /// Values of key columns that a condition asks for, one map for each alternative; none for any.
+    /// Returns the key column values that a condition requires, with one map per disjunct, or
+    /// `None` if any key may match.
     fn constraints(&self, keys: &[Column], filter: &Expr) -> Result<Option<Vec<Constraint>>> {
         let place = |expression: &Expr| match expression {
             Expr::Column(_, name, _) => keys.iter().position(|key| key.name == *name),
@@ -272,7 +275,7 @@ impl Engine {
         })
     }
 
-    /// Refuses conditions for which all rows would have to be read.
+    /// Rejects conditions that require a table scan.
     fn check_keyed(&self, source: &Source, filter: Option<&Expr>) -> Result<()> {
         let refused = |problem: String| Err(Error::new(format!("{problem}. {PULL_HINT}")));
         let Some(filter) = filter else { return refused("Missing WHERE clause".to_owned()) };
@@ -355,7 +358,8 @@ impl Engine {
         Ok(())
     }
 
-    /// True if a range of the table's keys counts as a range scan, which is allowed without table scans.
+    /// Returns true if the table supports range scans, which are allowed even when table scans are
+    /// disabled.
     fn can_scan_range(&self, source: &Source) -> bool {
         let keys: Vec<_> = source.key().map(|key| &key.kind).collect();
         matches!(keys[..], [SqlType::String | SqlType::Bytes])
@@ -364,7 +368,7 @@ impl Engine {
     }
 }
 
-/// Values of some columns of a key, by their places.
+/// Required values of some key columns, by column index.
 type Constraint = BTreeMap<usize, Datum>;
 
 fn merged(one: &Constraint, two: &Constraint) -> Option<Constraint> {
@@ -378,7 +382,7 @@ fn has_column(expression: &Expr) -> bool {
     expression.has(&|part| matches!(part, Expr::Column(..)))
 }
 
-/// Expression whose columns have no source before their names: there is only one.
+/// Removes the source qualifiers from column references. A pull query has only one source.
 fn without_source(expression: &Expr) -> Expr {
     let replaced: std::result::Result<_, std::convert::Infallible> =
         expression.replace(&mut |part| {
@@ -392,7 +396,7 @@ fn without_source(expression: &Expr) -> Expr {
     }
 }
 
-/// Refuses items of `IN` that are no keys.
+/// Rejects an `IN` list item that is not a valid key.
 fn check_item(key: &Column, item: &Expr) -> Result<()> {
     match item {
         Expr::Literal(Datum::Null) => {
@@ -409,7 +413,7 @@ fn check_item(key: &Column, item: &Expr) -> Result<()> {
     }
 }
 
-/// Alternatives of a condition, each with all that must hold.
+/// Converts a condition to disjunctive normal form.
 fn disjuncts(expression: &Expr) -> Vec<Vec<Expr>> {
     match expression {
         Expr::Or(one, two) => {
@@ -434,7 +438,7 @@ fn disjuncts(expression: &Expr) -> Vec<Vec<Expr>> {
     }
 }
 
-/// Error of a condition with its text, as messages about pull queries have it.
+/// Appends the text of the condition to a `WHERE` clause error, as pull query errors require.
 fn with_statement(mut error: Error, query: &Query) -> Error {
     if let Some(filter) =
         query.filter.as_ref().filter(|_| error.message.starts_with("Error in WHERE"))

@@ -21,7 +21,7 @@ use crate::topology::{Materialization, Sink};
 use crate::types::{Column, ColumnRole, SqlType, column_list};
 
 impl Engine {
-    /// Steps of a query whose result goes to `sink`, perhaps with the time of a column.
+    /// Plans a query that writes to `sink`. `time` is the sink's timestamp column, if any.
     pub(super) fn planned(
         &self,
         id: &str,
@@ -73,9 +73,9 @@ impl Engine {
         Ok(Outcome::Query(Box::new(query)))
     }
 
-    /// Refuses a query that would take over the state of another one with its id, and misread it.
+    /// Rejects a query that would inherit incompatible state from a running query with the same ID.
     fn check_state(&self, id: &str, planned: &Planned) -> Result<()> {
-        // A query that was terminated has left none.
+        // A terminated query leaves no state.
         let is_running = self.running.contains_key(id) && !self.is_replaying;
         match self.built.get(id).filter(|_| is_running) {
             Some(old) => old.shape.check_replaced(&QueryShape::of(planned, &self.functions)),
@@ -83,7 +83,7 @@ impl Engine {
         }
     }
 
-    /// Stream or table that a query's result becomes.
+    /// Returns the stream or table that holds a query's result.
     fn sink_of(&self, create: &CreateAs, planned: &Planned, id: &str) -> Result<Source> {
         let with = With::new(&create.properties, false)?;
         let first = &planned.first.format;
@@ -141,13 +141,14 @@ impl Engine {
         })
     }
 
-    /// Group of a query; its stores and internal topics have it before their names.
+    /// Returns a query's application ID, which is its group ID and the name prefix of its state
+    /// stores and internal topics.
     pub fn application_id(&self, id: &str) -> String {
         let service = self.setting("ksql.service.id").unwrap_or("default_");
         format!("_confluent-ksql-{service}query_{id}")
     }
 
-    /// Builder and settings of a query's application.
+    /// Returns the builder and configuration for a query's Streams application.
     pub(super) fn application(&self, id: &str) -> Result<(StreamsBuilder, StreamsConfig)> {
         let application = self.application_id(id);
         let mut config = StreamsConfig::new([
@@ -156,7 +157,8 @@ impl Engine {
                 "default.deserialization.exception.handler",
                 "org.apache.kafka.streams.errors.LogAndContinueExceptionHandler",
             ),
-            // The topics are there. One that is deleted must not come back with other settings.
+            // The topics already exist. A deleted topic must not be auto-created with different
+            // settings.
             ("producer.allow.auto.create.topics", "false"),
         ]);
         for (key, value) in self.application_settings() {
@@ -241,7 +243,8 @@ impl Engine {
         let mut planned = self.planned(&id, query, target, None)?;
         if planned.rows.kind == SourceKind::Table {
             refuse!(
-                "INSERT INTO can only be used to insert into a stream. The query makes a table."
+                "INSERT INTO can only be used to insert into a stream. The query produces a \
+                 table."
             );
         }
         check_columns(&planned.columns, &sink.columns)?;
@@ -255,7 +258,7 @@ impl Engine {
         Ok(Outcome::Query(Box::new(query)))
     }
 
-    /// Id of an `INSERT INTO … SELECT`, which may choose it.
+    /// Returns the query ID for `INSERT INTO … SELECT`, which the `QUERY_ID` property can override.
     pub(super) fn id_of_insert(&self, properties: &Properties) -> String {
         let named = property(properties, "QUERY_ID").map(|id| id.to_string().to_uppercase());
         named.unwrap_or_else(|| format!("INSERTQUERY_{}", self.queries))
@@ -269,7 +272,8 @@ fn value_is_flat(format: &TopicFormat) -> bool {
     )
 }
 
-/// True if numbers of a type become those of another one that stands behind it: INTEGER, BIGINT, DECIMAL, DOUBLE.
+/// Returns true if `from` widens to `to`. Numbers widen in the order INTEGER, BIGINT, DECIMAL,
+/// DOUBLE.
 fn becomes(from: &SqlType, to: &SqlType) -> bool {
     let rank = |kind: &SqlType| match kind {
         SqlType::Integer => Some(1),
@@ -283,7 +287,7 @@ fn becomes(from: &SqlType, to: &SqlType) -> bool {
     if are_decimals { widens(from, to) } else { rises }
 }
 
-/// Refuses a result whose columns are not those of the target. Types may widen.
+/// Rejects a result whose columns do not match the sink's. Value types may be widened.
 fn check_columns(result: &[Column], sink: &[Column]) -> Result<()> {
     let fits = |(one, two): (&Column, &Column)| {
         let is_value = one.role == ColumnRole::Value;

@@ -1,4 +1,4 @@
-//! `TERMINATE`, `DROP`, `EXPLAIN`: statements about what runs.
+//! Statements that concern running queries: `TERMINATE`, `DROP` and `EXPLAIN`.
 
 use std::sync::Arc;
 
@@ -27,7 +27,8 @@ impl Engine {
         deletes_topic: bool,
     ) -> Result<Outcome> {
         let Some(source) = self.catalog.sources.get(name).cloned() else {
-            // Its columns may not be known yet, while its query has a place already.
+            // The source's query may already be registered even though its columns are not known
+            // yet.
             let mut queries = self.running.iter();
             if let Some((id, _)) = queries.find(|(_, query)| query.writes == name) {
                 let id = id.clone();
@@ -64,7 +65,7 @@ impl Engine {
         Ok(own.map_or(Outcome::Done, |id| Outcome::Terminate(vec![id])))
     }
 
-    /// Refuses to delete a topic that other streams and tables have as well.
+    /// Rejects the deletion of a topic that other streams or tables also use.
     fn check_topic(&self, source: &Source) -> Result<()> {
         let topic = &source.format.topic;
         let all = self.catalog.sources.values();
@@ -79,7 +80,7 @@ impl Engine {
         )
     }
 
-    /// Refuses a source that queries need, but for its own.
+    /// Fails if any query other than `own` reads from or writes to the source.
     fn check_unused(&self, name: &str, own: Option<&str>) -> Result<()> {
         let others = || self.running.iter().filter(|(id, _)| Some(&id[..]) != own);
         let reads: Vec<_> =

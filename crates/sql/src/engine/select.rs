@@ -1,4 +1,4 @@
-//! `SELECT` for clients: push queries, whose rows come as they change, and queries over all records of a stream.
+//! Queries that stream rows to a client: push queries, and pull queries on streams.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -17,41 +17,42 @@ use crate::problems::{HANDLER, ReportUnreadable};
 use crate::topology::{Builder, Numbers, Resets, RowReceiver};
 use crate::types::Column;
 
-/// End of messages about `SELECT` without `EMIT`.
+/// Suffix of error messages about pull queries.
 pub(super) const PULL_HINT: &str = "See https://cnfl.io/queries for more info.\nAdd EMIT CHANGES if you intended to issue \
                                     a push query.";
 
-/// A topic that a query of a client reads.
+/// An input topic of a client's query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReadTopic {
-    /// Name.
+    /// Topic name.
     pub name: String,
-    /// True to begin with the oldest record, false with the next one.
+    /// Whether to start at the earliest offset instead of the latest.
     pub is_from_beginning: bool,
     /// True for a table whose existing records are read before any record of the other topics.
     pub is_read_first: bool,
 }
 
-/// A query whose rows go to a client.
+/// A query that returns its rows to a client.
 pub struct ClientQuery {
-    /// Columns of its rows.
+    /// Result columns.
     pub columns: Vec<Column>,
-    /// Topics that it reads.
+    /// Input topics.
     pub topics: Vec<ReadTopic>,
-    /// Steps; the receiver takes the rows.
+    /// Topology, which passes the result rows to the receiver.
     pub topology: Topology,
-    /// Settings of Kafka Streams.
+    /// Kafka Streams configuration.
     pub config: StreamsConfig,
-    /// Number of rows after which it ends.
+    /// Maximum number of rows to return.
     pub limit: Option<usize>,
-    /// True if it may tap a running query: one source with rows as they are, from now on.
+    /// Whether this is a scalable push query: a stateless query on the new output of one persistent
+    /// query.
     pub is_scalable: bool,
-    /// True if the first source has columns in its key.
+    /// Whether the first source has key columns.
     pub has_key: bool,
 }
 
 impl Engine {
-    /// Id of a push query or a query over all records of a stream, with a `number` that no other query has.
+    /// Returns the ID for a push query or a pull query on a stream. `number` must be unique.
     pub fn client_query_id(&self, query: &Query, number: u64) -> String {
         let source = self.catalog.sources.get(&query.from.name);
         let resets = Resets::new(&self.settings).ok();
@@ -65,7 +66,8 @@ impl Engine {
         format!("{prefix}_{}_{number}", source.map_or("", |source| &source.format.topic))
     }
 
-    /// Query with `EMIT`, or one over all records of a stream. It reports its problems without a query id.
+    /// Builds a push query or a pull query on a stream. The query reports processing errors without
+    /// a query ID.
     pub fn client_query(&self, query: &Query, receiver: RowReceiver) -> Result<ClientQuery> {
         let is_push = query.emit.is_some();
         if !is_push {
@@ -116,7 +118,7 @@ impl Engine {
         })
     }
 
-    /// True if rows of one running query are asked for, from now on.
+    /// Returns true if the query qualifies as a scalable push query.
     fn is_scalable(&self, query: &Query, source: &Source, resets: Resets) -> bool {
         let is_wanted = self.setting("ksql.query.push.v2.enabled") == Some("true");
         let is_plain = query.joins.is_empty()
@@ -136,7 +138,7 @@ impl Engine {
         is_wanted && is_plain && !has_place && writers == 1 && !resets.is_earliest(source.kind)
     }
 
-    /// Refuses clauses that make no sense for records that are there already.
+    /// Rejects clauses that pull queries do not support.
     pub(super) fn check_pull_clauses(&self, query: &Query) -> Result<()> {
         let clause = match query {
             _ if !query.joins.is_empty() => "JOIN clauses.",
@@ -175,7 +177,7 @@ impl Engine {
         Ok(())
     }
 
-    /// True if a query without `EMIT` reads a table, whose rows are in a store.
+    /// Returns true if a pull query reads a table, whose rows are in a state store.
     pub fn reads_table(&self, query: &Query) -> bool {
         let source = self.catalog.sources.get(&query.from.name);
         source.is_some_and(|source| source.kind == SourceKind::Table)
@@ -186,7 +188,7 @@ impl Engine {
         query.sources().filter_map(|name| self.catalog.sources.get(name)).cloned().collect()
     }
 
-    /// Builder for the nodes of a query.
+    /// Returns a topology builder for a query.
     pub(super) fn builder<'b>(
         &self,
         streams: &'b StreamsBuilder,
@@ -212,7 +214,8 @@ impl Engine {
     }
 }
 
-/// True if a stream looks up the rows of the `table` after they have passed through a repartition topic.
+/// Returns true if a stream joins with `table` after the table has passed through a repartition
+/// topic.
 fn is_repartitioned_for_lookups(relation: &Relation, table: &Source) -> bool {
     let input = match &*relation.step {
         Step::Join { left, right, .. } => {

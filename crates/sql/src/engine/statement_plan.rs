@@ -1,8 +1,9 @@
-//! Decisions of planning, which are kept with a statement.
+//! The planning decisions that are stored with a statement.
 //!
-//! A statement is planned once. What it means depends on more than its text: on the schema registry, on settings, on the
-//! functions that there are, on the release. Its plan holds what came of all that, so that a later start comes to the same
-//! streams, tables and queries, with the same names.
+//! A statement's meaning depends not only on its text but also on the schema registry, the
+//! settings, the available functions and the release. Each statement is therefore planned only
+//! once. The plan records the result, so that a restarted server rebuilds the same streams, tables
+//! and queries under the same names.
 
 mod json;
 mod registry;
@@ -16,8 +17,8 @@ use crate::schemas::RegisteredSchema;
 use crate::time::UTC;
 pub(super) use registry::{AskedRegistry, PlannedRegistry};
 
-/// Settings that decide what a statement means, by the beginnings of their names. Queries run with the first ones; all
-/// others may change from one start to the next.
+/// Prefixes of the settings that affect a statement's meaning. A query keeps the values that it was
+/// planned with. All other settings may change across restarts.
 const DECIDING: [&str; 9] = [
     TABLE_FIRST,
     REPARTITION_WINDOWS,
@@ -30,45 +31,47 @@ const DECIDING: [&str; 9] = [
     "topology.optimization",
 ];
 
-/// Decisions of planning about a statement.
+/// The planning decisions for a statement.
 #[derive(Clone, Debug, PartialEq)]
 pub struct StatementPlan {
     /// Version of the rules that the plan follows. A release ignores members of a plan that it does not know, and rejects a
     /// plan whose version it does not know.
     pub version: PlanVersion,
-    /// Settings that decided what the statement means. A setting that is missing had no value.
+    /// Settings that affect the statement's meaning. An absent setting was not set at planning
+    /// time.
     pub settings: BTreeMap<String, String>,
-    /// Zone of times that name none, such as `Europe/Berlin`.
+    /// Default time zone, such as `Europe/Berlin`.
     pub zone: String,
-    /// Stream or table that the statement made or changed, with its columns and formats.
+    /// Stream or table that the statement created or altered, with its columns and formats.
     pub source: Option<Source>,
     /// Query that the statement started.
     pub query: Option<QueryPlan>,
-    /// Schemas that the query needs, as the registry had them.
+    /// Schemas that the query needs, as of planning time.
     pub schemas: PlannedSchemas,
-    /// Reason for which the statement was refused: it changes nothing.
+    /// Why the statement was rejected. A rejected statement has no effect.
     pub refusal: Option<String>,
 }
 
-/// Decisions of planning about a query.
+/// The planning decisions for a query.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QueryPlan {
-    /// Id, such as `CTAS_COUNTS_7`. The group, the stores and the internal topics have it in their names.
+    /// Query ID, such as `CTAS_COUNTS_7`. It is part of the names of the group, state stores and
+    /// internal topics.
     pub id: String,
-    /// Streams and tables that it reads.
+    /// Streams and tables that the query reads.
     pub reads: Vec<String>,
-    /// Stream or table that it writes.
+    /// Stream or table that the query writes to.
     pub writes: String,
-    /// Numbers in the names of stores and internal topics, by the step that they belong to.
+    /// Numbers in the names of state stores and internal topics, by plan step.
     pub numbers: BTreeMap<String, u32>,
 }
 
 /// Schemas of a plan.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PlannedSchemas {
-    /// Id of the schema that a subject's records are written with.
+    /// ID of the writer schema for each subject.
     pub subjects: BTreeMap<String, u32>,
-    /// Schemas by their ids.
+    /// Schemas by ID.
     pub schemas: BTreeMap<u32, RegisteredSchema>,
 }
 
@@ -87,7 +90,7 @@ impl Default for StatementPlan {
 }
 
 impl PlannedSchemas {
-    /// True without any schema.
+    /// Returns true if there are no schemas.
     pub fn is_empty(&self) -> bool {
         self.subjects.is_empty() && self.schemas.is_empty()
     }
@@ -98,14 +101,14 @@ fn decides(key: &str) -> bool {
 }
 
 impl StatementPlan {
-    /// Plan of a statement that these settings decide, and nothing else yet.
+    /// Creates a plan that contains only the settings that affect a statement's meaning.
     pub fn with_settings(settings: &Settings) -> Self {
         let deciding = settings.iter().filter(|(key, _)| decides(key));
         let settings = deciding.map(|(key, value)| (key.clone(), value.clone())).collect();
         Self { settings, ..Self::default() }
     }
 
-    /// Puts the settings of the plan in the place of those that are in force now.
+    /// Replaces the current values of the plan's settings with the planned values.
     pub fn apply_settings(&self, settings: &mut Settings) {
         settings.retain(|key, _| !decides(key));
         settings.extend(self.settings.clone());

@@ -29,10 +29,10 @@ impl Engine {
         refuse!("Cannot insert values into an unknown stream/table: `{name}`{hint}")
     }
 
-    /// Record of an `INSERT … VALUES` with the settings of a session. Nothing changes by it.
+    /// Returns the record for `INSERT … VALUES`, using a session's settings. Has no side effects.
     ///
     /// # Errors
-    /// The source does not take the values.
+    /// Fails if the values cannot be inserted into the source.
     pub fn inserted(
         &self,
         name: &str,
@@ -142,7 +142,7 @@ impl Engine {
     }
 }
 
-/// Source that an expression names: there is none whose columns could be inserted.
+/// Returns the first source qualifier in an expression. Inserted values cannot refer to a source.
 fn named_source(value: &Expr) -> Option<String> {
     let mut found = None;
     value.visit(&mut |part| {

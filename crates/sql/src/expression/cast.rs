@@ -1,4 +1,4 @@
-//! Conversions of values from one type to another.
+//! Type conversions, as performed by `CAST`.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::functions::CallResult;
 use crate::time::{self, DAY};
 use crate::types::SqlType;
 
-/// True if `CAST` takes a type to another.
+/// Returns true if `CAST` can convert `from` to `to`.
 pub fn is_supported(from: &SqlType, to: &SqlType) -> bool {
     use SqlType::{Array, Boolean, Bytes, Date, Map, String, Struct, Time, Timestamp};
     match (from, to) {
@@ -33,7 +33,8 @@ pub fn is_supported(from: &SqlType, to: &SqlType) -> bool {
     }
 }
 
-/// Truth value of a text: `true`, `yes` and their beginnings; none if it is nothing of the kind.
+/// Parses `true`, `yes`, `false`, `no` or a prefix of these words, ignoring case. Returns `None`
+/// for any other string.
 pub fn truth(text: &str) -> Option<bool> {
     let text = text.to_lowercase();
     let begins = |word: &str| !text.is_empty() && word.starts_with(&text);
@@ -43,7 +44,7 @@ pub fn truth(text: &str) -> Option<bool> {
     (begins("false") || begins("no")).then_some(false)
 }
 
-/// The value as one of another type. The error is for the processing log.
+/// Converts a value to another type. The error message is intended for the processing log.
 pub fn convert(value: &Datum, to: &SqlType) -> CallResult {
     if value.is_null() {
         return Ok(Datum::Null);
@@ -92,7 +93,7 @@ pub fn convert(value: &Datum, to: &SqlType) -> CallResult {
     converted.ok_or_else(unreadable)
 }
 
-#[expect(clippy::cast_possible_truncation, reason = "numbers are cut as in Java")]
+#[expect(clippy::cast_possible_truncation, reason = "numbers are truncated as in Java")]
 fn number(value: &Datum, to: &SqlType) -> Result<Option<Datum>, String> {
     Ok(match (to, value) {
         (SqlType::Integer, Datum::Double(number)) => Some(Datum::Integer(*number as i32)),
@@ -116,7 +117,7 @@ fn number(value: &Datum, to: &SqlType) -> Result<Option<Datum>, String> {
     })
 }
 
-/// Number fitted to a decimal type.
+/// Rounds a number to a decimal type. Fails on overflow.
 pub fn fit(number: &Decimal, precision: u32, scale: u32) -> CallResult {
     number.fit(precision, scale).map(Datum::Decimal).ok_or_else(|| {
         let limit = precision - scale;
@@ -156,7 +157,7 @@ fn from_text(text: &str, to: &SqlType) -> Option<Datum> {
     })
 }
 
-/// Whole part of a number in a text, if it fits 64 bits.
+/// Parses a number and returns its integer part, if that fits in 64 bits.
 fn whole(text: &str) -> Option<i64> {
     Decimal::parse(text.trim())?.with_scale(0, Rounding::Down).to_string().parse().ok()
 }

@@ -1,6 +1,7 @@
-//! One common type for the items of a list.
+//! Coercion of list items to a common type.
 //!
-//! Constants give way: texts become numbers or truth values if they read as such, and anything simple becomes a text.
+//! Literals adapt to the other items: a string literal becomes a number or a boolean if it parses
+//! as one, and any primitive literal can become a string.
 
 use ottla_java::decimal::Decimal;
 
@@ -15,10 +16,10 @@ use crate::stack::with_room;
 use crate::types::SqlType;
 
 impl Compiler<'_> {
-    /// Items converted to their common type; none if all are null.
+    /// Converts the items to their common type. The type is `None` if all items are null.
     pub(super) fn common(&mut self, items: &[&Expr]) -> Result<(Option<SqlType>, Vec<Typed>)> {
         let mut common = None;
-        // Constant texts come last: they adapt to everything else.
+        // Handle string literals last, because they adapt to every other type.
         let is_text = |item: &Expr| matches!(item, Expr::Literal(Datum::String(_)));
         let (texts, others): (Vec<_>, Vec<_>) = items.iter().partition(|item| is_text(item));
         for item in others.into_iter().chain(texts) {
@@ -32,7 +33,7 @@ impl Compiler<'_> {
         Ok((Some(kind), typed))
     }
 
-    /// Type that holds all items so far and another one.
+    /// Widens the common type to include another item.
     fn widened(&mut self, common: Option<SqlType>, item: &Expr) -> Result<Option<SqlType>> {
         let Some(common) = common else { return Ok(self.any(item)?.kind) };
         match (&common, item) {
@@ -85,7 +86,7 @@ impl Compiler<'_> {
         )
     }
 
-    /// Type for an item inside another one; the whole types stand in the refusal.
+    /// Widens the common type for a nested item. Errors report the enclosing types.
     fn widened_in(
         &mut self,
         common: Option<SqlType>,
@@ -101,7 +102,7 @@ impl Compiler<'_> {
         })
     }
 
-    /// Item as a value of a type. Constants inside arrays, maps and structs are converted where they stand.
+    /// Coerces an item to a type. Literals inside arrays, maps and structs are converted in place.
     pub(super) fn coerced(&mut self, item: &Expr, kind: &SqlType) -> Result<Typed> {
         with_room(|| self.coerced_parts(item, kind))
     }
@@ -145,7 +146,7 @@ impl Compiler<'_> {
     }
 }
 
-/// Constant as a value of a type. Texts are read as numbers by their value: `2e1` is 20.
+/// Converts a literal to a type. Numeric strings are converted by value, so `2e1` becomes 20.
 fn constant(value: &Datum, kind: &SqlType) -> std::result::Result<Datum, String> {
     let invalid = || format!("invalid input syntax for type {}: \"{value}\".", kind.base());
     match (value, kind) {
@@ -157,7 +158,7 @@ fn constant(value: &Datum, kind: &SqlType) -> std::result::Result<Datum, String>
     }
 }
 
-/// Type for a constant text among items of another type.
+/// Returns the common type of a string literal and items of type `common`.
 fn text_type(text: &str, common: &SqlType) -> Result<SqlType> {
     let invalid =
         || Error::new(format!("invalid input syntax for type {}: \"{text}\".", common.base()));
@@ -178,14 +179,14 @@ fn text_type(text: &str, common: &SqlType) -> Result<SqlType> {
     merged(common, &kind).ok_or_else(invalid)
 }
 
-/// Type of a decimal constant: just its digits.
+/// Returns the smallest decimal type that holds a decimal literal.
 pub(super) fn decimal_type(number: &Decimal) -> SqlType {
     let scale = u32::try_from(number.scale).unwrap_or(0);
     let zeros = u32::try_from(-number.scale).unwrap_or(0);
     SqlType::Decimal((number.precision() + zeros).max(scale), scale)
 }
 
-/// Type that holds the values of two others.
+/// Returns a type that can hold values of both types.
 fn merged(one: &SqlType, two: &SqlType) -> Option<SqlType> {
     match (one, two) {
         (SqlType::Array(a), SqlType::Array(b)) => merged(a, b).map(SqlType::array),

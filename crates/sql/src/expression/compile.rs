@@ -1,4 +1,4 @@
-//! Each kind of expression as a function of a row.
+//! Compiles each kind of expression into a function of a row.
 
 use std::sync::Arc;
 
@@ -14,11 +14,12 @@ use crate::stack::with_room;
 use crate::time;
 use crate::types::SqlType;
 
-const NO_TEXT: &str = "LIKE has no text";
-/// Expressions inside each other after which the rest of the stack is looked at. Few are as high.
+const NO_TEXT: &str = "an operand of LIKE is not a string";
+/// Number of nesting levels between checks of the remaining stack space. Few expressions are this
+/// deep.
 const DEPTH_PER_LOOK: usize = 32;
 
-/// Type of a constant; none for null.
+/// Returns the type of a literal, or `None` for null.
 fn literal_type(value: &Datum) -> Option<SqlType> {
     Some(match value {
         Datum::Boolean(_) => SqlType::Boolean,
@@ -42,7 +43,7 @@ fn truth_of(value: CallResult) -> std::result::Result<bool, String> {
     }
 }
 
-/// True for columns that hold a time as a number, in a source or a join.
+/// Returns true for the system columns of a source or join that hold a timestamp as a number.
 fn is_time_column(expression: &Expr) -> bool {
     let Expr::Column(_, name, _) = expression else { return false };
     ["ROWTIME", "WINDOWSTART", "WINDOWEND"].iter().any(|column| {
@@ -308,7 +309,8 @@ impl Compiler<'_> {
                 }
                 values.push(value);
             }
-            // A function that fails gives null, and the expression around it goes on.
+            // A failed function call evaluates to null, and evaluation of the enclosing expression
+            // continues.
             Ok(body(&values).unwrap_or_default())
         }))
     }
@@ -389,7 +391,8 @@ impl Compiler<'_> {
         Ok(self.array_of(SqlType::array(kind), typed))
     }
 
-    /// A part of an array, a map or a struct: an error makes only itself null.
+    /// Wraps an element of an array, map or struct so that, by default, an error sets only that
+    /// element to null.
     fn part(&self, part: Typed) -> Typed {
         if is_on(self.settings, "ksql.nested.error.set.null") { null_on_error(part) } else { part }
     }

@@ -1,4 +1,5 @@
-//! Values of `INSERT`: widened to the type of their column, and refused where they would be cut.
+//! Coercion of `INSERT` values. Values are widened to the column type and rejected if they would be
+//! truncated.
 
 use std::sync::Arc;
 
@@ -10,7 +11,7 @@ use crate::parser::syntax::Expr;
 use crate::types::SqlType;
 
 impl Compiler<'_> {
-    /// Value of an expression for a column.
+    /// Evaluates an expression for insertion into a column.
     pub fn inserted(&mut self, item: &Expr, column: &str, kind: &SqlType) -> Result<Datum> {
         if let Some(value) = self.fitted(item, kind)? {
             return Ok(value);
@@ -31,8 +32,9 @@ impl Compiler<'_> {
         self.any(item)?.value(&[]).map_err(Error::new)
     }
 
-    /// Value for a type; none if it does not fit. Parts of lists are fitted one by one, as constants have no common type
-    /// with those of the column.
+    /// Evaluates an item as type `kind`, or returns `None` if it does not fit. Nested elements are
+    /// converted individually, because the literals need not have a common type that matches the
+    /// column.
     fn fitted(&mut self, item: &Expr, kind: &SqlType) -> Result<Option<Datum>> {
         Ok(match (item, kind) {
             (Expr::Array(items), SqlType::Array(element)) => {
@@ -67,7 +69,7 @@ impl Compiler<'_> {
     }
 }
 
-/// The value as one of a type that holds it whole.
+/// Converts a value to `kind` if that does not truncate it.
 fn widened(value: Datum, kind: &SqlType) -> Option<Datum> {
     match (kind, &value) {
         (_, Datum::Null) => Some(value),

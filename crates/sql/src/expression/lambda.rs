@@ -1,4 +1,4 @@
-//! Functions that take a lambda.
+//! The higher-order functions `FILTER`, `TRANSFORM` and `REDUCE`.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::functions::collections::in_hash_order;
 use crate::parser::syntax::Expr;
 use crate::types::SqlType;
 
-/// Value of a lambda for its arguments.
+/// Evaluates a lambda with the given arguments.
 fn apply(body: &Eval, scope: Scope<'_>, arguments: &[&Datum]) -> CallResult {
     let variables: Vec<_> =
         scope.variables.iter().chain(arguments.iter().copied()).cloned().collect();
@@ -18,7 +18,7 @@ fn apply(body: &Eval, scope: Scope<'_>, arguments: &[&Datum]) -> CallResult {
 }
 
 impl Compiler<'_> {
-    /// Lambda with variables of these types.
+    /// Compiles a lambda whose parameters have the given types.
     fn lambda(
         &mut self,
         function: &str,
@@ -44,7 +44,7 @@ impl Compiler<'_> {
         typed
     }
 
-    /// Call of `FILTER`, `TRANSFORM` or `REDUCE`.
+    /// Compiles a call to `FILTER`, `TRANSFORM` or `REDUCE`.
     pub(super) fn higher_order(&mut self, name: &str, arguments: &[Expr]) -> Result<Typed> {
         let function = name.to_lowercase();
         let Some(first) = arguments.first() else {

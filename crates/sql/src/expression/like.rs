@@ -1,15 +1,15 @@
-//! `LIKE`: `%` is any text, `_` any one character.
+//! `LIKE` patterns, where `%` matches any string and `_` matches any single character.
 
-/// A pattern, taken apart once for many texts.
+/// A pattern that is parsed once and matched against many strings.
 pub(super) struct Pattern {
-    /// The pieces between the `%`; without one there is a single piece.
+    /// The pieces between `%` wildcards. A pattern without `%` has a single piece.
     pieces: Vec<Piece>,
 }
 
-/// Text without `%`.
+/// A part of a pattern that contains no `%` wildcard.
 enum Piece {
     Exactly(String),
-    /// Characters, some of which may be any.
+    /// Characters to match, where `None` matches any character.
     Characters(Vec<Option<char>>),
 }
 
@@ -21,7 +21,7 @@ impl Piece {
         }
     }
 
-    /// The text behind this piece, if it begins with it.
+    /// Returns the rest of `text` if it starts with this piece.
     fn after<'t>(&self, text: &'t str) -> Option<&'t str> {
         match self {
             Self::Exactly(piece) => text.strip_prefix(&piece[..]),
@@ -43,7 +43,7 @@ impl Piece {
         }
     }
 
-    /// The text behind the first place of this piece.
+    /// Returns the rest of `text` after the first match of this piece.
     fn first_after<'t>(&self, text: &'t str) -> Option<&'t str> {
         match self {
             Self::Exactly(piece) => text.find(&piece[..]).map(|at| &text[at + piece.len()..]),
@@ -57,7 +57,7 @@ fn is_like(found: Option<char>, wanted: Option<char>) -> bool {
 }
 
 impl Pattern {
-    /// `escape` before a character takes it as it is.
+    /// Parses a pattern. A character that follows `escape` is matched literally.
     pub fn new(pattern: &str, escape: Option<char>) -> Self {
         let (mut pieces, mut piece) = (Vec::new(), Vec::new());
         let mut characters = pattern.chars();

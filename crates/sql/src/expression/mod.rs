@@ -1,11 +1,13 @@
-//! Expressions get a type and become functions of a row.
+//! Type-checks expressions and compiles them into functions of a row.
 //!
 //! # Layout
 //! - `compile`: each kind of expression
-//! - `operators`: arithmetic, comparisons; `like`: `LIKE`
-//! - `coerce`: one common type for the items of lists
-//! - [`cast`]: conversions of values; `inserted`: those that `INSERT` allows
-//! - `lambda`: functions that take a lambda
+//! - `operators`: arithmetic and comparisons
+//! - `like`: `LIKE` patterns
+//! - `coerce`: finding a common type for list items
+//! - [`cast`]: type conversions
+//! - `inserted`: the conversions that `INSERT` allows
+//! - `lambda`: higher-order functions
 
 pub mod cast;
 mod coerce;
@@ -27,36 +29,37 @@ use crate::row::RowRef;
 use crate::stack::with_room;
 use crate::types::SqlType;
 
-/// Finds the record that a row was made of.
+/// An optional callback that locates the source record of a row.
 pub type PlaceOfRow<'a> = Option<&'a dyn Fn() -> Option<RecordPlace>>;
 
-/// A row, and the variables of the lambdas around an expression.
+/// The evaluation context: a row and the variables of the enclosing lambdas.
 #[derive(Clone, Copy)]
 pub struct Scope<'a> {
     /// Columns of the row.
     pub row: RowRef<'a>,
-    /// Variables, the outermost first.
+    /// Lambda variables, outermost first.
     pub variables: &'a [Datum],
-    /// Finds the record that the row was made of; none if only the row itself may tell.
+    /// Locates the row's source record. If `None`, only the row's own columns can identify the
+    /// record.
     pub place: PlaceOfRow<'a>,
-    /// Takes note of a part that failed and became null.
+    /// Callback for a subexpression that failed and evaluated to null.
     pub problems: Option<&'a dyn Fn(&str)>,
 }
 
 /// An expression as a function of a row.
 pub type Eval = Arc<dyn Fn(Scope<'_>) -> CallResult + Send + Sync>;
 
-/// An expression with its type; none for a null.
+/// A compiled expression and its type, which is `None` for an untyped null.
 #[derive(Clone)]
 pub struct Typed {
     pub kind: Option<SqlType>,
     pub eval: Eval,
-    /// Places of the columns that it reads.
+    /// Indexes of the columns that the expression reads.
     pub reads: Arc<[usize]>,
     column: Option<usize>,
 }
 
-/// Column that a row does not have.
+/// Value of a column that is missing from the row.
 static NULL: Datum = Datum::Null;
 
 impl Typed {
@@ -67,13 +70,13 @@ impl Typed {
         Self { kind: kind.into(), eval: Arc::new(eval), reads: Arc::default(), column: None }
     }
 
-    /// Column of a row.
+    /// Creates an expression that reads a column.
     fn column(kind: SqlType, place: usize) -> Self {
         let read = move |scope: Scope<'_>| Ok(scope.row.get(place).cloned().unwrap_or_default());
         Self { column: Some(place), ..Self::new(kind, read) }
     }
 
-    /// The same expression with another function.
+    /// Returns a copy of the expression with a different evaluation function.
     pub(crate) fn with_eval(
         &self,
         eval: impl Fn(Scope<'_>) -> CallResult + Send + Sync + 'static,
@@ -81,19 +84,20 @@ impl Typed {
         Self { reads: self.reads.clone(), ..Self::new(self.kind.clone(), eval) }
     }
 
-    /// Place of the column that it is, if it is no more than that. It cannot fail then.
+    /// Returns the column index if the expression is a plain column reference, which cannot fail.
     pub(crate) fn as_column(&self) -> Option<usize> {
         self.column
     }
 
-    /// The same expression with its values converted to another type.
+    /// Wraps the expression in a conversion to another type.
     #[must_use]
     pub fn converted(self, kind: SqlType) -> Self {
         let reads = self.reads.clone();
         Self { reads, ..operators::converted(self, kind) }
     }
 
-    /// Gives the value to a function. That of a column is not copied for it.
+    /// Evaluates the expression and passes the value to `work`. A column's value is borrowed
+    /// instead of copied.
     fn with<T>(
         &self,
         scope: Scope<'_>,
@@ -105,32 +109,32 @@ impl Typed {
         }
     }
 
-    /// The same expression for a high tree of others.
+    /// Wraps a deeply nested expression so that its evaluation grows the stack if necessary.
     fn with_room(self) -> Self {
         let eval = self.eval.clone();
         self.with_eval(move |scope| with_room(|| eval(scope)))
     }
 
-    /// Value for a row.
+    /// Evaluates the expression for a row.
     pub fn value(&self, row: &[Datum]) -> CallResult {
         self.value_in(row.into(), None)
     }
 
-    /// Value for a row that may lie in two lists.
+    /// Evaluates the expression for a row that may be split across two slices.
     pub(crate) fn value_in(&self, row: RowRef<'_>, place: PlaceOfRow<'_>) -> CallResult {
         (self.eval)(Scope { row, variables: &[], place, problems: None })
     }
 }
 
-/// Settings by their names.
+/// Setting values by name.
 pub type Settings = BTreeMap<String, String>;
 
-/// True unless a setting is `false`.
+/// Returns true unless the setting is `false`.
 pub fn is_on(settings: &Settings, key: &str) -> bool {
     settings.get(key).is_none_or(|value| !value.eq_ignore_ascii_case("false"))
 }
 
-/// Turns expressions over some columns into functions.
+/// Compiles expressions over a set of columns.
 pub struct Compiler<'c> {
     /// Names and types of the columns.
     pub columns: &'c [(String, SqlType)],
@@ -138,14 +142,14 @@ pub struct Compiler<'c> {
     pub functions: &'c Functions,
     /// Settings of the session.
     pub settings: &'c Settings,
-    /// Variables of the lambdas around the expression.
+    /// Variables of the enclosing lambdas.
     variables: Vec<(String, Option<SqlType>)>,
-    /// Number of expressions around the present one.
+    /// Nesting depth of the current expression.
     depth: usize,
 }
 
 impl<'c> Compiler<'c> {
-    /// Compiler for expressions over `columns`.
+    /// Creates a compiler for expressions over `columns`.
     pub fn new(
         columns: &'c [(String, SqlType)],
         functions: &'c Functions,
@@ -154,13 +158,13 @@ impl<'c> Compiler<'c> {
         Self { columns, functions, settings, variables: Vec::new(), depth: 0 }
     }
 
-    /// Expression with its type.
+    /// Type-checks and compiles an expression.
     pub fn compile(&mut self, expression: &Expr) -> Result<Typed> {
         let typed = self.any(expression)?;
         Ok(Typed { reads: self.reads(expression), ..typed })
     }
 
-    /// Expression that is converted to a type.
+    /// Compiles an expression and coerces it to `kind`.
     pub fn compile_as(&mut self, expression: &Expr, kind: &SqlType) -> Result<Typed> {
         let typed = self.coerced(expression, kind)?;
         Ok(Typed { reads: self.reads(expression), ..typed })

@@ -1,4 +1,4 @@
-//! Operators between values.
+//! Arithmetic and comparison operators.
 
 use std::cmp::Ordering;
 
@@ -21,7 +21,8 @@ fn name_or_null(kind: &Option<SqlType>) -> String {
     kind.as_ref().map_or("null".to_owned(), SqlType::to_string)
 }
 
-/// Type of an operation between numbers, or texts; none if there is none.
+/// Returns the result type of an arithmetic operation, or `None` if the operand types are not
+/// supported.
 fn arithmetic_type(operator: Arithmetic, one: &SqlType, two: &SqlType) -> Option<SqlType> {
     if operator == Arithmetic::Add && *one == SqlType::String && *two == SqlType::String {
         return Some(SqlType::String);
@@ -50,7 +51,7 @@ fn arithmetic_type(operator: Arithmetic, one: &SqlType, two: &SqlType) -> Option
     Some(SqlType::Decimal(precision, scale))
 }
 
-/// An operation between two numbers, or `+` between two texts.
+/// Compiles an arithmetic operation or a string concatenation with `+`.
 pub(super) fn arithmetic(
     expression: &Expr,
     operator: Arithmetic,
@@ -102,7 +103,7 @@ fn calculate(operator: Arithmetic, a: &Datum, b: &Datum, kind: &SqlType) -> Call
         }
         SqlType::Decimal(precision, scale) => {
             let (Some(a), Some(b)) = (a.as_decimal(), b.as_decimal()) else {
-                return Err("an operand is no number".to_owned());
+                return Err("an operand is not a number".to_owned());
             };
             decimal(operator, &a, &b, (*precision, *scale))
         }
@@ -117,7 +118,7 @@ fn calculate(operator: Arithmetic, a: &Datum, b: &Datum, kind: &SqlType) -> Call
                 Arithmetic::Divide => a.wrapping_div(b),
                 Arithmetic::Modulo => a.wrapping_rem(b),
             };
-            #[expect(clippy::cast_possible_truncation, reason = "whole numbers wrap")]
+            #[expect(clippy::cast_possible_truncation, reason = "integers wrap on overflow")]
             Ok(if *kind == SqlType::Integer {
                 Datum::Integer(result as i32)
             } else {
@@ -145,7 +146,7 @@ fn decimal(
     fit(&result.with_scale(digits, Rounding::HalfUp), precision, scale)
 }
 
-/// True if values of two types can be compared.
+/// Returns true if the operator can compare values of the two types.
 fn is_comparable(operator: Comparison, one: &SqlType, two: &SqlType) -> bool {
     let is_equality = matches!(
         operator,
@@ -162,7 +163,7 @@ fn is_comparable(operator: Comparison, one: &SqlType, two: &SqlType) -> bool {
     }
 }
 
-/// A comparison. Null is equal to nothing, and neither less nor greater.
+/// Compiles a comparison. Null is not equal to, less than or greater than any value.
 pub(super) fn compare(
     operator: Comparison,
     (left, one): (&Expr, Typed),
@@ -187,7 +188,8 @@ pub(super) fn compare(
     Ok(Typed::new(SqlType::Boolean, eval))
 }
 
-/// Texts become times, and days timestamps, if the other side is one.
+/// Converts a string operand to the other operand's temporal type, and a date to a timestamp where
+/// necessary.
 fn aligned(one: Typed, two: Typed) -> (Typed, Typed) {
     let (Some(a), Some(b)) = (&one.kind, &two.kind) else { return (one, two) };
     let as_date =
@@ -205,13 +207,13 @@ fn aligned(one: Typed, two: Typed) -> (Typed, Typed) {
     (one, two)
 }
 
-/// Expression whose values are converted.
+/// Wraps an expression in a conversion to `kind`.
 pub(super) fn converted(inner: Typed, kind: SqlType) -> Typed {
     let to = kind.clone();
     Typed::new(kind, move |scope| super::cast::convert(&(inner.eval)(scope)?, &to))
 }
 
-/// Order of two values; none with NaN.
+/// Compares two values. Returns `None` if either is NaN.
 fn order(a: &Datum, b: &Datum) -> Option<Ordering> {
     match (a, b) {
         (Datum::Double(_), _) | (_, Datum::Double(_)) => a.as_f64()?.partial_cmp(&b.as_f64()?),

@@ -1,4 +1,4 @@
-//! AVRO, with the schemas that Kafka Connect makes of columns.
+//! The `AVRO` format. Generated schemas match those of Kafka Connect.
 
 mod binary;
 mod unions;
@@ -22,14 +22,14 @@ use crate::types::SqlType;
 use binary::{decode, encode};
 use unions::Resolution;
 
-/// Record that values are written as unless a name is given.
+/// Default name of the Avro record for values.
 pub const VALUE_RECORD: &str = "io.confluent.ksql.avro_schemas.KsqlDataSourceSchema";
 
 pub(super) fn parse(schema: &RegisteredSchema) -> std::result::Result<AvroSchema, String> {
     AvroSchema::parse(&schema.text, &schema.dependencies, false).map_err(|error| error.to_string())
 }
 
-/// Text of the schema for columns.
+/// Generates the Avro schema for the columns.
 pub fn text(layout: &Layout<'_>, record: &str) -> String {
     match layout.columns {
         [(_, kind)] if layout.is_bare => type_json(kind, record).to_string(),
@@ -115,25 +115,25 @@ fn type_json(kind: &SqlType, name: &str) -> Json {
     }
 }
 
-/// A writer's schema as the codec reads it.
+/// A writer schema, resolved against the codec's columns.
 struct ReaderSchema {
     schema: AvroSchema,
     resolution: Option<Arc<Resolution>>,
 }
 
-/// Codec of AVRO.
+/// Codec for the `AVRO` format.
 pub struct AvroCodec {
     columns: Vec<(String, SqlType)>,
     is_bare: bool,
     writer: Option<(u32, AvroSchema)>,
-    /// Why nothing is written with that schema.
+    /// Why the writer schema cannot be used for writing, if it cannot.
     refusal: Option<String>,
     schemas: Arc<dyn Schemas>,
     readers: Mutex<HashMap<SchemaId, Arc<ReaderSchema>>>,
 }
 
 impl AvroCodec {
-    /// Codec for some columns.
+    /// Creates a codec for the given columns.
     pub fn new(layout: &Layout<'_>, format: &Format, schemas: &Arc<dyn Schemas>) -> Result<Self> {
         let writer = writer(format, layout.subject, &**schemas)?;
         let refusal = writer.as_ref().and_then(|schema| schema.refusals.writes.clone());
@@ -184,7 +184,7 @@ impl Codec for AvroCodec {
     }
 }
 
-/// Bytes of a value by a registered schema, without the framing.
+/// Serializes a value with a registered schema, without framing.
 pub fn encode_with(
     schema: &RegisteredSchema,
     value: &Datum,
@@ -195,7 +195,7 @@ pub fn encode_with(
     Ok(body)
 }
 
-/// Value of a record's data, with the types and names of the schema that it was written with.
+/// Deserializes a record's data, keeping the types and names of its writer schema.
 pub fn decode_with(
     schemas: &dyn Schemas,
     framed: Framed<'_>,

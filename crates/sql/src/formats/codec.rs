@@ -1,4 +1,4 @@
-//! The way of a row to bytes and back.
+//! The codec interface, which serializes and deserializes rows.
 
 use std::sync::Arc;
 
@@ -11,35 +11,37 @@ use crate::error::Result;
 use crate::schemas::Schemas;
 use crate::types::SqlType;
 
-/// Columns that a source may add to what was read: room for them spares a copy of each row.
+/// Number of columns that a source may append to a deserialized row. Reserving the capacity avoids
+/// reallocating each row.
 pub(super) const ADDED_COLUMNS: usize = 6;
 
 /// Writes and reads the columns of a key or a value.
 pub trait Codec: Send + Sync {
-    /// Bytes of a row.
+    /// Serializes a row.
     fn write(&self, row: &[Datum]) -> std::result::Result<Bytes, String>;
 
-    /// Adds the bytes of a row to others, where they need no memory of their own. False leaves that to
-    /// [`write`](Self::write).
+    /// Appends a serialized row to a buffer, which saves an allocation. Returns false if the caller
+    /// must use [`write`](Self::write) instead.
     fn write_into(&self, _row: &[Datum], _out: &mut BytesMut) -> std::result::Result<bool, String> {
         Ok(false)
     }
 
-    /// The column of some bytes, in a format that has no more than one. None leaves it to [`read`](Self::read).
+    /// Deserializes the value of a single-column row. Returns `None` if the caller must use
+    /// [`read`](Self::read) instead.
     fn read_only_column(&self, _bytes: &Bytes) -> Option<std::result::Result<Datum, String>> {
         None
     }
 
-    /// Row of some bytes.
+    /// Deserializes a row.
     fn read(&self, bytes: &Bytes) -> std::result::Result<Row, String>;
 
-    /// Row of the bytes of a record. `_id` is the value of its header for the id of their schema, if it has one.
+    /// Deserializes a row. `_id` is the value of the record's schema ID header, if present.
     fn read_with_id(&self, _id: Option<&[u8]>, bytes: &Bytes) -> std::result::Result<Row, String> {
         self.read(bytes)
     }
 
-    /// The same row with null in the columns that nobody uses, or without any column if none is used. A mistake in one of
-    /// them is found all the same.
+    /// Deserializes a row and sets its unused columns to null. The row is empty if no column is
+    /// used. Unused columns are still validated.
     fn read_used(
         &self,
         id: Option<&[u8]>,
@@ -56,20 +58,20 @@ pub trait Codec: Send + Sync {
     }
 }
 
-/// Codec of a format.
+/// A shared codec.
 pub type CodecRef = Arc<dyn Codec>;
 
-/// Columns that a codec is for.
+/// The columns that a codec serializes.
 pub struct Layout<'a> {
     /// Names and types in order.
     pub columns: &'a [(String, SqlType)],
-    /// True if a single column is written without an object around it.
+    /// Whether a single column is serialized unwrapped.
     pub is_bare: bool,
     /// Subject of the schema in the registry.
     pub subject: &'a str,
 }
 
-/// Codec for the columns of a key or a value.
+/// Creates the codec for a key's or a value's columns.
 pub fn codec(format: &Format, layout: &Layout<'_>, schemas: &Arc<dyn Schemas>) -> Result<CodecRef> {
     let columns = layout.columns.to_vec();
     let is_bare = layout.is_bare;
@@ -86,12 +88,13 @@ pub fn codec(format: &Format, layout: &Layout<'_>, schemas: &Arc<dyn Schemas>) -
     })
 }
 
-/// Confluent's framing: a zero and the schema's id stand before the body.
+/// Adds Confluent's framing, which prefixes the body with a zero byte and the schema ID.
 pub fn framed(id: u32, body: &[u8]) -> Bytes {
     [&[0][..], &id.to_be_bytes(), body].concat().into()
 }
 
-/// Body of some bytes with the id of its schema, which stands in a header of the record or before the body.
+/// Extracts the body and its schema ID. The ID is either in a record header or in a prefix of the
+/// body.
 pub fn unframed<'a>(
     header: Option<&'a [u8]>,
     bytes: &'a [u8],

@@ -1,4 +1,4 @@
-//! DELIMITED: values between commas, quoted as Apache Commons CSV does.
+//! The `DELIMITED` format: delimiter-separated values, quoted as in Apache Commons CSV.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
@@ -16,7 +16,7 @@ use crate::datum::{Datum, Row};
 use crate::error::{Result, refuse};
 use crate::types::SqlType;
 
-/// Character between the values of a format.
+/// Returns the format's delimiter.
 pub fn delimiter(format: &Format) -> Result<char> {
     let Some(text) = format.property(DELIMITER).filter(|_| format.kind == FormatKind::Delimited)
     else {
@@ -33,19 +33,20 @@ pub fn delimiter(format: &Format) -> Result<char> {
     }
 }
 
-/// Codec of DELIMITED.
+/// Codec for the `DELIMITED` format.
 pub struct Delimited {
     columns: Vec<(String, SqlType)>,
     delimiter: char,
 }
 
 impl Delimited {
-    /// Codec for some columns.
+    /// Creates a codec for the given columns.
     pub fn new(columns: Vec<(String, SqlType)>, format: &Format) -> Result<Self> {
         Ok(Self { columns, delimiter: delimiter(format)? })
     }
 
-    /// Row of some texts, with null in the columns that are not used. Without any that is used it is empty.
+    /// Parses fields into a row and sets unused columns to null. The row is empty if no column is
+    /// used.
     fn row<'v>(
         &self,
         values: impl Iterator<Item = &'v str>,
@@ -58,14 +59,14 @@ impl Delimited {
         let mut wrong = None;
         for text in values {
             if let Some((name, kind)) = self.columns.get(count) {
-                // Any text is right in a column for texts.
+                // A string column accepts any value, so it needs no validation.
                 let is_skipped = !is_used(count) && *kind == SqlType::String;
                 let value = match text.is_empty() || is_skipped {
                     true => Some(Datum::Null),
                     false => parse(text, kind),
                 };
                 if value.is_none() {
-                    wrong.get_or_insert_with(|| format!("Column {name} is no {kind}"));
+                    wrong.get_or_insert_with(|| format!("Column {name} is not a valid {kind}"));
                 }
                 if has_columns {
                     row.push(value.filter(|_| is_used(count)).unwrap_or_default());
@@ -102,7 +103,7 @@ struct Lines<'t> {
 }
 
 impl Lines<'_> {
-    /// Values of the first line that is not empty. A mistake in a later one counts too.
+    /// Returns the fields of the first non-empty line. Also fails if a later line is malformed.
     fn first(text: &str, delimiter: char) -> std::result::Result<Vec<String>, String> {
         let mut lines = Lines { characters: text.chars().peekable(), delimiter };
         let mut first = None;
@@ -124,7 +125,7 @@ impl Lines<'_> {
                 None => self.bare(),
             };
             values.push(value);
-            // A delimiter comes next, or the end of the line or of the text.
+            // The value is followed by a delimiter, a line break or the end of the input.
             if self.characters.next_if_eq(&self.delimiter).is_none() {
                 return Ok(values);
             }
@@ -137,7 +138,7 @@ impl Lines<'_> {
         std::iter::from_fn(next).collect()
     }
 
-    /// A value behind its opening quote, and the blanks behind the closing one.
+    /// Reads a value after its opening quote, and skips whitespace after the closing quote.
     fn quoted(&mut self) -> std::result::Result<String, String> {
         let mut value = String::new();
         loop {
@@ -145,7 +146,7 @@ impl Lines<'_> {
                 Some('"') if self.characters.next_if_eq(&'"').is_some() => value.push('"'),
                 Some('"') => break,
                 Some(other) => value.push(other),
-                None => return Err("a quoted value has no end".to_owned()),
+                None => return Err("a quoted value is missing its closing quote".to_owned()),
             }
         }
         let delimiter = self.delimiter;
@@ -164,7 +165,8 @@ fn is_end(character: char) -> bool {
     matches!(character, '\r' | '\n')
 }
 
-/// Whitespace as Java has it: with the separators of files and records, without the blanks that do not break a line.
+/// Matches Java's definition of whitespace, which includes the file and record separators and
+/// excludes non-breaking spaces.
 fn is_blank(character: char) -> bool {
     match character {
         '\u{1c}'..='\u{1f}' => true,
@@ -216,14 +218,14 @@ impl Delimited {
         self.row(values.iter().map(String::as_str), used)
     }
 
-    /// True for a line with one value and without quotes.
+    /// Returns true if the line consists of a single unquoted value.
     fn has_one_value(&self, line: &[u8]) -> bool {
         let delimiter = u8::try_from(self.delimiter).ok().filter(u8::is_ascii);
         let is_plain = |delimiter| !has_quotes_or_ends(line, Some(delimiter));
         !line.is_empty() && delimiter.is_some_and(is_plain)
     }
 
-    /// Adds a text, in quotes where it needs them.
+    /// Appends a string, quoted if necessary.
     fn write_text(&self, text: &str, is_first: bool, line: &mut BytesMut) {
         if self.needs_quotes(text, is_first) {
             line.put_u8(b'"');
@@ -235,11 +237,11 @@ impl Delimited {
     }
 }
 
-/// True if a line has quotes or another character, or is more than one.
+/// Returns true if the line contains a quote, a line break or the byte `other`.
 fn has_quotes_or_ends(line: &[u8], other: Option<u8>) -> bool {
     let other = other.unwrap_or(b'"');
     let is_found = |byte: &u8| matches!(byte, b'"' | b'\r' | b'\n') | (*byte == other);
-    // Pieces of this size are compared at once.
+    // Chunks of this size let the compiler vectorize the comparison.
     let mut pieces = line.chunks(32);
     pieces.any(|piece| piece.iter().fold(0, |found, byte| found | u8::from(is_found(byte))) > 0)
 }
@@ -272,7 +274,7 @@ impl Codec for Delimited {
         let ([(_, kind)], Ok(line)) = (&self.columns[..], std::str::from_utf8(bytes)) else {
             return None;
         };
-        // Quotes and mistakes are left to the reader of whole lines.
+        // Leave quoted and invalid values to the full line parser.
         let is_plain = !line.is_empty() && !self.needs_quotes(line, false);
         is_plain.then(|| parse(line, kind)).flatten().map(Ok)
     }
@@ -287,7 +289,7 @@ impl Codec for Delimited {
         bytes: &Bytes,
         used: &[bool],
     ) -> std::result::Result<Row, String> {
-        // Any text is right where nothing reads it.
+        // An unused string column needs no validation.
         if let ([(_, SqlType::String)], [false]) = (&self.columns[..], used)
             && self.has_one_value(bytes)
         {

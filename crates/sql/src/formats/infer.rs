@@ -1,7 +1,7 @@
-//! SQL types for the model of a schema, as ksqlDB infers them.
+//! Infers SQL types from a schema model, as ksqlDB does.
 //!
-//! Where ksqlDB has no type, as for a record inside itself, the column is a `STRING`. Statements of plan version 1 leave such
-//! fields out, and unions too.
+//! Where ksqlDB has no type, as for a recursive record, the column is a `STRING`. Plan version 1
+//! omits such fields and also omits unions.
 
 use std::collections::BTreeMap;
 
@@ -16,10 +16,10 @@ use crate::types::SqlType;
 /// The prefix of the fields that stand for the branches of a JSON Schema union. It is followed by the branch's index.
 pub(super) const UNION_FIELD: &str = "connect_union_field_";
 
-/// The limit on the types in all columns, nested ones included.
+/// Maximum number of types across all columns, including nested types.
 const TYPES_MAX: usize = 100_000;
 
-/// The limit on types inside each other.
+/// Maximum nesting depth of types.
 const DEPTH_MAX: usize = 64;
 
 /// The precision of a decimal whose schema declares none.
@@ -43,14 +43,14 @@ pub fn root_type(model: &Model, version: PlanVersion) -> Result<Option<SqlType>>
 struct Mapper<'a> {
     model: &'a Model,
     version: PlanVersion,
-    /// The types that the current one is inside of.
+    /// The types that enclose the current type.
     around: Vec<TypeId>,
     /// The number of types so far.
     types: usize,
 }
 
 impl Mapper<'_> {
-    /// Returns the type of a value for which SQL has no structure.
+    /// Returns the fallback type for a value whose structure SQL cannot represent.
     fn text(&self) -> Option<SqlType> {
         (self.version > PlanVersion::V1).then_some(SqlType::String)
     }

@@ -1,4 +1,4 @@
-//! JSON_SR: JSON with a JSON Schema in the registry.
+//! The `JSON_SR` format: JSON with a JSON Schema in the schema registry.
 
 mod earlier;
 mod values;
@@ -24,13 +24,13 @@ use crate::plan::PlanVersion;
 use crate::schemas::{NO_SCHEMA, RegisteredSchema, Schemas, find, missing};
 use crate::types::SqlType;
 
-/// Codec of JSON_SR.
+/// Codec for the `JSON_SR` format.
 pub struct JsonSchemaCodec {
     json: JsonText,
     writer: Option<u32>,
-    /// Why nothing is written with that schema.
+    /// Why the writer schema cannot be used for writing, if it cannot.
     refusal: Option<String>,
-    /// Members of the schema that no column fills.
+    /// Schema properties that have no corresponding column.
     others: Vec<String>,
     schemas: Arc<dyn Schemas>,
     /// The model of the schema to write with, if it has unions of several types.
@@ -40,7 +40,7 @@ pub struct JsonSchemaCodec {
 }
 
 impl JsonSchemaCodec {
-    /// Codec for some columns.
+    /// Creates a codec for the given columns.
     pub fn new(layout: &Layout<'_>, format: &Format, schemas: &Arc<dyn Schemas>) -> Result<Self> {
         let writer = writer(format, layout.subject, &**schemas)?;
         let known = match &writer {
@@ -68,7 +68,8 @@ impl JsonSchemaCodec {
         })
     }
 
-    /// Rejects a schema with rules that would have to run. Returns its model if the data cannot be read without it.
+    /// Rejects a schema whose rules must be executed on read. Returns the schema's model if it is
+    /// needed to read the data.
     fn reader(&self, id: SchemaId) -> std::result::Result<Option<Arc<Model>>, String> {
         let mut readers = self.readers.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(model) = readers.get(&id) {
@@ -124,7 +125,7 @@ impl Codec for JsonSchemaCodec {
     }
 }
 
-/// Text of the schema for columns.
+/// Generates the JSON Schema for the columns.
 pub fn text(layout: &Layout<'_>) -> String {
     match layout.columns {
         [(_, kind)] if layout.is_bare => nullable(kind, None).to_string(),

@@ -1,4 +1,4 @@
-//! JSON.
+//! The `JSON` format.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,23 +18,23 @@ use crate::json::Json;
 use crate::time;
 use crate::types::SqlType;
 
-/// The scales of the decimals that a document has in Base64, by the addresses of their strings.
+/// The scales of a document's Base64-encoded decimals, keyed by the address of each JSON string.
 pub(super) type Scales = BTreeMap<*const Json, i32>;
 
-/// Codec of JSON.
+/// Codec for the `JSON` format.
 pub struct JsonText {
     columns: Vec<(String, SqlType)>,
     is_bare: bool,
 }
 
 impl JsonText {
-    /// Codec for some columns.
+    /// Creates a codec for the given columns.
     pub fn new(columns: Vec<(String, SqlType)>, is_bare: bool) -> Self {
         let is_bare = is_bare && columns.len() == 1;
         Self { columns, is_bare }
     }
 
-    /// JSON of a row.
+    /// Converts a row to JSON.
     pub fn to_json(&self, row: &[Datum]) -> Json {
         if self.is_bare {
             return row.first().map_or(Json::Null, write);
@@ -48,7 +48,7 @@ impl JsonText {
         )
     }
 
-    /// Row of a text.
+    /// Parses a JSON document into a row.
     pub fn row(&self, text: &[u8]) -> Result<Row, String> {
         self.row_with(text, &|_| true)
     }
@@ -63,7 +63,7 @@ impl JsonText {
         self.read_columns(document, Reader { scales, budget }, &|_| true)
     }
 
-    /// Row of a text with null in the columns that are not used.
+    /// Parses a JSON document into a row and sets unused columns to null.
     fn row_with(&self, text: &[u8], is_used: &dyn Fn(usize) -> bool) -> Result<Row, String> {
         let reader = Reader { scales: &Scales::new(), budget: Budget::for_json(text)? };
         self.read_columns(&Json::parse_exact(text)?, reader, is_used)
@@ -89,7 +89,7 @@ impl JsonText {
         let mut row = Row::with_capacity(self.columns.len());
         for (index, (name, kind)) in self.columns.iter().enumerate() {
             let is_used = is_used(index);
-            // An unused column is read for its errors, and a STRING has none.
+            // An unused column is read only to validate it, and a STRING is always valid.
             let value = (is_used || *kind != SqlType::String).then(|| member(members, name));
             let value = value.flatten().map(|value| reader.read(value, kind)).transpose()?;
             row.push(value.filter(|_| is_used).unwrap_or_default());
@@ -113,7 +113,7 @@ impl Codec for JsonText {
     }
 }
 
-/// Member for a column: of the same name, or of one that is the same in upper case.
+/// Finds a column's JSON member by exact name, or else by the member's name in uppercase.
 fn member<'m>(members: &'m [(String, Json)], name: &str) -> Option<&'m Json> {
     let exact = members.iter().rev().find(|(member, _)| member == name);
     let upper = || members.iter().rev().find(|(member, _)| member.to_uppercase() == name);
@@ -139,7 +139,7 @@ fn write(value: &Datum) -> Json {
     }
 }
 
-/// Text of a value in a column for texts: arrays as lists, objects as JSON.
+/// Converts a value for a string column. Arrays are formatted as lists, and objects as JSON.
 fn text_of(value: &Json) -> String {
     match value {
         Json::String(text) => text.clone(),
@@ -228,7 +228,7 @@ impl Reader<'_> {
             (Json::String(text), Some(scale)) => {
                 let Ok(bytes) = STANDARD.decode(text) else { return Decimal::parse(text.trim()) };
                 let unscaled = BigInt::from_signed_bytes_be(&bytes);
-                // Parsing rejects a scale whose digits would fill the memory.
+                // Parsing rejects a scale that is large enough to exhaust memory.
                 Decimal::parse(&format!("{unscaled}e{}", -i64::from(*scale)))
             }
             (Json::Number(text) | Json::String(text), _) => Decimal::parse(text.trim()),
@@ -239,7 +239,7 @@ impl Reader<'_> {
     fn scalar(&self, value: &Json, kind: &SqlType) -> Option<Datum> {
         match (kind, value) {
             (SqlType::Boolean, Json::Boolean(value)) => Some(Datum::Boolean(*value)),
-            #[expect(clippy::cast_possible_truncation, reason = "numbers are cut as in Java")]
+            #[expect(clippy::cast_possible_truncation, reason = "numbers are truncated as in Java")]
             (SqlType::Integer, _) => Some(Datum::Integer(self.number(value)?.to_bigint() as i32)),
             (SqlType::Bigint, _) => Some(Datum::Bigint(self.number(value)?.to_bigint())),
             (SqlType::Double, _) if self.scales.contains_key(&std::ptr::from_ref(value)) => {

@@ -1,9 +1,12 @@
-//! Formats: columns of a key or a value as bytes.
+//! Serialization formats for key and value columns.
 //!
 //! # Layout
-//! - [`codec`]: what a format does with a row; `json_text`, `delimited`, `plain`: formats without schemas
-//! - [`registered`]: formats with a schema registry: `avro`, `protobuf`, `json_schema`; `infer`: the columns of their schemas
-//! - [`support`]: which columns a format takes
+//! - [`codec`]: the interface that every format implements
+//! - `json_text`, `delimited`, `plain`: formats without schemas
+//! - `avro`, `protobuf`, `json_schema`: formats that use the schema registry
+//! - [`registered`]: code shared by those formats
+//! - `infer`: inferring columns from a schema
+//! - [`support`]: the column types that each format supports
 
 pub mod avro;
 pub mod codec;
@@ -23,14 +26,14 @@ use crate::error::{Result, refuse};
 
 pub use codec::{Codec, codec};
 
-/// Name of a format.
+/// A serialization format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FormatKind {
-    /// No columns, no bytes.
+    /// No columns and no data.
     None,
-    /// One bare value, as Kafka's own serdes write it.
+    /// A single unwrapped value, serialized as by Kafka's built-in serdes.
     Kafka,
-    /// Values between commas.
+    /// Delimiter-separated values.
     Delimited,
     /// JSON.
     Json,
@@ -40,7 +43,7 @@ pub enum FormatKind {
     Avro,
     /// Protobuf with a schema in the registry.
     Protobuf,
-    /// Protobuf with a schema made of the columns.
+    /// Protobuf with a schema derived from the columns.
     ProtobufNosr,
 }
 
@@ -56,12 +59,12 @@ const FORMATS: [(&str, FormatKind); 8] = [
 ];
 
 impl FormatKind {
-    /// All formats.
+    /// Returns all formats.
     pub fn all() -> impl Iterator<Item = Self> {
         FORMATS.into_iter().map(|(_, format)| format)
     }
 
-    /// Format of that name.
+    /// Looks up a format by name, ignoring case.
     pub fn named(name: &str) -> Result<Self> {
         let wanted = name.to_uppercase();
         match FORMATS.iter().find(|(format, _)| *format == wanted) {
@@ -70,22 +73,22 @@ impl FormatKind {
         }
     }
 
-    /// Name in upper case.
+    /// Returns the format's name in uppercase.
     pub fn name(self) -> &'static str {
         FORMATS.iter().find(|(_, format)| *format == self).map_or("NONE", |(name, _)| name)
     }
 
-    /// True if the format's schemas are in a schema registry.
+    /// Returns true if the format uses a schema registry.
     pub fn has_registry(self) -> bool {
         matches!(self, Self::JsonSr | Self::Avro | Self::Protobuf)
     }
 
-    /// True if one column may be written without an object around it.
+    /// Returns true if a single column can optionally be serialized unwrapped.
     pub fn can_unwrap(self) -> bool {
         matches!(self, Self::Json | Self::JsonSr | Self::Avro)
     }
 
-    /// True if one column is always written without anything around it.
+    /// Returns true if a single column is always serialized unwrapped.
     pub fn is_always_bare(self) -> bool {
         matches!(self, Self::Kafka | Self::Delimited | Self::None)
     }
@@ -97,21 +100,21 @@ impl fmt::Display for FormatKind {
     }
 }
 
-/// Properties of a format, such as its delimiter.
+/// Format property: the fully qualified name of the record or message.
 pub const FULL_SCHEMA_NAME: &str = "fullSchemaName";
-/// Character between values of DELIMITED.
+/// Format property: the delimiter of the `DELIMITED` format.
 pub const DELIMITER: &str = "delimiter";
-/// Schema in the registry that records are written with.
+/// Format property: the ID of the writer schema.
 pub const SCHEMA_ID: &str = "schemaId";
-/// How Protobuf writes nulls: `OPTIONAL` or `WRAPPER`.
+/// Format property: how Protobuf represents nulls, either `OPTIONAL` or `WRAPPER`.
 pub const NULLABLE: &str = "nullableRepresentation";
 
 /// A format with its properties.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Format {
-    /// Name.
+    /// The serialization format.
     pub kind: FormatKind,
-    /// Properties.
+    /// Format properties by name.
     pub properties: BTreeMap<String, String>,
 }
 
@@ -122,12 +125,12 @@ impl From<FormatKind> for Format {
 }
 
 impl Format {
-    /// Value of a property.
+    /// Returns the value of a property.
     pub fn property(&self, name: &str) -> Option<&str> {
         self.properties.get(name).map(String::as_str)
     }
 
-    /// Refuses properties that the format does not have, or whose values it does not take.
+    /// Rejects unsupported properties and invalid property values.
     pub fn check(&self) -> Result<()> {
         let allowed: &[&str] = match self.kind {
             FormatKind::Delimited => &[DELIMITER],

@@ -1,4 +1,4 @@
-//! KAFKA, one bare value, and NONE.
+//! The `KAFKA` format, which holds a single unwrapped value, and the `NONE` format.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 
@@ -6,7 +6,7 @@ use super::codec::{ADDED_COLUMNS, Codec};
 use crate::datum::{Datum, Row};
 use crate::types::SqlType;
 
-/// No columns.
+/// Codec for the `NONE` format.
 pub(super) struct Nothing;
 
 impl Codec for Nothing {
@@ -19,7 +19,7 @@ impl Codec for Nothing {
     }
 }
 
-/// A value as Kafka's own serdes write it.
+/// Codec for the `KAFKA` format, which matches Kafka's built-in serdes.
 pub(super) struct Kafka {
     kind: Option<SqlType>,
 }
@@ -38,7 +38,7 @@ impl Codec for Kafka {
             Some(Datum::Double(number)) => Bytes::copy_from_slice(&number.to_be_bytes()),
             Some(Datum::String(text)) => Bytes::copy_from_slice(text.as_bytes()),
             Some(Datum::Bytes(bytes)) => bytes.clone(),
-            _ => return Err("the KAFKA format has no bytes for this value".to_owned()),
+            _ => return Err("the KAFKA format cannot serialize this value".to_owned()),
         })
     }
 
@@ -65,7 +65,7 @@ impl Codec for Kafka {
     fn read_used(&self, _: Option<&[u8]>, bytes: &Bytes, used: &[bool]) -> Result<Row, String> {
         match self.kind {
             _ if used.contains(&true) => self.read(bytes),
-            // All bytes are right.
+            // Any byte sequence is valid for these types.
             Some(SqlType::String | SqlType::Bytes) => Ok(Row::new()),
             _ => self.read(bytes).map(|_| Row::new()),
         }

@@ -1,4 +1,4 @@
-//! PROTOBUF, with the messages that Kafka Connect makes of columns, and PROTOBUF_NOSR.
+//! The `PROTOBUF` and `PROTOBUF_NOSR` formats. Generated messages match those of Kafka Connect.
 
 mod describe;
 mod oneof;
@@ -33,12 +33,12 @@ use values::{decode, encode};
 type Outcome<T> = std::result::Result<T, String>;
 
 const UNKNOWN_INDEX: &str = "the message has an unknown index";
-/// Begin of the names of messages around a list or a map within another one.
+/// Name prefix of the messages that wrap a list or map nested in another list or map.
 pub(super) const COLLECTION: &str = "Collection";
 /// The well-known message that wraps a list of JSON values.
 pub(super) const LIST_VALUE: &str = "google.protobuf.ListValue";
 
-/// Message of a name, or the first one.
+/// Returns the message with this name, or the first message if no name is given.
 fn find(schema: &ProtobufSchema, name: Option<&str>) -> Outcome<MessageDescriptor> {
     let mut messages = schema.file().messages();
     let found = match name {
@@ -67,26 +67,26 @@ pub fn infer(
             Ok(fields)
         }
         Some(SqlType::Struct(_)) | None => {
-            refuse!("The message {} holds nothing but itself", message.full_name())
+            refuse!("The message {} contains only recursive fields", message.full_name())
         }
         Some(wrapped) => Ok(vec![("value".to_owned(), wrapped)]),
     }
 }
 
-/// Codec of PROTOBUF and PROTOBUF_NOSR.
+/// Codec for the `PROTOBUF` and `PROTOBUF_NOSR` formats.
 pub struct ProtobufCodec {
     columns: Vec<(String, SqlType)>,
     structs: StructNames,
     name: Option<String>,
     writer: Option<(Option<u32>, MessageDescriptor)>,
-    /// Why nothing is written with that schema.
+    /// Why the writer schema cannot be used for writing, if it cannot.
     refusal: Option<String>,
     schemas: Arc<dyn Schemas>,
     readers: Mutex<HashMap<SchemaId, Arc<ProtobufSchema>>>,
 }
 
 impl ProtobufCodec {
-    /// Codec for some columns.
+    /// Creates a codec for the given columns.
     pub fn new(layout: &Layout<'_>, format: &Format, schemas: &Arc<dyn Schemas>) -> Result<Self> {
         let name = format.property(FULL_SCHEMA_NAME);
         let mut refusal = None;
@@ -162,7 +162,7 @@ impl Codec for ProtobufCodec {
     }
 }
 
-/// Bytes of a value by a registered schema: the message's index, then the message.
+/// Serializes a value with a registered schema: the message index, followed by the message.
 pub fn encode_with(
     schema: &RegisteredSchema,
     name: Option<&str>,
@@ -173,7 +173,7 @@ pub fn encode_with(
     Ok([index_of(&message), encode(&message, value)?.encode_to_vec()].concat())
 }
 
-/// Value of a record's data, with the types and names of the schema that it was written with.
+/// Deserializes a record's data, keeping the types and names of its writer schema.
 pub fn decode_with(schemas: &dyn Schemas, framed: Framed<'_>) -> Outcome<Datum> {
     let schema = schemas::find(schemas, framed.id)?;
     let (indexes, body) = framed.message().ok_or(UNKNOWN_INDEX)?;
@@ -181,7 +181,8 @@ pub fn decode_with(schemas: &dyn Schemas, framed: Framed<'_>) -> Outcome<Datum> 
     Ok(decode(&decode_message(message, body)?, &StructNames::default()))
 }
 
-/// Place of a message in its file: 0 for the first, else the number of indexes and the index.
+/// Encodes a message's index in its file: 0 for the first message, and otherwise the index count
+/// followed by the index.
 fn index_of(message: &MessageDescriptor) -> Vec<u8> {
     let place = message.parent_file().messages().position(|other| other == *message).unwrap_or(0);
     let mut path = Vec::new();

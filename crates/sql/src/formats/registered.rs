@@ -1,4 +1,5 @@
-//! Formats whose schemas are in a registry: columns of a schema, schemas of columns.
+//! Code shared by the formats that use the schema registry: inferring columns from schemas and
+//! registering schemas for columns.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -22,7 +23,8 @@ use crate::types::{Column, SqlType, column_list};
 /// The limit on the scale of a decoded decimal.
 const SCALE_MAX: u32 = 20_000;
 
-/// Returns a decoded decimal. One whose plain digits would fill the memory is a string with an exponent.
+/// Returns a decoded decimal. If its plain notation would exhaust memory, returns a string in
+/// scientific notation instead.
 pub(super) fn decimal(unscaled: BigInt, scale: i32) -> Datum {
     if scale.unsigned_abs() > SCALE_MAX {
         return Datum::text(format!("{unscaled}E{}", -i64::from(scale)));
@@ -30,12 +32,13 @@ pub(super) fn decimal(unscaled: BigInt, scale: i32) -> Datum {
     Datum::Decimal(Decimal::new(unscaled, scale))
 }
 
-/// Name of the column of a schema that has none: the whole key, or the whole value.
+/// Returns the name of a column that holds an entire key or value.
 pub(super) fn bare_name(is_key: bool) -> String {
     if is_key { "ROWKEY" } else { "ROWVAL" }.to_owned()
 }
 
-/// Columns that a schema has, with its own names. A key is one column, and so is a value that is taken as a whole.
+/// Infers columns from a schema, keeping the schema's field names. A key or an unwrapped value
+/// becomes a single column.
 pub fn infer(
     format: &Format,
     schema: &RegisteredSchema,
@@ -78,7 +81,7 @@ pub fn check_distinct(fields: &[(String, SqlType)]) -> Result<()> {
     Ok(())
 }
 
-/// The type with its fields in upper case.
+/// Converts all field names in a type to uppercase.
 pub fn upper(kind: SqlType) -> SqlType {
     match kind {
         SqlType::Array(element) => SqlType::array(upper(*element)),
@@ -90,7 +93,7 @@ pub fn upper(kind: SqlType) -> SqlType {
     }
 }
 
-/// Schema text for columns. `record` names the outermost record.
+/// Generates the schema for the columns. `record` is the name of the top-level record.
 fn text(format: &Format, layout: &Layout<'_>, record: &str) -> (SchemaType, String) {
     let record = format.property(FULL_SCHEMA_NAME).unwrap_or(record);
     match format.kind {
@@ -100,9 +103,10 @@ fn text(format: &Format, layout: &Layout<'_>, record: &str) -> (SchemaType, Stri
     }
 }
 
-/// Registers the schema of columns if their subject has none, or always for the result of a query.
+/// Registers the columns' schema if the subject has no schema yet, or if the columns are a query's
+/// result.
 ///
-/// A schema that the format names by its id must have the columns.
+/// If the format specifies a schema ID, that schema must match the columns.
 pub fn ensure(
     format: &Format,
     layout: &Layout<'_>,
@@ -140,13 +144,13 @@ pub fn ensure(
     }
 }
 
-/// Refusal of a query whose results would need a rule.
+/// Returns the error for a query whose output schema requires a rule to be executed.
 fn refused(subject: &str, schema: &RegisteredSchema) -> Error {
     let reason = schema.refusals.writes.as_deref().unwrap_or_default();
     Error::new(format!("Nothing can be written with the schema of subject {subject}: {reason}"))
 }
 
-/// Refuses results whose schema has rules that would have to run when they are written.
+/// Rejects an output schema whose rules must be executed on write.
 pub fn check_writer(format: &Format, subject: &str, schemas: &dyn Schemas) -> Result<()> {
     let schema = if format.kind.has_registry() { writer(format, subject, schemas)? } else { None };
     match schema.filter(|schema| schema.refusals.writes.is_some()) {
@@ -155,7 +159,7 @@ pub fn check_writer(format: &Format, subject: &str, schemas: &dyn Schemas) -> Re
     }
 }
 
-/// Refuses columns that are not the first ones of a schema.
+/// Checks that the columns are a prefix of the schema's fields.
 fn check(layout: &Layout<'_>, known: &[(String, SqlType)], is_key: bool) -> Result<()> {
     let fits = |(number, (name, kind)): (usize, &(String, SqlType))| {
         known.get(number).is_some_and(|(known_name, known_kind)| {
@@ -176,7 +180,8 @@ fn check(layout: &Layout<'_>, known: &[(String, SqlType)], is_key: bool) -> Resu
     )
 }
 
-/// Schema that records are written with: the one that the format names, or the newest of the subject.
+/// Returns the writer schema: the schema that the format specifies by ID, or else the subject's
+/// latest schema.
 pub(crate) fn writer(
     format: &Format,
     subject: &str,
@@ -190,7 +195,8 @@ pub(crate) fn writer(
     found.map_err(|reason| Error::new(format!("{OUTAGE}: {reason}")))
 }
 
-/// Value of a record as a column has it: names match without regard to case, numbers widen.
+/// Converts a deserialized value to a column's type. Matches field names case-insensitively and
+/// widens numbers.
 fn adapt(value: Datum, kind: &SqlType, budget: &mut Budget) -> std::result::Result<Datum, String> {
     Ok(match (value, kind) {
         (Datum::Null, _) => Datum::Null,
@@ -238,14 +244,14 @@ fn adapt(value: Datum, kind: &SqlType, budget: &mut Budget) -> std::result::Resu
     })
 }
 
-/// Field of a name, or of one that is the same in upper case.
+/// Finds a field by exact name, or else ignoring case.
 pub(super) fn member<'f>(fields: &'f [(Arc<str>, Datum)], name: &str) -> Option<&'f Datum> {
     let exact = fields.iter().find(|(field, _)| **field == *name);
     let same = || fields.iter().find(|(field, _)| field.to_uppercase() == name.to_uppercase());
     exact.or_else(same).map(|(_, value)| value)
 }
 
-/// Row of a record's content.
+/// Converts a deserialized value to a row.
 pub(super) fn row(
     value: Datum,
     columns: &[(String, SqlType)],
@@ -264,7 +270,7 @@ pub(super) fn row(
     }
 }
 
-/// Content of a row: one value, or a record of all columns.
+/// Converts a row to a single unwrapped value or to a struct of all columns.
 pub(super) fn content(row: &[Datum], columns: &[(String, SqlType)], is_bare: bool) -> Datum {
     if is_bare && row.len() == 1 {
         return row[0].clone();

@@ -1,10 +1,10 @@
-//! Which columns a format takes.
+//! Checks whether a format supports a set of columns.
 
 use super::{Format, FormatKind};
 use crate::error::{Error, Result, refuse};
 use crate::types::{Column, ColumnRole, SqlType, column_list};
 
-/// Refuses columns that a format cannot hold. The message has no words around it.
+/// Rejects columns that the format does not support. The caller adds context to the error message.
 fn check_columns(format: &Format, columns: &[&Column]) -> Result<()> {
     let kind = format.kind;
     let listed = || column_list(columns.iter().copied());
@@ -84,7 +84,7 @@ fn check_avro_name(name: &str, kind: &SqlType) -> Result<()> {
     }
 }
 
-/// Refuses columns of a key or a value that its format cannot hold.
+/// Rejects key or value columns that the format does not support.
 pub fn check(format: &Format, columns: &[&Column], is_unwrapped: bool) -> Result<()> {
     let is_key = columns.first().is_some_and(|column| column.role == ColumnRole::Key);
     if is_key {
@@ -102,7 +102,7 @@ pub fn check(format: &Format, columns: &[&Column], is_unwrapped: bool) -> Result
     })
 }
 
-/// Refuses keys with maps, whose bytes have no order.
+/// Rejects keys that contain maps, because the serialized order of map entries is not defined.
 pub fn check_key(columns: &[&Column]) -> Result<()> {
     let has_map = |column: &&&Column| column.kind.any(&|kind| matches!(kind, SqlType::Map(..)));
     let Some(column) = columns.iter().find(has_map) else { return Ok(()) };

@@ -1,4 +1,4 @@
-//! Functions over groups: a state that rows are added to.
+//! The interface for aggregate functions, which fold the rows of a group into a state.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,68 +9,69 @@ use crate::datum::Datum;
 use crate::error::{Error, Result};
 use crate::types::SqlType;
 
-/// Aggregate of the rows of a group.
+/// Implementation of an aggregate function.
 pub trait Fold: Send + Sync {
-    /// State before the first row.
+    /// Returns the state of an empty group.
     fn initial(&self) -> Datum;
 
-    /// State with another row. `order` grows from row to row.
+    /// Adds a row to the state. `order` increases with each row.
     fn add(&self, state: Datum, arguments: &[Datum], order: i64) -> CallResult;
 
-    /// State without a row that was added. Called for tables alone, and if the function allows it.
+    /// Removes a previously added row from the state. Called only for table aggregations, and only
+    /// if the function supports them.
     fn undo(&self, _state: Datum, _arguments: &[Datum]) -> CallResult {
         Err("the function cannot undo a row".to_owned())
     }
 
-    /// State of two groups that become one, as sessions do.
+    /// Merges two states, as when session windows merge.
     fn merge(&self, one: Datum, two: Datum) -> CallResult;
 
-    /// Result of a state.
+    /// Returns the result for a state.
     fn result(&self, state: &Datum) -> Datum {
         state.clone()
     }
 
-    /// Reason for which a state has no result.
+    /// Returns the error if the state has no valid result.
     fn problem(&self, _state: &Datum) -> Option<String> {
         None
     }
 }
 
-/// An aggregate whose types are known.
+/// An aggregate function instantiated for specific types.
 #[derive(Clone)]
 pub struct Made {
     /// Type of the result.
     pub result: SqlType,
-    /// True if the state is more than a simple value.
+    /// Whether the state has a non-primitive type.
     pub has_nested_state: bool,
     pub fold: Arc<dyn Fold>,
 }
 
-/// Parts that an aggregate is made of.
+/// The inputs for instantiating an aggregate function.
 pub struct Making<'a> {
-    /// Types of the arguments, without the constants.
+    /// Types of the non-constant arguments.
     pub arguments: &'a [SqlType],
-    /// Constants behind them.
+    /// Values of the trailing constant arguments.
     pub constants: &'a [Datum],
     /// Settings of the session.
     pub settings: &'a BTreeMap<String, String>,
 }
 
-/// Makes the aggregate for some types.
+/// Instantiates an aggregate function for specific types.
 pub type Maker = Arc<dyn Fn(&Making<'_>) -> std::result::Result<Made, String> + Send + Sync>;
 
-/// One form of an aggregate function.
+/// One overload of an aggregate function.
 #[derive(Clone)]
 pub struct AggregateFunction {
     pub signature: Signature,
-    /// True if it can undo rows, and so serve tables.
+    /// Whether the function can undo rows, which table aggregations require.
     pub serves_tables: bool,
-    /// Makes the aggregate.
+    /// Instantiates the function.
     pub make: Maker,
 }
 
 impl AggregateFunction {
-    /// Form with parameters such as `T, !INTEGER`.
+    /// Creates an overload from a parameter list such as `T, !INTEGER`.
     pub fn new(
         params: &str,
         serves_tables: bool,
@@ -81,13 +82,13 @@ impl AggregateFunction {
 }
 
 impl AggregateFunction {
-    /// Type of the result; none if it depends on those of the arguments.
+    /// Returns the return type, or `None` if it depends on the argument types.
     pub(super) fn result(&self) -> Option<String> {
         let one = self.result_for(&SqlType::String)?;
         self.result_for(&SqlType::Integer).filter(|other| *other == one)
     }
 
-    /// Type of the result if arguments of any type are of this one.
+    /// Returns the return type when every generic parameter has the type `any`.
     fn result_for(&self, any: &SqlType) -> Option<String> {
         let (mut arguments, mut constants) = (Vec::new(), Vec::new());
         for (param, is_constant) in self.signature.params.iter().zip(&self.signature.constant) {
@@ -105,20 +106,21 @@ impl AggregateFunction {
     }
 }
 
-/// A chosen aggregate function.
+/// A resolved aggregate function.
 pub struct Chosen {
-    /// Aggregate.
+    /// The instantiated function.
     pub made: Made,
-    /// Number of arguments that are no constants.
+    /// Number of non-constant arguments.
     pub columns: usize,
-    /// Types that these are converted to; none where they stay as they are.
+    /// Type that each non-constant argument is converted to, or `None` if it needs no conversion.
     pub conversions: Vec<Option<SqlType>>,
-    /// True if it can undo rows.
+    /// Whether the function can undo rows.
     pub serves_tables: bool,
 }
 
 impl Functions {
-    /// Aggregate for arguments of these types; `constants` has the values of those that are constants.
+    /// Resolves an aggregate function for the given argument types. `constants` holds the values of
+    /// the literal arguments.
     pub fn resolve_aggregate(
         &self,
         name: &str,

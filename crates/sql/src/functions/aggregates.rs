@@ -1,4 +1,4 @@
-//! Aggregates that count, add, compare and collect.
+//! Aggregate functions that count, sum, compare and collect values.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use super::{CallResult, Functions, elements_of};
 use crate::datum::Datum;
 use crate::types::SqlType;
 
-/// All types of numbers as parameters.
+/// All numeric parameter types.
 const NUMBERS: [&str; 4] = ["INTEGER", "BIGINT", "DOUBLE", "DECIMAL"];
 
 pub(super) fn register(functions: &mut Functions) {
@@ -76,7 +76,7 @@ pub(super) fn nested(result: SqlType, fold: impl Fold + 'static) -> Made {
     Made { result, has_nested_state: true, fold: Arc::new(fold) }
 }
 
-/// Number of elements that a collection may have.
+/// Returns the configured maximum number of elements to collect.
 fn limit(making: &Making<'_>, name: &str) -> usize {
     let key = format!("ksql.functions.{name}.limit");
     let limit = making.settings.get(&key).and_then(|limit| limit.parse().ok());
@@ -105,8 +105,8 @@ impl Fold for Count {
     }
 }
 
-/// Sum of a column, or of the elements of its lists. Whole numbers wrap. The state of a decimal sum is exact: one that
-/// outgrows its column has no result until it fits again.
+/// Sums a column, or the elements of an array column. Integers wrap on overflow. A decimal sum is
+/// kept exactly, and its result is null while it exceeds the column's precision.
 struct Sum {
     kind: SqlType,
     is_list: bool,
@@ -255,7 +255,7 @@ fn counts(state: Datum) -> BTreeMap<Datum, Datum> {
     }
 }
 
-/// Changes the count of a value; values that are not there any more leave.
+/// Adjusts a value's count and removes the value when the count reaches zero.
 fn count(counts: &mut BTreeMap<Datum, Datum>, value: &Datum, by: i64) {
     let count = counts.get(value).and_then(Datum::as_i64).unwrap_or(0) + by;
     match count {
@@ -264,7 +264,7 @@ fn count(counts: &mut BTreeMap<Datum, Datum>, value: &Datum, by: i64) {
     };
 }
 
-/// Number of rows of each text.
+/// Counts the occurrences of each string.
 struct Histogram;
 
 const HISTOGRAM_MAX: usize = 1000;
@@ -300,7 +300,7 @@ impl Fold for Histogram {
     }
 }
 
-/// The one value that all rows have.
+/// Returns the value that all rows share, or null if they differ.
 struct Attribute;
 
 impl Fold for Attribute {

@@ -1,11 +1,11 @@
-//! The choice of the form whose parameters fit.
+//! Overload resolution.
 
 use super::signature::{Bindings, Fit, Signature};
 use super::{Overload, Resolved, ResultType};
 use crate::error::{Error, Result};
 use crate::types::SqlType;
 
-/// Function for arguments of these types.
+/// Resolves a function for the given argument types.
 pub(super) fn resolve(
     name: &str,
     overloads: &[Overload],
@@ -33,7 +33,8 @@ pub(super) fn resolve(
     Ok(Resolved { arguments: converted, result, is_strict, body })
 }
 
-/// Number of the signature that fits best: one without conversions first, then one with.
+/// Returns the index of the best-matching signature, preferring a signature that needs no
+/// conversions.
 pub(crate) fn choose(
     name: &str,
     signatures: &[&Signature],

@@ -1,4 +1,4 @@
-//! Functions of arrays and maps, and those that choose among values.
+//! Array, map and null-handling functions.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -30,7 +30,7 @@ fn choices(functions: &mut Functions) {
     });
 }
 
-/// First occurrences of values, in order.
+/// Removes duplicates, keeping the first occurrence of each value.
 fn distinct<'a>(values: impl IntoIterator<Item = &'a Datum>) -> Datum {
     let mut seen = std::collections::BTreeSet::new();
     Datum::array(values.into_iter().filter(|value| seen.insert((*value).clone())).cloned())
@@ -131,7 +131,7 @@ fn arrays(functions: &mut Functions) {
     });
 }
 
-/// Most elements that a series may have.
+/// Maximum number of elements in a series.
 const SERIES_MAX: usize = 10_000_000;
 
 fn series(functions: &mut Functions) {
@@ -168,7 +168,8 @@ fn series(functions: &mut Functions) {
     }
 }
 
-/// Entries in the order in which Java's `HashMap` gives them, for functions whose result depends on it.
+/// Returns the entries in the iteration order of Java's `HashMap`, for functions whose result
+/// depends on that order.
 pub(crate) fn in_hash_order(entries: &BTreeMap<Datum, Datum>) -> Vec<(&Datum, &Datum)> {
     let mut ordered: Vec<_> = entries.iter().collect();
     sort_as_copied_hash_map(&mut ordered, |(key, _)| key);
@@ -232,7 +233,7 @@ fn tables(functions: &mut Functions) {
         if elements.len() > 20 {
             return Err("CUBE_EXPLODE takes at most 20 elements".to_owned());
         }
-        // Elements that are null already give no combinations of their own.
+        // Elements that are already null produce no additional combinations.
         let present: Vec<_> =
             (0..elements.len()).filter(|place| !elements[*place].is_null()).collect();
         let combination = |bits: usize| {

@@ -1,4 +1,4 @@
-//! `COUNT_DISTINCT`.
+//! The `COUNT_DISTINCT` aggregate function.
 
 use bytes::Bytes;
 
@@ -7,16 +7,17 @@ use super::aggregate::Fold;
 use crate::datum::Datum;
 use crate::stored::write_row;
 
-/// Number of different values: exact for small groups, estimated for large ones.
+/// Counts distinct values, exactly for small groups and approximately for large groups.
 ///
-/// The state is a list of hashes of 8 bytes; when that would be longer than the registers of a HyperLogLog, it is
-/// these instead.
+/// The state starts as a list of 8-byte hashes. It is converted to HyperLogLog registers once the
+/// list would be as large as the registers.
 pub(super) struct CountDistinct;
 
 const REGISTER_BITS: u32 = 14;
 const REGISTERS: usize = 1 << REGISTER_BITS;
 
-/// Hash that stays the same between versions, since states are stored: FNV-1a, with its bits mixed at the end.
+/// Hashes a value with FNV-1a and a final bit mix. The hash is stored in the state, so it must not
+/// change between releases.
 fn hash_of(value: &Datum) -> u64 {
     let bytes = write_row(std::slice::from_ref(value));
     let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
@@ -32,7 +33,7 @@ fn note(registers: &mut [u8], hash: u64) {
     registers[register] = registers[register].max(u8::try_from(zeros).unwrap_or(u8::MAX));
 }
 
-/// Registers of a state, whether it has them already or only hashes.
+/// Returns the HyperLogLog registers for a state in either representation.
 fn registers(state: &[u8]) -> Vec<u8> {
     if state.len() == REGISTERS {
         return state.to_vec();
@@ -43,7 +44,7 @@ fn registers(state: &[u8]) -> Vec<u8> {
     registers
 }
 
-/// State with another hash. Hashes are kept in order.
+/// Adds a hash to the state, keeping the hashes sorted.
 fn with_hash(state: &[u8], hash: u64) -> Vec<u8> {
     let (hashes, _) = state.as_chunks::<8>();
     let place = match hashes.binary_search(&hash.to_be_bytes()) {

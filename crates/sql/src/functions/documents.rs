@@ -1,4 +1,4 @@
-//! Functions of texts that hold JSON.
+//! Functions on JSON strings.
 
 use ottla_registry::decoding::Budget;
 
@@ -73,7 +73,7 @@ pub(super) fn register(functions: &mut Functions) {
     });
 }
 
-/// Parses a text, unless it is malformed or exceeds the limit on decoding.
+/// Parses a JSON string. Returns `None` if it is malformed or exceeds the decoding limit.
 fn parse_document(text: &str) -> Option<Json> {
     Budget::for_json(text.as_bytes()).ok()?;
     Json::parse_exact(text).ok()
@@ -84,7 +84,7 @@ enum Step {
     Element(usize),
 }
 
-/// Steps of a path such as `$.a.b[0]` or `$['a b']`.
+/// Parses a path such as `$.a.b[0]` or `$['a b']`.
 fn path(text: &str) -> Result<Vec<Step>, String> {
     let invalid = || format!("Invalid JSON path: {text}");
     let mut rest = text.strip_prefix('$').ok_or_else(invalid)?;
@@ -113,7 +113,8 @@ fn path(text: &str) -> Result<Vec<Step>, String> {
     Ok(steps)
 }
 
-/// Text of a value: strings without quotes, everything else as JSON.
+/// Converts a JSON value to a string. Strings lose their quotes, and other values are formatted as
+/// JSON.
 fn text(value: &Json) -> Datum {
     match value {
         Json::Null => Datum::Null,
@@ -122,7 +123,7 @@ fn text(value: &Json) -> Datum {
     }
 }
 
-/// True if a value is of the same kind as a datum, and equal.
+/// Returns true if a JSON value has the same type and value as a datum.
 fn is_same(value: &Json, datum: &Datum) -> bool {
     match (value, datum) {
         (Json::Null, Datum::Null) => true,
@@ -137,7 +138,7 @@ fn is_same(value: &Json, datum: &Datum) -> bool {
     }
 }
 
-/// One object if all are objects, else one array.
+/// Merges the documents into one object if all are objects, and otherwise into one array.
 fn concat(documents: Vec<Json>) -> Json {
     if documents.iter().all(|document| matches!(document, Json::Object(_))) {
         let mut members: Vec<(String, Json)> = Vec::new();

@@ -1,9 +1,10 @@
-//! Functions that hide the characters of a text.
+//! Functions that mask the characters of a string.
 
 use super::{Functions, text_of, whole_of};
 use crate::datum::Datum;
 
-/// Characters for upper and lower case letters, digits and others; none leaves them as they are.
+/// Mask characters for uppercase letters, lowercase letters, digits and all other characters.
+/// `None` leaves that class unmasked.
 type Masks = [Option<char>; 4];
 
 const DEFAULT: Masks = [Some('X'), Some('x'), Some('n'), Some('-')];
@@ -23,7 +24,7 @@ fn mask(masks: &Masks, character: char) -> char {
     masks[class].unwrap_or(character)
 }
 
-/// Masks the characters whose place passes a test.
+/// Masks the characters whose index satisfies `is_hidden`.
 fn masked(text: &str, masks: &Masks, is_hidden: impl Fn(usize) -> bool) -> Datum {
     let characters = text.chars().enumerate();
     let hide =
@@ -31,7 +32,8 @@ fn masked(text: &str, masks: &Masks, is_hidden: impl Fn(usize) -> bool) -> Datum
     Datum::text(characters.map(hide).collect::<String>())
 }
 
-/// Which characters a function hides: their place, the number of all, and the number asked for.
+/// Decides whether to mask a character, given its index, the string's length and the requested
+/// count.
 type Hides = fn(usize, usize, usize) -> bool;
 
 pub(super) fn register(functions: &mut Functions) {

@@ -1,4 +1,4 @@
-//! Aggregates that measure: means, variances, correlations.
+//! Statistical aggregate functions: mean, variance and correlation.
 
 use super::CallResult;
 use super::aggregate::Fold;
@@ -11,7 +11,7 @@ pub(super) enum Measure {
     Deviation,
 }
 
-/// Measures made of the number, the sum, and the sum of squared distances from the mean.
+/// Statistics computed from the count, the sum, and the sum of squared deviations from the mean.
 pub(super) struct Moments(pub Measure);
 
 fn numbers<const N: usize>(state: &Datum) -> [f64; N] {
@@ -28,7 +28,8 @@ fn combine<const N: usize>(one: &Datum, two: [f64; N], sign: f64) -> Datum {
     state_of(std::array::from_fn::<f64, N, _>(|number| one[number] + sign * two[number]))
 }
 
-/// Growth of the squared distances when a value joins `count - 1` others whose sum with it is `sum`.
+/// Returns how much `value` adds to the sum of squared deviations. `count` and `sum` already
+/// include `value`.
 fn distance(value: f64, count: f64, sum: f64) -> f64 {
     if count < 2.0 { 0.0 } else { (count * value - sum).powi(2) / (count * (count - 1.0)) }
 }

@@ -1,4 +1,4 @@
-//! Functions of numbers.
+//! Numeric functions.
 
 use ottla_java::decimal::{Decimal, Rounding};
 
@@ -83,7 +83,7 @@ fn real(functions: &mut Functions) {
     }
 }
 
-/// All types of numbers as parameters.
+/// All numeric parameter types.
 const NUMBERS: [&str; 4] = ["INTEGER", "BIGINT", "DOUBLE", "DECIMAL"];
 
 fn signs(functions: &mut Functions) {
@@ -119,7 +119,7 @@ fn signs(functions: &mut Functions) {
     }
 }
 
-/// Rounds to so many digits after the point: halves go up, or everything goes towards zero.
+/// Rounds half up to `digits` decimal places, or truncates toward zero if `is_cut` is set.
 fn rounded(number: &Decimal, digits: i32, is_cut: bool) -> Decimal {
     if is_cut {
         return number.with_scale(digits, Rounding::Down);
@@ -174,7 +174,7 @@ fn rounding(functions: &mut Functions) {
     }
 }
 
-/// Number of digits behind the first argument.
+/// Returns the number of decimal places, which is the second argument.
 fn digits_of(arguments: &[Datum]) -> Result<i32, String> {
     let digits = i32::try_from(whole_of(arguments, 1)).unwrap_or(i32::MAX);
     if digits.unsigned_abs() > 1000 {

@@ -1,4 +1,4 @@
-//! Aggregates that keep the greatest, first or last rows.
+//! Aggregate functions that keep the greatest, earliest or latest values.
 
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ pub(super) fn register(functions: &mut Functions) {
     }
 }
 
-/// Last constant that is a number.
+/// Returns the integer constant argument, if any. Fails unless it is positive.
 fn number(making: &Making<'_>) -> Result<Option<usize>, String> {
     let number = making.constants.iter().find_map(Datum::as_i64);
     let checked = |number: i64| usize::try_from(number).ok().filter(|number| *number > 0);
@@ -41,11 +41,11 @@ fn number(making: &Making<'_>) -> Result<Option<usize>, String> {
         .transpose()
 }
 
-/// The greatest values, the first of them the greatest.
+/// Keeps the greatest values in descending order.
 struct Top {
     count: usize,
     is_distinct: bool,
-    /// Names of the fields if other columns come along.
+    /// Struct field names, if additional columns are kept with each value.
     fields: Option<Vec<Arc<str>>>,
 }
 
@@ -115,11 +115,12 @@ impl Fold for Top {
     }
 }
 
-/// First or last values, as they were added. The state is a list of pairs: the order of a row, and its value.
+/// Keeps the earliest or latest values in processing order. The state is a list of pairs of a
+/// sequence number and a value.
 struct ByOffset {
     is_latest: bool,
     ignores_nulls: bool,
-    /// Number of values; none for a single one that is no list.
+    /// Number of values to keep, or `None` to return a single value instead of an array.
     count: Option<usize>,
 }
 
@@ -157,7 +158,7 @@ impl Fold for ByOffset {
             return Ok(state);
         }
         let mut rows = elements_of(&[state], 0).to_vec();
-        // The clock of the server that added the last one may be ahead.
+        // The previous value may have been added by a server whose clock is ahead.
         let order = rows.last().and_then(order_of).map_or(order, |last| order.max(last + 1));
         rows.push(Datum::array([Datum::Bigint(order), arguments[0].clone()]));
         Ok(self.cut(rows))

@@ -1,17 +1,18 @@
-//! Places where functions that make rows cannot stand.
+//! Checks where table functions may be used.
 //!
-//! Such a function is carried out for each record before the rest of its expression. Where the expression wants it for
-//! some records only, the others would get rows as well.
+//! A table function is evaluated for every record, before the rest of its expression. In a
+//! conditional expression, it would therefore also produce rows for records that do not meet the
+//! condition.
 
 use super::{Functions, WITH_LAMBDAS};
 use crate::error::{Result, refuse};
 use crate::parser::syntax::Expr;
 
-/// Functions that look at some arguments only if they need them, with the number of the first of these.
+/// Functions that use some arguments conditionally, with the index of the first such argument.
 const CHOOSING: [(&str, usize); 3] = [("COALESCE", 1), ("ELT", 1), ("IFNULL", 1)];
 
 impl Functions {
-    /// Refuses functions that make rows where only some of the rows are wanted.
+    /// Rejects table functions that are nested or evaluated conditionally.
     pub fn check_rows(&self, expression: &Expr) -> Result<()> {
         let makes_rows = |part: &Expr| {
             part.has(&|part| matches!(part, Expr::Call(name, _) if self.is_table_function(name)))
@@ -31,7 +32,7 @@ impl Functions {
                     let first = CHOOSING.iter().find(|(choosing, _)| choosing == name);
                     let first = first.map_or(usize::MAX, |(_, first)| *first);
                     (
-                        "used where only some rows are wanted",
+                        "used in conditional arguments",
                         arguments.iter().skip(first).any(makes_rows),
                     )
                 }

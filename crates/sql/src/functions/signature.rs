@@ -1,38 +1,38 @@
-//! Signatures: which arguments a function takes, and of which type its result is.
+//! Function signatures: parameter types and return types.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::types::SqlType;
 
-/// Type of a parameter, which may be open.
+/// A parameter type, which may be generic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ParamType {
-    /// One type.
+    /// A concrete type.
     Exact(SqlType),
-    /// A decimal of any size.
+    /// A decimal of any precision and scale.
     AnyDecimal,
-    /// Any type; the same name stands for the same type.
+    /// A type variable. All occurrences of the same name must have the same type.
     Generic(char),
-    /// Any type, each time another.
+    /// Any type, independent of the other parameters.
     Any,
-    /// List.
+    /// An array, with its element type.
     Array(Box<ParamType>),
-    /// Map.
+    /// A map, with its key and value types.
     Map(Box<ParamType>, Box<ParamType>),
     /// Unit of time.
     Unit,
 }
 
-/// Types that the generic names of a signature stand for.
+/// The types bound to a signature's type variables.
 pub type Bindings = BTreeMap<char, SqlType>;
 
-/// How well an argument fits.
+/// How well an argument matches a parameter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fit {
-    /// Of just that type, or null.
+    /// The argument has exactly the parameter's type, or is null.
     Exact,
-    /// After a conversion that loses nothing.
+    /// The argument needs a widening conversion.
     Widened,
 }
 
@@ -41,15 +41,15 @@ pub enum Fit {
 pub struct Signature {
     /// Types in order.
     pub params: Vec<ParamType>,
-    /// Number of the parameter that may be repeated, or left out.
+    /// Index of the variadic parameter, which takes zero or more arguments.
     pub variadic: Option<usize>,
     /// True for parameters that must be constants.
     pub constant: Vec<bool>,
 }
 
 impl Signature {
-    /// Signature of a text such as `ARRAY<T>, STRING...`. An exclamation mark stands before parameters that must be
-    /// constants.
+    /// Parses a signature such as `ARRAY<T>, STRING...`. A `!` prefix marks a parameter that must
+    /// be a constant.
     pub fn new(text: &str) -> Self {
         let (mut params, mut constant) = (Vec::new(), Vec::new());
         let mut variadic = None;
@@ -67,7 +67,8 @@ impl Signature {
         Self { params, variadic, constant }
     }
 
-    /// Numbers of the parameters for so many arguments; none if there are too many or too few.
+    /// Returns the parameter index for each of `count` arguments, or `None` if the argument count
+    /// is wrong.
     pub fn expand(&self, count: usize) -> Option<Vec<usize>> {
         let all = 0..self.params.len();
         let Some(variadic) = self.variadic else {
@@ -78,7 +79,7 @@ impl Signature {
         Some((0..variadic).chain(repeated).chain(variadic + 1..self.params.len()).collect())
     }
 
-    /// Number of open types: the fewer, the better a signature fits.
+    /// Returns the number of generic parameters. Overload resolution prefers signatures with fewer.
     pub fn openness(&self) -> usize {
         let is_open = |param: &&ParamType| {
             !matches!(param, ParamType::Exact(_) | ParamType::AnyDecimal | ParamType::Unit)
@@ -98,7 +99,7 @@ impl fmt::Display for Signature {
     }
 }
 
-/// Parts of a text between commas that are in no bracket.
+/// Splits a string at the commas that are outside brackets.
 fn split(text: &str) -> Vec<&str> {
     let (mut depth, mut start, mut parts) = (0, 0, Vec::new());
     for (place, character) in text.char_indices() {
@@ -118,7 +119,7 @@ fn split(text: &str) -> Vec<&str> {
 }
 
 impl ParamType {
-    /// Type of a text such as `MAP<K, ARRAY<V>>`. Letters stand for any type.
+    /// Parses a type such as `MAP<K, ARRAY<V>>`. Single letters are type variables.
     pub fn new(text: &str) -> Self {
         let inner = |name: &str| text.strip_prefix(name)?.strip_prefix('<')?.strip_suffix('>');
         if let Some(element) = inner("ARRAY") {
@@ -159,7 +160,7 @@ impl ParamType {
         })
     }
 
-    /// Type with its open parts filled in.
+    /// Substitutes the bound types for the type variables.
     pub fn resolve(&self, bindings: &Bindings) -> Option<SqlType> {
         Some(match self {
             Self::Exact(kind) => kind.clone(),
@@ -171,7 +172,8 @@ impl ParamType {
         })
     }
 
-    /// How an argument fits; none if it does not. A null fits everything.
+    /// Returns how well an argument matches, or `None` if it does not. Null matches every
+    /// parameter.
     pub fn fits(&self, argument: Option<&SqlType>, bindings: &mut Bindings) -> Option<Fit> {
         let Some(argument) = argument else { return Some(Fit::Exact) };
         match (self, argument) {
@@ -217,7 +219,7 @@ impl ParamType {
     }
 }
 
-/// Wider one of two types, if one holds all of the other.
+/// Returns a type that both types widen to, if there is one.
 pub fn wider(one: &SqlType, two: &SqlType) -> Option<SqlType> {
     if let (Some(a), Some(b)) = (one.digits(), two.digits())
         && (matches!(one, SqlType::Decimal(..)) || matches!(two, SqlType::Decimal(..)))
@@ -230,7 +232,7 @@ pub fn wider(one: &SqlType, two: &SqlType) -> Option<SqlType> {
     widens(one, two).then(|| two.clone())
 }
 
-/// True if values of a type become those of another without being asked to.
+/// Returns true if `from` converts implicitly to `to`.
 pub fn widens(from: &SqlType, to: &SqlType) -> bool {
     match (from, to) {
         (SqlType::Integer, SqlType::Bigint)

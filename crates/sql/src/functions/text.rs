@@ -1,4 +1,4 @@
-//! Functions of texts and bytes.
+//! String and byte functions.
 
 use std::sync::Arc;
 
@@ -45,7 +45,7 @@ fn bytes_of(arguments: &[Datum], number: usize) -> &[u8] {
     }
 }
 
-/// UTF-16 units of a text: Java counts these.
+/// Returns a string's UTF-16 code units, which Java uses for lengths and positions.
 fn units(text: &str) -> Vec<u16> {
     text.encode_utf16().collect()
 }
@@ -58,7 +58,7 @@ fn whole(number: usize) -> Datum {
     Datum::Integer(i32::try_from(number).unwrap_or(i32::MAX))
 }
 
-/// Text with its letters changed, in place if they are all ASCII.
+/// Converts the case of a string, in place if the string is ASCII.
 fn changed(text: &str, in_place: fn(&mut str), change: fn(&str) -> String) -> Datum {
     if !text.is_ascii() {
         return Datum::text(change(text));
@@ -101,7 +101,7 @@ fn cases(functions: &mut Functions) {
     });
 }
 
-/// Character of a text such as `\u4e2d`, or of two such units.
+/// Decodes an escape sequence such as `\u4e2d`, or a surrogate pair of such sequences.
 fn unescape(text: &str) -> Datum {
     let mut units = Vec::new();
     for unit in text.split("\\u").skip(1) {
@@ -227,7 +227,7 @@ fn parts(functions: &mut Functions) {
     });
 }
 
-/// Value cut or filled to a length.
+/// Pads or truncates a value to `length`.
 fn pad<T: Copy>(value: &[T], length: i64, filling: &[T], is_left: bool) -> Option<Vec<T>> {
     let length = usize::try_from(length).ok().filter(|_| !filling.is_empty())?;
     if length > 1 << 28 {
@@ -241,7 +241,8 @@ fn pad<T: Copy>(value: &[T], length: i64, filling: &[T], is_left: bool) -> Optio
     })
 }
 
-/// Part from a place, which counts from 1, or from the end if it is negative.
+/// Returns the slice that starts at the 1-based position `from`. A negative position counts from
+/// the end.
 fn part<T>(value: &[T], from: i64, length: i64) -> &[T] {
     let total = i64::try_from(value.len()).unwrap_or(i64::MAX);
     let start = if from < 0 { (total + from).max(0) } else { (from - 1).clamp(0, total) };
@@ -250,7 +251,8 @@ fn part<T>(value: &[T], from: i64, length: i64) -> &[T] {
     &value[place(start)..place(end)]
 }
 
-/// Place of the nth occurrence of a text, from 1; 0 if there is none. A negative start searches backwards.
+/// Returns the 1-based position of the nth occurrence of a substring, or 0 if not found. A negative
+/// `from` searches backward.
 fn place_of(arguments: &[Datum], from: i64, nth: i64) -> usize {
     if arguments.iter().any(Datum::is_null) || nth < 1 || from == 0 {
         return 0;
@@ -270,7 +272,7 @@ fn place_of(arguments: &[Datum], from: i64, nth: i64) -> usize {
     found.map_or(0, |place| place + 1)
 }
 
-/// Regular expression; an error for one that Java would refuse as well.
+/// Compiles a regular expression. Fails for an invalid pattern, as Java does.
 fn regex(pattern: &str) -> Result<Regex, String> {
     Regex::new(pattern)
         .map_err(|error| format!("Invalid regular expression pattern: {pattern} ({error})"))
@@ -308,7 +310,7 @@ fn patterns(functions: &mut Functions) {
         extract_all(a, whole_of(a, 2))
     });
     functions.strict("REGEXP_REPLACE", "STRING, STRING, STRING", "STRING", |a| {
-        // `$1a` is the group 1 in Java, and a group called `1a` here.
+        // In Java, `$1a` is group 1 followed by `a`, but here it would be a group named `1a`.
         let new = Regex::new(r"\$(\d)").map_err(|error| error.to_string())?;
         let new = new.replace_all(text_of(a, 2), "$${${1}}").into_owned();
         let replaced = regex(text_of(a, 1))?.replace_all(text_of(a, 0), &new[..]).into_owned();
@@ -330,7 +332,7 @@ fn patterns(functions: &mut Functions) {
     });
 }
 
-/// Bytes of hexadecimal digits, perhaps written as `0x…` or `X'…'`.
+/// Decodes a hexadecimal string, optionally written as `0x…` or `X'…'`.
 fn from_hex(text: &str) -> Result<Vec<u8>, String> {
     let plain = text.strip_prefix("0x").or_else(|| text.strip_prefix("X'")?.strip_suffix('\''));
     let plain = plain.unwrap_or(text);

@@ -1,4 +1,4 @@
-//! Functions of dates, times and timestamps.
+//! Date, time and timestamp functions.
 
 use jiff::tz::TimeZone;
 
@@ -40,7 +40,7 @@ fn arithmetic(functions: &mut Functions) {
     for (suffix, sign) in [("ADD", 1), ("SUB", -1)] {
         let span = move |a: &[Datum]| -> Result<i64, String> {
             let unit = unit_milliseconds(text_of(a, 0)).ok_or("Unknown unit of time")?;
-            whole_of(a, 1).checked_mul(unit * sign).ok_or_else(|| "The time is too long".to_owned())
+            whole_of(a, 1).checked_mul(unit * sign).ok_or_else(|| "The interval is too long".to_owned())
         };
         functions.strict(&format!("DATE{suffix}"), "UNIT, INTEGER, DATE", "DATE", move |a| {
             Ok(Datum::Date(day_of(whole_of(a, 2) * DAY + span(a)?)))
@@ -53,12 +53,12 @@ fn arithmetic(functions: &mut Functions) {
             whole_of(a, 2)
                 .checked_add(span(a)?)
                 .map(Datum::Timestamp)
-                .ok_or("The time is too late".to_owned())
+                .ok_or("The timestamp is out of range".to_owned())
         });
     }
 }
 
-/// Zone of the third argument, or `usual` if it is left out.
+/// Returns the time zone in the third argument, or `usual` if the argument is omitted.
 fn zone_of(arguments: &[Datum], usual: &TimeZone) -> Result<TimeZone, String> {
     arguments.get(2).and_then(Datum::as_str).map_or_else(|| Ok(usual.clone()), zone)
 }
@@ -66,7 +66,7 @@ fn zone_of(arguments: &[Datum], usual: &TimeZone) -> Result<TimeZone, String> {
 fn write(kind: &str, arguments: &[Datum], milliseconds: i64, usual: &TimeZone) -> CallResult {
     let pattern = text_of(arguments, 1);
     let zone = zone_of(arguments, usual)?;
-    // Queries of earlier releases have patterns that Java refuses.
+    // Queries from earlier releases may use patterns that Java rejects.
     let text =
         Pattern::unchecked(pattern).map(|compiled| time::format(&compiled, milliseconds, &zone));
     text.map(Datum::text).map_err(|error| {
@@ -92,7 +92,7 @@ fn formatting(functions: &mut Functions) {
     }
 }
 
-/// Functions that take a time in the zone of the server unless they are told another.
+/// Registers the functions that default to the server's time zone.
 pub(super) fn register_zoned(functions: &mut Functions, usual: &TimeZone) {
     for zone in ["", ", STRING"] {
         let (params, own) = (format!("BIGINT, STRING{zone}"), usual.clone());

@@ -1,15 +1,15 @@
-//! Functions of URLs.
+//! URL functions.
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 use super::{CallResult, Functions, text_of};
 use crate::datum::Datum;
 
-/// Everything but letters, digits and the signs that forms leave alone.
+/// The characters that form encoding percent-encodes.
 const FORM: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'*').remove(b' ');
 
-/// Parts of a URL; none where it has none.
+/// The components of a URL. Absent components are `None`.
 #[derive(Default)]
 struct Url<'t> {
     scheme: Option<&'t str>,

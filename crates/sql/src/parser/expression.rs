@@ -1,4 +1,4 @@
-//! Expressions, by the strength of their operators.
+//! Parses expressions, with one function per precedence level.
 
 use ottla_java::decimal::Decimal;
 
@@ -22,7 +22,7 @@ const UNITS: [&str; 10] = [
 ];
 
 impl Parser<'_> {
-    /// Any expression.
+    /// Parses an expression.
     pub(super) fn expression(&mut self) -> Result<Expr> {
         let siblings = std::mem::take(&mut self.height);
         let parsed = self.nested(|parser| {
@@ -76,7 +76,8 @@ impl Parser<'_> {
         }
     }
 
-    /// A predicate that begins with a word, and whether there was one.
+    /// Parses a predicate that starts with a keyword. The flag is false if there is no such
+    /// predicate.
     fn word_predicate(&mut self, left: Expr) -> Result<(Expr, bool)> {
         if self.takes("IS") {
             let is_negated = self.takes("NOT");
@@ -140,7 +141,7 @@ impl Parser<'_> {
         }
     }
 
-    /// An expression without comparisons, unless they are in brackets.
+    /// Parses an expression that has no comparisons outside parentheses.
     pub(super) fn value_expression(&mut self) -> Result<Expr> {
         let mut left = self.product()?;
         loop {
@@ -264,7 +265,7 @@ impl Parser<'_> {
         }
     }
 
-    /// An expression that begins with a word.
+    /// Parses an expression that starts with a keyword or an identifier.
     fn word(&mut self, word: &str) -> Result<Expr> {
         let literal = |parser: &mut Self, value| {
             parser.next();
@@ -371,7 +372,7 @@ impl Parser<'_> {
             return Ok(lambda);
         }
         let at = self.peek().at;
-        // Functions may have the names of some reserved words.
+        // Some reserved words are allowed as function names.
         let is_call = self.is_symbol(1, "(");
         let name = match &self.peek().kind {
             TokenKind::Word(word)
@@ -425,7 +426,7 @@ impl Parser<'_> {
         Ok(arguments)
     }
 
-    /// A lambda, if there is one: `x => …` or `(x, y) => …`.
+    /// Parses a lambda, `x => …` or `(x, y) => …`, if one comes next.
     fn lambda(&mut self) -> Result<Option<Expr>> {
         let mut ahead = 0;
         let mut names = Vec::new();

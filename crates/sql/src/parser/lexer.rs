@@ -1,20 +1,20 @@
-//! Words of a text.
+//! The lexer, which splits SQL text into tokens.
 
 use super::syntax::Location;
 use crate::error::{Error, Result};
 
-/// Kind of a word.
+/// The type of a token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum TokenKind {
-    /// A keyword or a name, in upper case.
+    /// A keyword or an unquoted identifier, in uppercase.
     Word(String),
-    /// A name in quotes, as it is.
+    /// A quoted identifier, with its case preserved.
     Quoted(String),
-    /// A text in single quotes.
+    /// A string literal in single quotes.
     Text(String),
-    /// Digits alone.
+    /// An integer literal.
     Whole,
-    /// A number with a point.
+    /// A number with a decimal point.
     Exact,
     /// A number with an exponent.
     Floating,
@@ -24,14 +24,14 @@ pub(super) enum TokenKind {
     End,
 }
 
-/// A word and its place.
+/// A token and its location.
 #[derive(Clone, Debug)]
 pub(super) struct Token {
     pub kind: TokenKind,
-    /// The word as it is written.
+    /// The token's source text.
     pub text: String,
     pub at: Location,
-    /// First byte, and the one behind the last.
+    /// Start (inclusive) and end (exclusive) byte offsets.
     pub bytes: (usize, usize),
 }
 
@@ -40,7 +40,7 @@ const SYMBOLS: [&str; 28] = [
     "=", "<", ">", "+", "-", "*", "/", "%", ":", "?", "$",
 ];
 
-/// Splits a text into its words.
+/// Splits the input into tokens.
 pub(super) fn tokens(text: &str) -> Result<Vec<Token>> {
     let mut lexer = Lexer { text, at: 0, line: 1, column: 1 };
     let mut tokens = Vec::new();
@@ -55,7 +55,7 @@ pub(super) fn tokens(text: &str) -> Result<Vec<Token>> {
     }
 }
 
-/// Yields the words of a text one by one, up to its end or its first error.
+/// Yields tokens lazily until the end of the input or the first error.
 pub(super) fn scan(text: &str) -> impl Iterator<Item = Token> {
     let mut lexer = Lexer { text, at: 0, line: 1, column: 1 };
     std::iter::from_fn(move || {
@@ -80,7 +80,7 @@ impl Lexer<'_> {
         Location { line: self.line, column: self.column }
     }
 
-    /// Moves on and counts lines and columns.
+    /// Advances by `bytes` and updates the line and column.
     fn advance(&mut self, bytes: usize) {
         let passed = &self.text[self.at..self.at + bytes];
         self.line += passed.matches('\n').count();
@@ -111,7 +111,7 @@ impl Lexer<'_> {
 
     fn unfinished(&self, what: &str) -> Error {
         let Location { line, column } = self.location();
-        Error::parse(format!("line {line}:{column}: Syntax Error\nThe {what} has no end"))
+        Error::parse(format!("line {line}:{column}: Syntax Error\nThe {what} is not terminated"))
     }
 
     fn next(&mut self) -> Result<Token> {
@@ -153,7 +153,8 @@ impl Lexer<'_> {
         Ok(Token { kind, text, at, bytes: (start, self.at) })
     }
 
-    /// Content of a quoted word, in which the quote is doubled, and the length of it all.
+    /// Returns the unescaped content of a quoted token and the token's length in bytes. A quote is
+    /// escaped by doubling it.
     fn quoted(&self, quote: char) -> Result<(String, usize)> {
         let mut content = String::new();
         let mut characters = self.rest().char_indices().skip(1).peekable();
@@ -171,7 +172,8 @@ impl Lexer<'_> {
     }
 }
 
-/// Reads a name or a number: names may begin with digits if they have anything else.
+/// Reads an identifier or a number. An identifier may start with digits if it also has other
+/// characters.
 fn word_or_number(text: &str) -> (TokenKind, usize) {
     let digits = |text: &str| text.bytes().take_while(u8::is_ascii_digit).count();
     let whole = digits(text);

@@ -1,4 +1,4 @@
-//! Expressions and queries as messages show them.
+//! Formats expressions and queries as SQL text for messages.
 
 use std::fmt;
 
@@ -10,7 +10,7 @@ use super::syntax::{
 use crate::datum::Datum;
 use crate::stack::with_room;
 
-/// A name, in backquotes if it would not be read as it is without them.
+/// Returns an identifier, quoted with backticks if necessary.
 pub fn quoted(name: &str) -> String {
     if is_plain_name(name) { name.to_owned() } else { format!("`{}`", name.replace('`', "``")) }
 }
@@ -47,7 +47,7 @@ impl fmt::Display for Comparison {
 }
 
 impl Comparison {
-    /// Name in messages about types.
+    /// Returns the operator's name for type errors.
     pub fn name(self) -> &'static str {
         match self {
             Self::Equal => "EQUAL",
@@ -150,7 +150,7 @@ impl fmt::Display for SelectItem {
 }
 
 impl JoinType {
-    /// Words of the join.
+    /// Returns the SQL keywords for the join type.
     pub fn words(self) -> &'static str {
         match self {
             Self::Inner => "INNER JOIN",

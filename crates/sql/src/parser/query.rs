@@ -1,4 +1,4 @@
-//! Queries.
+//! Parses `SELECT` queries.
 
 use super::syntax::{
     Emit, Expr, FromSource, JoinClause, JoinType, Query, SelectItem, WindowClause, WindowKind,
@@ -49,7 +49,8 @@ impl Parser<'_> {
         })
     }
 
-    /// Number behind `LIMIT`. A negative one is refused later: the words depend on the statement.
+    /// Parses the number after `LIMIT`. A negative number is rejected later, because the message
+    /// depends on the statement.
     fn limit(&mut self) -> Result<i64> {
         let is_negative = self.takes_symbol("-");
         if matches!(self.peek().kind, TokenKind::Exact | TokenKind::Floating) {
@@ -82,7 +83,7 @@ impl Parser<'_> {
         Ok(SelectItem::Expression(expression, alias))
     }
 
-    /// True if the next word is an alias without `AS`.
+    /// Returns true if the next token is an alias without `AS`.
     fn is_alias(&self) -> bool {
         let clauses = ["EMIT", "PARTITION", "GRACE"];
         self.is_name(0) && !clauses.iter().any(|word| self.is_word(0, word))
@@ -146,7 +147,7 @@ impl Parser<'_> {
         Ok(Within { before, after, grace })
     }
 
-    /// A length of time in milliseconds.
+    /// Parses a duration and returns it in milliseconds.
     pub(super) fn duration(&mut self) -> Result<i64> {
         let number = self.whole()?;
         let at = self.peek().at;
@@ -154,11 +155,11 @@ impl Parser<'_> {
         let milliseconds = unit_milliseconds(&unit).ok_or_else(|| {
             self.error_at(at, &format!("Syntax Error\nUnknown unit of time '{unit}'"))
         })?;
-        number.checked_mul(milliseconds).ok_or_else(|| self.error_at(at, "The time is too long"))
+        number.checked_mul(milliseconds).ok_or_else(|| self.error_at(at, "The duration is too long"))
     }
 
     fn window(&mut self) -> Result<WindowClause> {
-        // A window may have a name, which means nothing.
+        // A window may have a name, which is ignored.
         let kinds = ["TUMBLING", "HOPPING", "SESSION"];
         if !kinds.iter().any(|kind| self.is_word(0, kind) && self.is_symbol(1, "(")) {
             self.name()?;
@@ -200,7 +201,7 @@ impl Parser<'_> {
         Ok(window)
     }
 
-    /// Expressions behind `GROUP BY` or `PARTITION BY`, perhaps all in brackets.
+    /// Parses the optionally parenthesized expression list after `GROUP BY` or `PARTITION BY`.
     fn expressions(&mut self) -> Result<Vec<Expr>> {
         let start = self.at;
         if self.takes_symbol("(") {
@@ -224,7 +225,8 @@ impl Parser<'_> {
         Ok(items)
     }
 
-    /// Parses one of those expressions. The operators of earlier expressions do not count toward its limit.
+    /// Parses one key expression. The operators of earlier expressions do not count toward its
+    /// limit.
     fn key_expression(&mut self) -> Result<Expr> {
         self.height = 0;
         self.value_expression()
@@ -236,7 +238,7 @@ impl Parser<'_> {
     }
 }
 
-/// Milliseconds of a unit of time.
+/// Returns the length of a time unit in milliseconds.
 pub(crate) fn unit_milliseconds(unit: &str) -> Option<i64> {
     Some(match unit.strip_suffix('S').unwrap_or(unit) {
         "DAY" => 86_400_000,
@@ -248,7 +250,7 @@ pub(crate) fn unit_milliseconds(unit: &str) -> Option<i64> {
     })
 }
 
-/// Milliseconds of a text such as `30 SECONDS`.
+/// Parses a duration such as `30 SECONDS` into milliseconds.
 pub(crate) fn parse_duration(text: &str) -> Result<i64> {
     let invalid = || {
         Error::new(format!(

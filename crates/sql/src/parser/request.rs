@@ -1,33 +1,34 @@
-//! Statements that ask for something, or that only a server carries out: `SHOW`, `DESCRIBE`, `PRINT`, connectors.
+//! Parses the statements that the server handles instead of the engine, such as `SHOW`, `DESCRIBE`,
+//! `PRINT` and connector statements.
 
 use super::lexer::Token;
 use super::syntax::{Parsed, Properties, SourceKind};
 use super::{Parser, TokenKind};
 use crate::error::Result;
 
-/// Direction of a connector.
+/// The type of a connector.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConnectorKind {
-    /// Into topics.
+    /// A source connector, which writes to topics.
     Source,
-    /// Out of topics.
+    /// A sink connector, which reads from topics.
     Sink,
 }
 
 /// `PRINT topic`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Print {
-    /// Topic, as it is written.
+    /// Topic name, with its case preserved.
     pub topic: String,
-    /// True to begin with the oldest record.
+    /// Whether to start at the earliest offset.
     pub is_from_beginning: bool,
-    /// Shows every so manieth record.
+    /// Sampling interval: every Nth record is printed.
     pub interval: usize,
-    /// Number of records after which it ends.
+    /// Maximum number of records to print.
     pub limit: Option<usize>,
 }
 
-/// A statement that asks for something, or that only a server carries out.
+/// A statement that the server handles instead of the engine.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Request {
@@ -35,7 +36,7 @@ pub enum Request {
     Sources {
         /// Streams or tables.
         kind: SourceKind,
-        /// True for their descriptions.
+        /// True for `DESCRIBE`, false for `SHOW`.
         is_described: bool,
         /// `EXTENDED`
         is_extended: bool,
@@ -60,7 +61,7 @@ pub enum Request {
     Types,
     /// `SHOW VARIABLES`
     Variables,
-    /// `SHOW CONNECTORS`, of one direction or of both
+    /// `SHOW CONNECTORS`, optionally restricted to sources or sinks
     Connectors(Option<ConnectorKind>),
     /// `SHOW CONNECTOR PLUGINS`
     ConnectorPlugins,
@@ -85,12 +86,12 @@ pub enum Request {
     AlterSystem(String, String),
     /// `CREATE SOURCE | SINK CONNECTOR name WITH (…)`
     CreateConnector {
-        /// Direction.
+        /// Source or sink.
         kind: ConnectorKind,
         name: String,
         /// `IF NOT EXISTS`
         if_not_exists: bool,
-        /// Configuration, whose keys are as they are written.
+        /// Connector configuration. The case of property names is preserved.
         properties: Properties,
     },
     /// `DROP CONNECTOR name`
@@ -101,18 +102,19 @@ pub enum Request {
     },
 }
 
-/// Any statement that a server takes.
+/// Any statement that the server accepts.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Command {
-    /// One that the engine carries out.
+    /// A statement that the engine executes.
     Statement(Parsed),
-    /// One for the server, with its text.
+    /// A statement that the server handles, with its text.
     Request(Request, String),
 }
 
 impl Command {
-    /// Text of the statement, without the semicolon. It has no values of a connector's settings: passwords are among them.
+    /// Returns the statement's text without the semicolon. Connector setting values are masked
+    /// because they may contain passwords.
     pub fn text(&self) -> &str {
         match self {
             Self::Statement(parsed) => &parsed.text,
@@ -121,12 +123,12 @@ impl Command {
     }
 }
 
-/// Text of `CREATE CONNECTOR` as ksqlDB shows it: of all settings, only the class has its value.
+/// Formats `CREATE CONNECTOR` as ksqlDB does, masking every value except the connector class.
 fn connector_without_values(words: &[Token]) -> String {
     let is_symbol = |token: &Token, symbol| token.kind == TokenKind::Symbol(symbol);
     let open = words.iter().position(|token| is_symbol(token, "(")).unwrap_or(words.len());
     let word = |(place, token): (usize, &Token)| match &token.kind {
-        // The name is in front of `WITH`, as it was written.
+        // The connector name precedes `WITH` and keeps its case.
         TokenKind::Word(word) if place + 2 != open => word.clone(),
         _ => token.text.clone(),
     };
@@ -142,7 +144,7 @@ fn connector_without_values(words: &[Token]) -> String {
 }
 
 impl Parser<'_> {
-    /// A statement of any kind, with its semicolon.
+    /// Parses a statement of any kind, including its semicolon.
     pub(super) fn command(&mut self) -> Result<Command> {
         let (first, start) = (self.at, self.peek().bytes.0);
         let Some(request) = self.request()? else {
@@ -211,7 +213,7 @@ impl Parser<'_> {
         if self.takes("ALL") { Ok(None) } else { self.name().map(Some) }
     }
 
-    /// A name as it is written, whatever its case and whether it is in quotes.
+    /// Parses a quoted or unquoted name, preserving its case.
     fn exact_name(&mut self) -> Result<String> {
         match &self.peek().kind {
             TokenKind::Text(_) => self.text(),
@@ -298,10 +300,10 @@ impl Parser<'_> {
         Ok(Request::Print(Print { topic, is_from_beginning, interval, limit }))
     }
 
-    /// Name of something outside, such as a topic, as it is written.
+    /// Parses the name of an external resource such as a topic, preserving its case.
     pub(super) fn resource(&mut self) -> Result<String> {
         let mut name = self.exact_name()?;
-        // They often have points and hyphens, which are words of their own here.
+        // These names often contain dots and hyphens, which are separate tokens.
         while (self.is_symbol(0, "-") || self.is_symbol(0, ".")) && self.is_adjacent() {
             name += &self.next().text;
             if self.is_adjacent() {
@@ -311,7 +313,7 @@ impl Parser<'_> {
         Ok(name)
     }
 
-    /// True if nothing stands between the last word and the next one.
+    /// Returns true if the next token directly follows the previous token.
     fn is_adjacent(&self) -> bool {
         self.at > 0
             && self.tokens[self.at - 1].bytes.1 == self.peek().bytes.0
@@ -319,7 +321,7 @@ impl Parser<'_> {
             && self.peek().kind != TokenKind::End
     }
 
-    /// Properties behind `WITH`, with their names as they are written.
+    /// Parses a `WITH` clause, preserving the case of property names.
     fn exact_properties(&mut self) -> Result<Properties> {
         self.expect("WITH")?;
         self.expect_symbol("(")?;

@@ -1,4 +1,4 @@
-//! Scripts: several statements, with variables that are defined on the way.
+//! Parses scripts: sequences of statements that may define and use variables.
 
 use std::collections::HashMap;
 
@@ -8,7 +8,7 @@ use super::syntax::Statement;
 use super::{NamedTypes, Parser, TokenKind, substitute_within};
 use crate::error::{Error, Result};
 
-/// The most tokens of a request. A token takes more than a hundred bytes once it is parsed.
+/// Maximum number of tokens in a request. A parsed token takes more than 100 bytes.
 const TOKENS_MAX: usize = 250_000;
 
 /// Rejects a request that would take too much memory to parse. Stored statements are not checked.
@@ -33,8 +33,8 @@ pub fn statement_heads(text: &str) -> impl Iterator<Item = String> {
     heads.filter(|head| !head.is_empty())
 }
 
-/// Parses statements of all kinds. `${name}` is replaced by the text of a variable, which may be defined before it in the
-/// same text. `types` grows with each `CREATE TYPE`.
+/// Parses statements of any kind. Each `${name}` is replaced with the value of a variable, which
+/// may be defined earlier in the script. Each `CREATE TYPE` adds to `types`.
 pub fn script(
     text: &str,
     variables: &HashMap<String, String>,
@@ -48,7 +48,7 @@ pub fn script(
     let mut parsed = Vec::new();
     let mut substituted_bytes = 0;
     for (start, end) in statements(text) {
-        // Places are counted in the whole text.
+        // Pad the statement so that error locations are relative to the whole script.
         let before = &text[..start];
         let column = before.chars().rev().take_while(|character| *character != '\n').count();
         let mut padded = "\n".repeat(before.matches('\n').count()) + &" ".repeat(column);
@@ -71,7 +71,7 @@ pub fn script(
     Ok(parsed)
 }
 
-/// Parses statements of all kinds without variables: `${name}` stands for itself, as in statements that are stored.
+/// Parses statements of any kind without substituting variables, as required for stored statements.
 pub fn script_as_written(text: &str, types: &mut NamedTypes) -> Result<Vec<Command>> {
     let mut parser = Parser::new(text, types)?;
     let mut commands = Vec::new();
@@ -81,7 +81,8 @@ pub fn script_as_written(text: &str, types: &mut NamedTypes) -> Result<Vec<Comma
     Ok(commands)
 }
 
-/// First byte of each statement, and the one behind its semicolon. The last one may have none.
+/// Returns the byte range of each statement, including its semicolon. The last statement may have
+/// no semicolon.
 pub fn statements(text: &str) -> Vec<(usize, usize)> {
     let (mut start, mut at, mut found) = (0, 0, Vec::new());
     while let Some(place) = text[at..].find([';', '\'', '"', '`', '-', '/']) {

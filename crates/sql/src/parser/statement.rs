@@ -1,4 +1,4 @@
-//! Statements.
+//! Parses the statements that the engine executes.
 
 use ottla_java::similar::nearest;
 
@@ -11,7 +11,7 @@ use super::{Parser, TokenKind};
 use crate::datum::Datum;
 use crate::error::{Error, Result};
 
-/// First words of all statements.
+/// The keywords that can start a statement.
 pub const STATEMENTS: &[&str] = &[
     "ALTER",
     "ASSERT",
@@ -189,7 +189,7 @@ impl Parser<'_> {
         )))
     }
 
-    /// Properties behind `WITH`, if there are any.
+    /// Parses an optional `WITH` clause.
     fn properties(&mut self) -> Result<Properties> {
         if !self.takes("WITH") {
             return Ok(Vec::new());
@@ -282,7 +282,7 @@ impl Parser<'_> {
     }
 }
 
-/// Value of a property.
+/// Returns the value of a property.
 pub fn property<'p>(properties: &'p Properties, name: &str) -> Option<&'p Datum> {
     properties.iter().find(|(property, _)| property == name).map(|(_, value)| value)
 }

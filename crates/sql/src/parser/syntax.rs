@@ -1,10 +1,11 @@
-//! Statements and expressions as they are written.
+//! The abstract syntax tree for statements and expressions.
 
 use crate::datum::Datum;
 use crate::stack::with_room;
 use crate::types::SqlType;
 
-/// Line and column of a word, both from 1. All places are equal: expressions are compared by what they say.
+/// The 1-based line and column of a token. All locations compare equal, so that expressions are
+/// compared by content only.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Location {
     pub line: usize,
@@ -17,10 +18,10 @@ impl PartialEq for Location {
     }
 }
 
-/// Operators between two numbers or texts.
+/// An arithmetic operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Arithmetic {
-    /// `+`, also for texts.
+    /// `+`, which also concatenates strings.
     Add,
     /// `-`
     Subtract,
@@ -32,7 +33,7 @@ pub enum Arithmetic {
     Modulo,
 }
 
-/// Comparisons.
+/// A comparison operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Comparison {
     /// `=`
@@ -58,7 +59,7 @@ pub enum Comparison {
 pub enum Expr {
     /// A constant.
     Literal(Datum),
-    /// A column, perhaps with the name of its source.
+    /// A column, optionally qualified with its source.
     Column(Option<String>, String, Location),
     /// Variable of a lambda.
     Variable(String),
@@ -111,12 +112,12 @@ pub enum Expr {
 }
 
 impl Expr {
-    /// Column without the name of a source.
+    /// Creates an unqualified column reference.
     pub fn column(name: impl Into<String>) -> Self {
         Self::Column(None, name.into(), Location::default())
     }
 
-    /// Calls a function with every part of the expression, outermost first.
+    /// Calls `visitor` for the expression and every subexpression, outermost first.
     pub fn visit<'e>(&'e self, visitor: &mut dyn FnMut(&'e Expr)) {
         visitor(self);
         with_room(|| self.visit_parts(visitor));
@@ -166,7 +167,8 @@ impl Expr {
         }
     }
 
-    /// The same expression with some parts replaced. What is replaced is not looked into.
+    /// Returns a copy with subexpressions replaced by `replacer`. Does not descend into replaced
+    /// subexpressions.
     pub fn replace<E>(
         &self,
         replacer: &mut dyn FnMut(&Expr) -> Result<Option<Expr>, E>,
@@ -226,7 +228,7 @@ impl Expr {
         })
     }
 
-    /// True if a part of the expression passes a test.
+    /// Returns true if the expression or any subexpression satisfies `test`.
     pub fn has(&self, test: &dyn Fn(&Expr) -> bool) -> bool {
         let mut found = false;
         self.visit(&mut |part| found |= test(part));
@@ -241,7 +243,7 @@ fn visit_pairs<'e>(pairs: &'e [(Expr, Expr)], visitor: &mut dyn FnMut(&'e Expr))
     }
 }
 
-/// An item behind `SELECT`.
+/// An item in the `SELECT` list.
 #[derive(Clone, Debug, PartialEq)]
 pub enum SelectItem {
     /// An expression and its alias.
@@ -252,10 +254,10 @@ pub enum SelectItem {
     Fields(Expr),
 }
 
-/// Kind of a join.
+/// The type of a join.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum JoinType {
-    /// Rows with a partner.
+    /// Only rows that match on both sides.
     Inner,
     /// All rows of the left side.
     Left,
@@ -272,56 +274,56 @@ pub struct Within {
     pub before: i64,
     /// How much newer the right row may be.
     pub after: i64,
-    /// Time for late rows.
+    /// Grace period for out-of-order rows.
     pub grace: Option<i64>,
 }
 
-/// A source behind `FROM`.
+/// A source in a `FROM` or `JOIN` clause.
 #[derive(Clone, Debug, PartialEq)]
 pub struct FromSource {
     /// Name of the stream or table.
     pub name: String,
-    /// Name that the query gives it.
+    /// Alias, which defaults to the source's name.
     pub alias: String,
-    /// Place of its name.
+    /// Location of the name.
     pub at: Location,
 }
 
-/// A source that is joined to those before it.
+/// A `JOIN` clause, which joins a source to the preceding sources.
 #[derive(Clone, Debug, PartialEq)]
 pub struct JoinClause {
     /// Right side.
     pub source: FromSource,
     pub kind: JoinType,
-    /// Window of time between two streams.
+    /// Join window of a stream-stream join.
     pub within: Option<Within>,
-    /// Condition.
+    /// Join condition.
     pub on: Expr,
 }
 
-/// Windows of a query.
+/// A `WINDOW` clause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WindowClause {
-    /// Kind and lengths.
+    /// Window type and size.
     pub kind: WindowKind,
-    /// How long windows are kept.
+    /// Window retention in milliseconds.
     pub retention: Option<i64>,
-    /// Time for late rows.
+    /// Grace period in milliseconds.
     pub grace: Option<i64>,
 }
 
-/// Kind of a window, with its lengths in milliseconds.
+/// A window type, with its durations in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WindowKind {
-    /// Size.
+    /// Window size.
     Tumbling(i64),
-    /// Size and advance.
+    /// Window size and advance interval.
     Hopping(i64, i64),
-    /// Gap.
+    /// Inactivity gap.
     Session(i64),
 }
 
-/// When a query sends its results.
+/// When a query emits its results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Emit {
     /// Each change.
@@ -337,25 +339,25 @@ pub struct Query {
     pub items: Vec<SelectItem>,
     /// First source.
     pub from: FromSource,
-    /// Sources joined to it.
+    /// `JOIN` clauses.
     pub joins: Vec<JoinClause>,
     pub window: Option<WindowClause>,
-    /// Condition for rows.
+    /// `WHERE` condition.
     pub filter: Option<Expr>,
-    /// Expressions behind `GROUP BY`; none without the clause.
+    /// `GROUP BY` expressions, if the clause is present.
     pub group_by: Option<Vec<Expr>>,
-    /// Expressions behind `PARTITION BY`; none without the clause.
+    /// `PARTITION BY` expressions, if the clause is present.
     pub partition_by: Option<Vec<Expr>>,
-    /// Condition for groups.
+    /// `HAVING` condition.
     pub having: Option<Expr>,
-    /// `EMIT`, if it is there.
+    /// `EMIT` clause, if present.
     pub emit: Option<Emit>,
-    /// Number of rows after which the query ends.
+    /// Maximum number of rows to return.
     pub limit: Option<i64>,
 }
 
 impl Query {
-    /// Names of the streams and tables behind `FROM` and `JOIN`.
+    /// Returns the names of the streams and tables in the `FROM` and `JOIN` clauses.
     pub fn sources(&self) -> impl Iterator<Item = &str> {
         let joined = self.joins.iter().map(|join| &join.source);
         std::iter::once(&self.from).chain(joined).map(|from| &from.name[..])
@@ -370,7 +372,7 @@ pub enum SourceKind {
 }
 
 impl SourceKind {
-    /// Name in messages.
+    /// Returns the lowercase name used in messages.
     pub fn name(self) -> &'static str {
         match self {
             Self::Stream => "stream",
@@ -382,7 +384,7 @@ impl SourceKind {
 /// Role that a column is declared with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Constraint {
-    /// None: the column is in the value.
+    /// No constraint: a value column.
     None,
     /// `KEY`
     Key,
@@ -399,16 +401,16 @@ pub enum Constraint {
 pub struct ColumnElement {
     pub name: String,
     pub kind: SqlType,
-    /// Role.
+    /// Whether the column is in the key, the value or the headers.
     pub constraint: Constraint,
-    /// Place of the name.
+    /// Location of the name.
     pub at: Location,
 }
 
-/// Properties behind `WITH`: their names in upper case, and constants.
+/// The properties of a `WITH` clause, as uppercase names with literal values.
 pub type Properties = Vec<(String, Datum)>;
 
-/// `CREATE STREAM` and `CREATE TABLE` with all their forms.
+/// `CREATE STREAM` or `CREATE TABLE` on a topic.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CreateSource {
     /// Stream or table.
@@ -420,7 +422,7 @@ pub struct CreateSource {
     pub if_not_exists: bool,
     /// `SOURCE`: read only.
     pub is_source: bool,
-    /// Columns; none to take them from the schema registry.
+    /// Declared columns. If empty, the columns are inferred from the schema registry.
     pub elements: Vec<ColumnElement>,
     pub properties: Properties,
 }
@@ -449,7 +451,7 @@ pub enum Statement {
     /// `INSERT INTO name SELECT …`
     InsertSelect {
         target: String,
-        /// Place of its name.
+        /// Location of the target's name.
         at: Location,
         properties: Properties,
         query: Box<Query>,
@@ -457,7 +459,7 @@ pub enum Statement {
     /// `INSERT INTO name (…) VALUES (…)`
     InsertValues {
         target: String,
-        /// Columns; none for all.
+        /// Target columns. Empty means all columns.
         columns: Vec<String>,
         /// Constant expressions.
         values: Vec<Expr>,
@@ -526,7 +528,7 @@ impl Statement {
 }
 
 impl Statement {
-    /// Name of the stream or table that the statement makes, changes or drops.
+    /// Returns the name of the stream or table that the statement creates, alters or drops.
     pub fn source(&self) -> Option<&str> {
         match self {
             Self::Create(create) => Some(&create.name),
@@ -540,15 +542,15 @@ impl Statement {
 /// Condition of an `ASSERT`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Assertion {
-    /// True if it must be there.
+    /// False for `ASSERT NOT EXISTS`.
     pub exists: bool,
-    /// Thing that must be there, or not.
+    /// The topic or schema to check.
     pub subject: AssertedThing,
     /// Milliseconds to wait.
     pub timeout: Option<i64>,
 }
 
-/// Thing that an `ASSERT` looks for.
+/// The resource that an `ASSERT` checks.
 #[derive(Clone, Debug, PartialEq)]
 pub enum AssertedThing {
     /// Topic with properties.
@@ -561,6 +563,6 @@ pub enum AssertedThing {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Parsed {
     pub statement: Statement,
-    /// Its text, without the semicolon.
+    /// The statement's text, without the semicolon.
     pub text: String,
 }

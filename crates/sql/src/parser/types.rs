@@ -1,4 +1,4 @@
-//! Types, such as `MAP<STRING, ARRAY<INTEGER>>`.
+//! Parses types such as `MAP<STRING, ARRAY<INTEGER>>`.
 
 use ottla_java::similar::nearest;
 
@@ -8,11 +8,11 @@ use super::words::Parser;
 use crate::error::{Error, Result};
 use crate::types::SqlType;
 
-/// Most memory for the copies of named types in one text. A type that names another one twice doubles its size, so a few
-/// dozen short statements could otherwise fill any memory.
+/// Memory limit for expanding custom types in one input. A type that refers to another type twice
+/// doubles in size, so a few dozen short statements could otherwise exhaust memory.
 const COPIED_TYPE_BYTES_MAX: usize = 4 << 20;
 
-/// Approximate memory of a type.
+/// Returns the approximate memory size of a type.
 fn bytes(kind: &SqlType) -> usize {
     let parts = match kind {
         SqlType::Array(element) => bytes(element),
@@ -25,7 +25,7 @@ fn bytes(kind: &SqlType) -> usize {
     size_of::<SqlType>() + parts
 }
 
-/// Levels of a type: 1 for a number, 2 for a list of numbers.
+/// Returns a type's nesting depth: 1 for a number, 2 for an array of numbers.
 fn depth(kind: &SqlType) -> usize {
     1 + match kind {
         SqlType::Array(element) => depth(element),
@@ -36,7 +36,7 @@ fn depth(kind: &SqlType) -> usize {
 }
 
 impl Parser<'_> {
-    /// A type, such as `MAP<STRING, ARRAY<INTEGER>>`.
+    /// Parses a type such as `MAP<STRING, ARRAY<INTEGER>>`.
     pub(super) fn sql_type(&mut self) -> Result<SqlType> {
         let mut kind = self.nested(Self::plain_type)?;
         while self.takes("ARRAY") {
@@ -96,7 +96,7 @@ impl Parser<'_> {
             _ => None,
         };
         if let Some(simple) = simple {
-            // A length is allowed behind every simple type, and means nothing.
+            // Any primitive type may be followed by a length, which is ignored.
             if self.takes_symbol("(") {
                 if !self.takes("STRING") && self.whole().is_err() {
                     return Err(self.expecting("{'STRING', INTEGER_VALUE}"));
@@ -108,7 +108,7 @@ impl Parser<'_> {
         self.named_type(&name, start)
     }
 
-    /// A copy of the type that `CREATE TYPE` has given this name, whose token has the index `start`.
+    /// Returns a copy of the custom type `name`. `start` is the index of the name's token.
     fn named_type(&mut self, name: &str, start: usize) -> Result<SqlType> {
         if let Some(kind) = self.types.get(name) {
             self.check_depth(self.depth + depth(kind) - 2)?;
@@ -163,7 +163,7 @@ impl Parser<'_> {
         Err(self.error_at(at, &problem))
     }
 
-    /// Closes the angle of a type.
+    /// Consumes a type's closing angle bracket.
     fn close_type(&mut self) -> Result<()> {
         self.expect_symbol(">")
     }

@@ -1,4 +1,4 @@
-//! Words of a text one after the other, and the errors at them.
+//! The parser's token cursor and syntax errors.
 
 use super::lexer::{Token, TokenKind, tokens};
 use super::syntax::{Expr, Location};
@@ -6,23 +6,23 @@ use super::{NamedTypes, RESERVED};
 use crate::error::{Error, Result};
 use crate::stack::with_room;
 
-/// Deepest nesting of expressions, types and queries.
+/// Maximum nesting depth of expressions, types and queries.
 const DEPTH_MAX: usize = 200;
-/// Highest tree of operators: each one of `a OR b OR c` stands above those before it.
+/// Maximum height of an operator tree. Each operator in `a OR b OR c` adds a level.
 const HEIGHT_MAX: usize = 1000;
 
-/// Words of a text, and the place that a parser has come to.
+/// The tokens of the input and the current position.
 pub(super) struct Parser<'t> {
     pub(super) text: &'t str,
     pub(super) tokens: Vec<Token>,
     pub(super) at: usize,
     pub(super) types: &'t mut NamedTypes,
     pub(super) depth: usize,
-    /// Memory of the copies of named types that were made so far.
+    /// Memory used so far by expanded custom types.
     pub(super) copied_type_bytes: usize,
-    /// Height of the operands that were parsed for the present expression.
+    /// Tree height of the operands parsed so far in the current expression.
     pub(super) height: usize,
-    /// Variables of the lambdas around the current word.
+    /// Variables of the lambdas that enclose the current token.
     pub(super) lambda: Vec<String>,
 }
 
@@ -56,14 +56,14 @@ impl Parser<'_> {
         matches!(self.ahead(ahead).kind, TokenKind::Symbol(found) if found == symbol)
     }
 
-    /// Takes a word if it is next.
+    /// Consumes the keyword if it comes next.
     pub(super) fn takes(&mut self, word: &str) -> bool {
         let is_next = self.is_word(0, word);
         self.at += usize::from(is_next);
         is_next
     }
 
-    /// Takes several words if all are next.
+    /// Consumes a sequence of keywords if the whole sequence comes next.
     pub(super) fn takes_all(&mut self, words: &[&str]) -> bool {
         let are_next = words.iter().enumerate().all(|(ahead, word)| self.is_word(ahead, word));
         self.at += if are_next { words.len() } else { 0 };
@@ -84,7 +84,7 @@ impl Parser<'_> {
         if self.takes_symbol(symbol) { Ok(()) } else { Err(self.expecting(&format!("'{symbol}'"))) }
     }
 
-    /// Error at a word, with the text of its statement.
+    /// Returns an error at a location, including the statement's text.
     pub(super) fn error_at(&self, at: Location, problem: &str) -> Error {
         let Location { line, column } = at;
         Error::parse(format!(
@@ -93,12 +93,12 @@ impl Parser<'_> {
         ))
     }
 
-    /// Error at the next word: other words were expected.
+    /// Returns an error that lists the tokens expected at the current position.
     pub(super) fn expecting(&self, expected: &str) -> Error {
         self.error_at(self.peek().at, &format!("Syntax Error\nExpecting {expected}"))
     }
 
-    /// Error at the next word: nothing goes on with it.
+    /// Returns an error for an unexpected token at the current position.
     pub(super) fn unexpected(&self) -> Error {
         let token = self.peek();
         let Location { line, column } = token.at;
@@ -112,7 +112,7 @@ impl Parser<'_> {
         self.error_at(token.at, &problem)
     }
 
-    /// Text of the statement around the current word.
+    /// Returns the text of the statement that contains the current token.
     fn statement_text(&self) -> &str {
         let is_semicolon = |token: &Token| token.kind == TokenKind::Symbol(";");
         let before = self.tokens[..self.at].iter().rposition(is_semicolon);
@@ -121,7 +121,7 @@ impl Parser<'_> {
         &self.text[start..after.map_or(self.text.len(), |token| token.bytes.1)]
     }
 
-    /// A name: a word that is not reserved, or anything in quotes.
+    /// Parses an identifier, which is either quoted or not a reserved word.
     pub(super) fn name(&mut self) -> Result<String> {
         match &self.peek().kind {
             TokenKind::Word(word) if RESERVED.contains(&&word[..]) => Err(self.error_at(
@@ -143,7 +143,7 @@ impl Parser<'_> {
         }
     }
 
-    /// Name of a variable, which keeps its case.
+    /// Parses a variable name, preserving its case.
     pub(super) fn variable(&mut self) -> Result<String> {
         let written = self.peek().text.clone();
         self.name().map(|_| written)
@@ -179,7 +179,7 @@ impl Parser<'_> {
         }
     }
 
-    /// Items between commas.
+    /// Parses a comma-separated list.
     pub(super) fn list<T>(
         &mut self,
         mut item: impl FnMut(&mut Self) -> Result<T>,
@@ -191,7 +191,7 @@ impl Parser<'_> {
         Ok(items)
     }
 
-    /// Parses something that may hold itself.
+    /// Parses a recursive construct and enforces the nesting limit.
     pub(super) fn nested<T>(&mut self, parse: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         self.check_depth(self.depth)?;
         self.depth += 1;
@@ -200,7 +200,7 @@ impl Parser<'_> {
         parsed
     }
 
-    /// Refuses a further level below that many.
+    /// Fails if `depth` has reached the nesting limit.
     pub(super) fn check_depth(&self, depth: usize) -> Result<()> {
         if depth < DEPTH_MAX {
             return Ok(());
@@ -208,7 +208,7 @@ impl Parser<'_> {
         Err(self.error_at(self.peek().at, "Syntax Error\nThe statement is nested too deeply"))
     }
 
-    /// Parses the operand behind an operator.
+    /// Parses an operator's right operand.
     pub(super) fn operand(
         &mut self,
         parse: impl FnOnce(&mut Self) -> Result<Expr>,
@@ -220,7 +220,7 @@ impl Parser<'_> {
         Ok(parsed)
     }
 
-    /// Counts an operator above what was parsed for the present expression.
+    /// Adds one level to the current expression's height and enforces the limit.
     pub(super) fn grow(&mut self) -> Result<()> {
         self.height += 1;
         if self.height <= HEIGHT_MAX {

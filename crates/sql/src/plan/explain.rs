@@ -1,4 +1,4 @@
-//! Steps of a query as text: the result first, each step's inputs below it.
+//! Formats a query plan as a tree, with the final step first and each step's inputs below it.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! `GROUP BY`: groups and their aggregates.
+//! Plans `GROUP BY` and aggregate function calls.
 
 use std::sync::Arc;
 
@@ -15,14 +15,14 @@ use crate::expression::Typed;
 use crate::parser::syntax::{Emit, Expr, Query, SourceKind, WindowKind};
 use crate::types::SqlType;
 
-/// Groups of a query, and its other clauses over their rows.
+/// An aggregation, with the `SELECT` and `HAVING` clauses rewritten to refer to its output.
 pub(super) struct Grouped {
     pub relation: Relation,
     pub keys: Keys,
     pub items: Vec<Item>,
     pub having: Option<Expr>,
     pub has_nested_state: bool,
-    /// Columns of the groups, and the words that they stand for.
+    /// Internal column names and their original SQL text, for error messages.
     pub shown: Vec<(String, String)>,
 }
 
@@ -101,7 +101,7 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Groups the rows and puts the aggregates in place of their calls.
+    /// Plans the aggregation and replaces aggregate calls with references to its output columns.
     pub(super) fn group(
         &self,
         names: &Names,
@@ -257,7 +257,7 @@ impl Planner<'_> {
         input: &Relation,
         call: &Expr,
     ) -> Result<(AggregateCall, SqlType, bool, bool)> {
-        let Expr::Call(name, arguments) = call else { refuse!("{call} is no aggregate function") };
+        let Expr::Call(name, arguments) = call else { refuse!("{call} is not an aggregate function") };
         let is_count_star = is_count_star(names, call);
         let inside: Vec<_> = arguments.iter().map(|argument| names.inside(argument)).collect();
         let typed = inside
@@ -284,7 +284,7 @@ impl Planner<'_> {
                 _ => argument,
             })
             .collect();
-        // Each row has a time, so that there is nothing to look at.
+        // Every row has a timestamp, so the argument does not need to be evaluated.
         let counts_rows =
             is_count_star || name == "COUNT" && inside == [Expr::column(ROW_COLUMNS[0].0)];
         let arguments = if counts_rows { Vec::new() } else { arguments };

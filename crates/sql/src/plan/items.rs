@@ -1,4 +1,4 @@
-//! Columns of the result and their names.
+//! Expands the `SELECT` list and names the result columns.
 
 use std::collections::HashSet;
 
@@ -9,14 +9,14 @@ use crate::error::{Result, refuse};
 use crate::parser::syntax::{Expr, Location, SelectItem};
 use crate::types::SqlType;
 
-/// A column of the result: an expression with the names of its sources, and its own name.
+/// A result column: a fully qualified expression and its name.
 #[derive(Clone, Debug)]
 pub(super) struct Item {
     pub expression: Expr,
     pub name: String,
 }
 
-/// Makes names for columns that have none.
+/// Generates names for unnamed columns.
 pub(super) struct NameMaker {
     taken: HashSet<String>,
     next: usize,
@@ -28,7 +28,7 @@ impl NameMaker {
         Self { taken: columns.map(|(name, _)| name.clone()).collect(), next: 0 }
     }
 
-    /// Next free name such as `KSQL_COL_0`.
+    /// Returns the next unused name, such as `KSQL_COL_0`.
     pub fn generated(&mut self) -> String {
         loop {
             let name = format!("KSQL_COL_{}", self.next);
@@ -40,7 +40,7 @@ impl NameMaker {
     }
 }
 
-/// Name with a number if another column has it already.
+/// Returns the field's name, with a numeric suffix if the name is already in use.
 fn field_name(field: &str, items: &[Item], maker: &NameMaker) -> String {
     let is_taken =
         |name: &str| maker.taken.contains(name) || items.iter().any(|item| item.name == name);
@@ -50,7 +50,7 @@ fn field_name(field: &str, items: &[Item], maker: &NameMaker) -> String {
     (1..).map(|number| format!("{field}_{number}")).find(|name| !is_taken(name)).unwrap_or_default()
 }
 
-/// Items of a query with all stars written out. `keys` are the expressions that make a new key.
+/// Expands every `*` in the `SELECT` list. `keys` are the `GROUP BY` or `PARTITION BY` expressions.
 pub(super) fn expand(
     names: &Names,
     items: &[SelectItem],
@@ -72,7 +72,7 @@ pub(super) fn expand(
             SelectItem::Fields(structure) => {
                 let structure = names.qualify(structure, "SELECT")?;
                 let Some(SqlType::Struct(fields)) = kind_of(&structure)? else {
-                    refuse!("Cannot expand {structure}->*: it is no STRUCT.");
+                    refuse!("Cannot expand {structure}->*: it is not a STRUCT.");
                 };
                 for (field, _) in fields {
                     let expression = Expr::Field(Box::new(structure.clone()), field.clone());
@@ -119,10 +119,10 @@ fn implied(names: &Names, expression: &Expr, items: &[Item], maker: &mut NameMak
     }
 }
 
-/// Columns of all sources, or of one.
+/// Expands `*` or `source.*`.
 fn star(names: &Names, source: Option<&str>, keys: &[Expr], maker: &mut NameMaker) -> Vec<Item> {
     let mut items = Vec::new();
-    // A key that no column of the sources holds comes along.
+    // Include the key expressions that are not source columns.
     for key in keys {
         let name = match key {
             Expr::Column(Some(_), name, _) if !is_reserved(name) => continue,
@@ -154,7 +154,7 @@ fn star(names: &Names, source: Option<&str>, keys: &[Expr], maker: &mut NameMake
         let is_key = |name: &str| named.source.key().any(|key| key.name == *name);
         let is_window = |name: &str| WINDOW_COLUMNS.contains(&name);
         let all = || named.columns.iter().map(|(name, _)| name).filter(|name| is_shown(name));
-        // Keys come first, unless other columns take their place.
+        // Key columns come first, unless the query changes the key.
         let own_keys = || named.source.key().map(|column| &column.name);
         let values = || all().filter(|name| !is_key(name) && !is_window(name));
         let windows = all().filter(|name| is_window(name));

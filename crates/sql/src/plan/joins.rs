@@ -1,4 +1,4 @@
-//! Joins: which rows meet, and which column is the key.
+//! Plans joins: validates the join condition and determines the result's key.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use crate::types::{Column, SqlType};
 /// Name of a synthetic key column after a later join has added its own.
 const EARLIER_SYNTHETIC: &str = "KSQL_EARLIER_ROWKEY";
 
-/// Condition of a join: an expression of each side.
+/// A join condition, with one expression for each side.
 struct Condition {
     left: (Expr, Typed),
     right: (Expr, Typed),
@@ -30,7 +30,7 @@ impl Condition {
     }
 }
 
-/// Name of a key that no column holds: the numbers of such names go on.
+/// Returns a name for a synthetic key column, numbered after any existing `ROWKEY` columns.
 pub(super) fn synthetic_name(names: &Names) -> String {
     let columns = names.sources.iter().flat_map(|named| &named.columns);
     let numbers = columns.filter_map(|(name, _)| match name.strip_prefix("ROWKEY")? {
@@ -91,7 +91,8 @@ fn describe(kind: JoinType) -> &'static str {
 }
 
 impl Planner<'_> {
-    /// Rows of a source; in a join its columns have its name before theirs.
+    /// Returns the relation for a source. In a join, its column names are prefixed with the
+    /// source's alias.
     pub(super) fn source(&self, names: &Names, named: &Named) -> Relation {
         let columns = named.columns.iter();
         let columns =
@@ -106,7 +107,7 @@ impl Planner<'_> {
         }
     }
 
-    /// Rows of what is joined so far with those of another source.
+    /// Joins the relation built so far with the next source.
     pub(super) fn join(
         &self,
         names: &mut Names,
@@ -331,7 +332,7 @@ fn check_window_sizes(left: &Relation, right: &Relation) -> Result<()> {
     Ok(())
 }
 
-/// Refuses keys with maps under the name that they have within a row.
+/// Rejects a join key that contains a map. The error uses the column's internal name.
 fn check_join_key(columns: &[Option<String>; 2], kind: Option<&SqlType>) -> Result<()> {
     let name = columns.iter().flatten().next().map_or("ROWKEY", String::as_str);
     let column = Column::key(name, kind.cloned().unwrap_or(SqlType::String));
@@ -339,12 +340,12 @@ fn check_join_key(columns: &[Option<String>; 2], kind: Option<&SqlType>) -> Resu
 }
 
 impl Relation {
-    /// The same columns behind another step.
+    /// Returns a relation with the same columns that is produced by `step`.
     pub(super) fn then(self, step: Step) -> Self {
         Self { step: Arc::new(step), ..self }
     }
 
-    /// The same rows with new keys.
+    /// Adds a step that changes the key.
     pub(super) fn rekeyed(self, keys: Vec<Typed>) -> Self {
         let rekeyed = Self { partitioning: Partitioning::Rekeyed, ..self.clone() };
         rekeyed.then(Step::Rekey(self, keys))
@@ -419,7 +420,7 @@ fn check_kinds(
     }
 }
 
-/// Refuses sources whose values have no columns to join or group.
+/// Rejects sources with the `KAFKA` value format, which cannot be joined or grouped.
 pub(super) fn check_formats(names: &Names, clause: &str) -> Result<()> {
     let kafka: Vec<_> = names
         .sources

@@ -1,16 +1,17 @@
-//! A query, checked and typed: steps from its sources to its result.
+//! Query plans: validated, typed trees of steps that lead from the sources to the result.
 //!
-//! A row has all columns that later steps may want, the key's among them; the key of the record stands beside it.
+//! A row holds every column that later steps may need, including the key columns. The record key is
+//! carried separately.
 //!
 //! # Layout
-//! - `names`: which column a name means
-//! - `items`: columns of the result and their names
-//! - `joins`, `groups`: the clauses
-//! - `partitioning`: the partition that a row is in, and where rows must be repartitioned
-//! - `query`: the query as a whole
-//! - `result`: keys and values of the result
-//! - `explain`: steps as text
-//! - `shape`: what a replacement must have in common with its predecessor
+//! - `names`: column name resolution
+//! - `items`: the `SELECT` list
+//! - `joins`, `groups`: the `JOIN` and `GROUP BY` clauses
+//! - `partitioning`: how rows are partitioned, and where they must be repartitioned
+//! - `query`: the planner's entry point
+//! - `result`: the result's key and value columns
+//! - `explain`: formatting a plan as text
+//! - `shape`: compatibility checks for replacing a query
 
 mod explain;
 mod groups;
@@ -58,31 +59,31 @@ impl PlanVersion {
     pub const LATEST: Self = Self::V2;
 }
 
-/// Rows at a point of a query.
+/// The output of a plan step.
 #[derive(Clone)]
 pub struct Relation {
     /// Stream or table.
     pub kind: SourceKind,
-    /// Step that makes them.
+    /// Step that produces the rows.
     pub step: Arc<Step>,
-    /// Their columns.
+    /// Columns of the rows.
     pub columns: Columns,
-    /// Windows that their keys belong to.
+    /// Window type, if the keys are windowed.
     pub window: Option<KeyWindow>,
-    /// Format of the keys, which the result takes over.
+    /// Key format, which the result inherits.
     pub key_format: Format,
-    /// The bytes that determine their partitions.
+    /// How the rows are partitioned.
     pub partitioning: Partitioning,
 }
 
-/// An aggregate of a group.
+/// A call to an aggregate function.
 #[derive(Clone)]
 pub struct AggregateCall {
     pub fold: Arc<dyn Fold>,
     pub arguments: Vec<Typed>,
 }
 
-/// Call of a table function.
+/// A call to a table function.
 #[derive(Clone)]
 pub struct RowsCall {
     pub arguments: Vec<Typed>,
@@ -91,53 +92,54 @@ pub struct RowsCall {
 
 /// A step of a query.
 pub enum Step {
-    /// Rows of a source.
+    /// Reads a source.
     Source(Arc<Source>),
-    /// Rows for which a condition holds.
+    /// Keeps the rows that satisfy a condition.
     Filter(Relation, Typed),
-    /// Rows with new keys; none for no key.
+    /// Changes the key. An empty list removes the key.
     Rekey(Relation, Vec<Typed>),
-    /// The same rows after a repartition topic, which gives them the partitioning of the relation.
+    /// Passes rows through a repartition topic, which gives them the relation's partitioning.
     Reshuffle {
-        /// Rows.
+        /// Input rows.
         input: Relation,
-        /// First part of the topic's name.
+        /// Prefix of the topic's name.
         name: String,
         /// True if the task that reads the topic processes these rows before its other inputs, whatever their timestamps.
         has_priority: bool,
     },
-    /// Rows with the columns of table functions at their end.
+    /// Evaluates table functions and appends their output columns.
     Rows(Relation, Vec<RowsCall>),
-    /// Rows of both sides with the same key. A synthetic key stands at the end of the row.
+    /// Joins rows with equal keys. A synthetic key is appended as the last column.
     Join {
         /// Left side.
         left: Relation,
         /// Right side.
         right: Relation,
         kind: JoinType,
-        /// Window of time between two streams.
+        /// Join window of a stream-stream join.
         within: Option<Within>,
-        /// True if the key is a column of its own.
+        /// Whether the join adds a synthetic key column.
         is_synthetic: bool,
         /// The format of the keys in the join's stores and repartition topics.
         by: Partitioning,
     },
-    /// Rows of a table with those that they name by a key.
+    /// Joins two tables on a foreign key.
     ForeignJoin {
         /// Left side.
         left: Relation,
         /// Right side.
         right: Relation,
-        /// Key of the right side.
+        /// Foreign key expression, evaluated on the left side.
         key: Typed,
-        /// True if rows without a partner stay.
+        /// Whether unmatched left rows are kept.
         is_left: bool,
         /// The partitioning of the topic through which left rows subscribe to right rows.
         subscriptions: Partitioning,
-        /// The prefix of the join's topics, which are numbered without it.
+        /// Name prefix of the join's topics. If `None`, the topics get generated, numbered names.
         name: Option<&'static str>,
     },
-    /// Aggregates of groups. A row has the expressions that make the group, the results, and the window's ends.
+    /// Aggregates rows. An output row has the grouping values, the aggregate results and the window
+    /// bounds.
     Aggregate(AggregateStep),
 }
 
@@ -157,42 +159,44 @@ impl Step {
     }
 }
 
-/// Aggregates of groups.
+/// An aggregation step.
 pub struct AggregateStep {
-    /// Rows.
+    /// Input rows.
     pub input: Relation,
-    /// Expressions that make the group.
+    /// Grouping expressions.
     pub groups: Vec<Typed>,
-    /// True if the records are grouped by their key already.
+    /// Whether the query groups by the existing key, so that no repartitioning is needed.
     pub keeps_key: bool,
-    /// Aggregates.
+    /// Aggregate function calls.
     pub calls: Vec<AggregateCall>,
-    /// Number of the last row that was added to a group.
+    /// Sequence number of the last row that was added to a group.
     pub last_row: Arc<AtomicI64>,
     pub window: Option<WindowClause>,
-    /// True if only the last result of a window counts.
+    /// Whether only the final result of each window is emitted.
     pub is_final: bool,
 }
 
-/// Result of a query.
+/// A planned query.
 pub struct Planned {
-    /// Rows that the result is made of.
+    /// Input of the final projection.
     pub rows: Relation,
-    /// Columns: those of the key first.
+    /// Result columns, key columns first.
     pub columns: Vec<Column>,
-    /// Values, in the order of their columns.
+    /// Expressions for the value columns, in column order.
     pub values: Vec<Typed>,
-    /// Formats that cannot hold the state of an aggregate are refused.
+    /// Whether an aggregate has non-primitive state. Formats that cannot hold such state are
+    /// rejected.
     pub has_nested_state: bool,
-    /// Query with all columns and names written out, for messages.
+    /// The query with all columns expanded and qualified, for messages.
     pub shown: Query,
-    /// First source: the result takes over its formats.
+    /// The first source, whose formats the result inherits.
     pub first: Arc<Source>,
-    /// For each value its place in the key, where it is a column of it. Empty unless the result goes to a client.
+    /// For each value, its index in the key if it is a key column. Empty unless the result goes to
+    /// a client.
     pub key_places: Vec<Option<usize>>,
 }
 
-/// Value of an expression, or null if it fails.
+/// Evaluates an expression, returning null if it fails.
 pub(crate) fn value_or_null(typed: &Typed, row: &[Datum]) -> Datum {
     typed.value(row).unwrap_or_default()
 }

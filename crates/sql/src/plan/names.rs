@@ -1,4 +1,4 @@
-//! Which column a name means.
+//! Column name resolution.
 
 use std::sync::Arc;
 
@@ -9,32 +9,33 @@ use crate::catalog::{ROW_COLUMNS, Source, WINDOW_COLUMNS};
 use crate::error::{Error, Result, refuse};
 use crate::parser::syntax::{Expr, Location};
 
-/// A source of a query, with the name that the query gives it.
+/// A query's source and its alias.
 #[derive(Clone)]
 pub(super) struct Named {
     pub alias: String,
     pub source: Arc<Source>,
-    /// Columns of its rows.
+    /// Columns of the source's rows.
     pub columns: Columns,
 }
 
 /// Sources of a query.
 pub(super) struct Names {
     pub sources: Vec<Named>,
-    /// True if the query makes windows: then a row of its result has a start and an end.
+    /// Whether the query is windowed, so that result rows have window bounds.
     pub has_windows: bool,
-    /// Key of a join that no column holds.
+    /// Name of the join's synthetic key column, if any.
     pub synthetic: Option<String>,
     /// True if `*` includes the synthetic key.
     pub selects_synthetic: bool,
     /// The rules by which the query is planned.
     pub version: PlanVersion,
-    /// True if the result goes to a client, which may have columns of the system under their own names.
+    /// Whether the result goes to a client. Such a query may select system columns without an
+    /// alias.
     pub is_for_client: bool,
 }
 
 impl Names {
-    /// Name of a column within a row: joins put the source's name before it.
+    /// Returns a column's internal name. In a join, the name is prefixed with the source's alias.
     pub fn inner(&self, alias: &str, column: &str) -> String {
         if self.sources.len() > 1 { format!("{alias}_{column}") } else { column.to_owned() }
     }
@@ -89,7 +90,7 @@ impl Names {
         }
     }
 
-    /// Expression whose columns all have the name of their source. `clause` stands in refusals.
+    /// Qualifies every column in an expression with its source. `clause` is used in error messages.
     pub fn qualify(&self, expression: &Expr, clause: &str) -> Result<Expr> {
         let mut unknown = None;
         expression.visit(&mut |part| {
@@ -117,7 +118,7 @@ impl Names {
         })
     }
 
-    /// Expression over the columns of a row.
+    /// Rewrites a qualified expression to use internal column names.
     pub fn inside(&self, expression: &Expr) -> Expr {
         let replaced: std::result::Result<_, std::convert::Infallible> =
             expression.replace(&mut |part| {
@@ -133,13 +134,13 @@ impl Names {
         }
     }
 
-    /// Number of sources that have a column.
+    /// Returns the number of sources that have this column.
     pub fn count(&self, column: &str) -> usize {
         let has_it = |named: &&Named| named.columns.iter().any(|(name, _)| name == column);
         self.sources.iter().filter(has_it).count()
     }
 
-    /// Sources that an expression names.
+    /// Returns the aliases of the sources that an expression refers to.
     pub fn used(&self, expression: &Expr) -> Vec<String> {
         let mut used: Vec<String> = Vec::new();
         expression.visit(&mut |part| {

@@ -1,4 +1,4 @@
-//! The query as a whole.
+//! The planner's entry point, which plans a whole query.
 
 use ottla_java::similar::nearest;
 
@@ -16,11 +16,11 @@ use crate::functions::Functions;
 use crate::parser::syntax::{Emit, Expr, FromSource, Query, SelectItem, SourceKind};
 use crate::types::{Column, ColumnRole, SqlType};
 
-/// Checks queries and gives them their steps.
+/// Validates queries and builds their plans.
 pub struct Planner<'p> {
     /// Streams and tables.
     pub catalog: &'p Catalog,
-    /// Functions.
+    /// Function registry.
     pub functions: &'p Functions,
     /// Settings of the session.
     pub settings: &'p Settings,
@@ -33,11 +33,11 @@ pub(crate) struct Target<'t> {
     /// The column that holds the timestamp of a result.
     pub time: Option<&'t str>,
     pub version: PlanVersion,
-    /// True if the statement was accepted before, perhaps by a release that rejected less.
+    /// Whether the statement was accepted before, possibly by a release with fewer checks.
     pub is_stored: bool,
 }
 
-/// The query with the names of its columns' sources, and a name for each column of the result.
+/// Returns the query with qualified column references and an alias for every result column.
 fn shown(query: &Query, groups: &[Expr], items: &[Item]) -> Query {
     let written = |expression: &Expr| -> Expr {
         let replaced: std::result::Result<_, std::convert::Infallible> =
@@ -63,7 +63,7 @@ fn shown(query: &Query, groups: &[Expr], items: &[Item]) -> Query {
     }
 }
 
-/// Refuses columns of the system that have no name of their own.
+/// Rejects system columns that are selected without a different alias.
 fn check_reserved(items: &[SelectItem]) -> Result<()> {
     for item in items {
         if let SelectItem::Expression(Expr::Column(_, name, _), alias) = item
@@ -76,7 +76,7 @@ fn check_reserved(items: &[SelectItem]) -> Result<()> {
     Ok(())
 }
 
-/// True for the argument that `*` became.
+/// Returns true if the argument is the placeholder for the `*` in `COUNT(*)`.
 pub(super) fn counts_rows(arguments: &[Expr]) -> bool {
     matches!(arguments, [Expr::Column(_, name, at)] if name == "ROWTIME" && at.line == 0)
 }
@@ -125,7 +125,7 @@ impl Planner<'_> {
         })
     }
 
-    /// Refuses table functions beside aggregates.
+    /// Rejects table functions in an aggregation.
     fn check_rows(&self, query: &Query) -> Result<()> {
         let has = |is_wanted: &dyn Fn(&str) -> bool| {
             query.items.iter().any(|item| {
@@ -140,7 +140,7 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Refuses table functions where only some of their rows are wanted.
+    /// Rejects table functions that are nested or evaluated conditionally.
     fn check_places_of_rows(&self, query: &Query) -> Result<()> {
         query.items.iter().try_for_each(|item| match item {
             SelectItem::Expression(expression, _) | SelectItem::Fields(expression) => {
@@ -150,7 +150,7 @@ impl Planner<'_> {
         })
     }
 
-    /// Refuses functions that there are not.
+    /// Rejects unknown functions.
     fn check_functions(&self, query: &Query) -> Result<()> {
         let items = query.items.iter().filter_map(|item| match item {
             SelectItem::Expression(expression, _) | SelectItem::Fields(expression) => {
@@ -172,7 +172,7 @@ impl Planner<'_> {
         unknown.map_or(Ok(()), |name| Err(self.functions.unknown(&name)))
     }
 
-    /// Steps of a persistent query.
+    /// Plans a persistent query.
     pub(crate) fn plan(&self, query: &Query, target: Target<'_>) -> Result<Planned> {
         let planned = self.steps(query, Some(target))?;
         assert!(
@@ -182,7 +182,8 @@ impl Planner<'_> {
         Ok(planned)
     }
 
-    /// Steps of a query whose result goes to a client: all its columns are values, in their order.
+    /// Plans a query whose result goes to a client. All result columns are value columns, in
+    /// `SELECT` order.
     pub fn plan_for_client(&self, query: &Query) -> Result<Planned> {
         self.steps(query, None)
     }
@@ -303,7 +304,8 @@ impl Planner<'_> {
             || existing.is_some_and(|sink| sink.value().any(is_synthetic))
     }
 
-    /// Columns of the key as they are selected, if a setting lets these be the key of the result.
+    /// Returns the selected key columns if `ksql.new.query.planner.enabled` makes them the result's
+    /// new key.
     fn selected_keys(
         &self,
         names: &Names,
@@ -368,7 +370,7 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// A condition over rows. Refusals show some columns by other words.
+    /// Compiles a condition. `shown` maps internal column names to the text used in error messages.
     fn condition(
         &self,
         relation: &Relation,
@@ -403,7 +405,7 @@ impl Planner<'_> {
         Ok(typed)
     }
 
-    /// Rows that table functions make, and the items with columns in place of their calls.
+    /// Adds a step for the table functions and replaces their calls with column references.
     fn rows(
         &self,
         names: &Names,
@@ -498,7 +500,7 @@ impl Planner<'_> {
         query: &Query,
         sink: &str,
     ) -> Result<Planned> {
-        // Wrong expressions are refused before missing keys.
+        // Report invalid expressions before missing keys.
         for item in &items {
             let inside = names.inside(&item.expression);
             if !matches!(&inside, Expr::Column(None, name, _) if name.starts_with("KSQL_KEY_")) {

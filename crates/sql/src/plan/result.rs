@@ -1,4 +1,4 @@
-//! Keys and values of the result.
+//! Splits a query's result into key and value columns.
 
 use super::Columns;
 use super::items::Item;
@@ -8,7 +8,7 @@ use crate::error::{Error, Result, refuse};
 use crate::parser::syntax::Expr;
 use crate::types::SqlType;
 
-/// Origin of the key, for refusals.
+/// Origin of the key, for error messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum KeyOrigin {
     Source,
@@ -16,19 +16,19 @@ enum KeyOrigin {
     Partition,
     Join,
     Synthetic,
-    /// Left source of a join by a foreign key.
+    /// The left source of a foreign-key join.
     Foreign(String),
 }
 
-/// A column of the key: the columns of the row that hold it, the preferred one first.
+/// A key column and the row columns that hold its value, in order of preference.
 #[derive(Clone, Debug)]
 struct KeyColumn {
-    /// Name within the row, and as messages show it.
+    /// Internal name and display name of each row column.
     holders: Vec<(String, String)>,
     kind: SqlType,
 }
 
-/// Key of the rows.
+/// The key of a relation.
 #[derive(Clone, Debug)]
 pub(super) struct Keys {
     columns: Vec<KeyColumn>,
@@ -37,7 +37,7 @@ pub(super) struct Keys {
     nullable: Vec<String>,
 }
 
-/// Items of the result, parted in keys and values.
+/// The result's items, split into keys and values.
 pub(super) struct Parted {
     pub keys: Vec<(String, SqlType)>,
     pub values: Vec<Item>,
@@ -69,19 +69,21 @@ impl Keys {
         Self::new(columns, KeyOrigin::Synthetic)
     }
 
-    /// Keys made by `GROUP BY` or `PARTITION BY`: columns of the row, and the expressions behind them.
+    /// Creates the key for `GROUP BY` or `PARTITION BY` from each column's internal name, SQL text
+    /// and type.
     pub fn made(columns: Vec<(String, String, SqlType)>, is_group: bool) -> Self {
         let column = |(name, shown, kind)| KeyColumn { holders: vec![(name, shown)], kind };
         let origin = if is_group { KeyOrigin::Group } else { KeyOrigin::Partition };
         Self::new(columns.into_iter().map(column).collect(), origin)
     }
 
-    /// True if a column holds the whole key.
+    /// Returns true if the column holds the entire key.
     pub fn is_only(&self, name: &str) -> bool {
         matches!(&self.columns[..], [one] if one.holders.iter().any(|(holder, _)| holder == name))
     }
 
-    /// Place of the column of the key that an expression is. The ends of its window stand behind its columns.
+    /// Returns the index of the key column that an expression refers to. The window bounds follow
+    /// the key columns.
     pub fn place(&self, inside: &Expr) -> Option<usize> {
         let Expr::Column(None, name, _) = inside else { return None };
         if let Some(end) = WINDOW_COLUMNS.iter().position(|column| column == name) {
@@ -90,7 +92,7 @@ impl Keys {
         self.columns.iter().position(|column| column.holders.iter().any(|(held, _)| held == name))
     }
 
-    /// True if expressions are the whole key, in its order.
+    /// Returns true if the expressions are exactly the key columns, in order.
     pub fn are_all(&self, expressions: &[Expr]) -> bool {
         let is_held = |(column, expression): (&KeyColumn, &Expr)| match expression {
             Expr::Column(None, name, _) => column.holders.iter().any(|(holder, _)| holder == name),
@@ -99,7 +101,7 @@ impl Keys {
         self.columns.len() == expressions.len() && self.columns.iter().zip(expressions).all(is_held)
     }
 
-    /// Key of a join by columns of both sides.
+    /// Returns the key of a join, given the join column of each side.
     pub fn joined(
         self,
         columns: impl Iterator<Item = (Option<String>, String)>,
@@ -137,7 +139,8 @@ impl Keys {
         self
     }
 
-    /// Parts the items of the result. `inside` gives an expression over the columns of the row.
+    /// Splits the result's items into keys and values. `inside` rewrites an expression to use
+    /// internal column names.
     pub fn part(
         &self,
         sink: &str,
@@ -242,7 +245,7 @@ impl Keys {
     }
 }
 
-/// Refuses two columns of one name, and results without a value.
+/// Rejects duplicate column names.
 pub(super) fn check_names(parted: &Parted, kinds: &[Option<SqlType>]) -> Result<()> {
     for (number, item) in parted.values.iter().enumerate() {
         let is_repeated = parted.values[..number].iter().any(|other| other.name == item.name)

@@ -1,7 +1,8 @@
-//! Shape of a query: what its stores and internal topics depend on.
+//! A query's shape: the parts of its plan that its state stores and internal topics depend on.
 //!
-//! A replacement goes on with the state of its predecessor, so both must have the same shape. The rules and the words are
-//! those of ksqlDB: columns and filters may change, the steps that own state may not, and most of them bar any change.
+//! A replacement continues with its predecessor's state, so both must have the same shape. The
+//! rules and error messages are ksqlDB's. Columns and filters may change, but stateful steps may
+//! not, and most stateful steps prevent replacement altogether.
 
 use super::{AggregateStep, Planned, Relation, Step};
 use crate::catalog::{ROW_COLUMNS, Source};
@@ -9,7 +10,7 @@ use crate::error::{Result, refuse};
 use crate::functions::Functions;
 use crate::parser::syntax::{Expr, Query, SelectItem, SourceKind};
 
-/// Steps of a query that own state, the last one first.
+/// The steps that a query's state depends on, last step first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct QueryShape(Vec<StepShape>);
 
@@ -17,7 +18,7 @@ pub(crate) struct QueryShape(Vec<StepShape>);
 struct StepShape {
     /// ksqlDB's name of the step.
     name: &'static str,
-    /// Properties that a replacement must have as well; none for steps that bar any replacement.
+    /// Properties that must match in a replacement, or `None` if the step prevents replacement.
     properties: Option<Vec<(&'static str, String)>>,
 }
 
@@ -41,7 +42,7 @@ impl QueryShape {
         Self(steps)
     }
 
-    /// Refuses a replacement that would read the state of this query as something else.
+    /// Rejects a replacement that would misinterpret this query's state.
     pub fn check_replaced(&self, new: &Self) -> Result<()> {
         let mut news = new.0.iter();
         for old in &self.0 {
@@ -74,7 +75,7 @@ impl QueryShape {
     }
 }
 
-/// Adds the steps of a relation, from its last one to its sources.
+/// Adds a relation's steps, from the last step back to the sources.
 fn add(relation: &Relation, texts: &Texts<'_>, steps: &mut Vec<StepShape>) {
     match &*relation.step {
         Step::Source(source) => steps.push(source_shape(source)),
@@ -140,7 +141,7 @@ fn aggregate_shape(step: &AggregateStep, texts: &Texts<'_>) -> Vec<StepShape> {
     vec![StepShape { name: "StreamAggregate", properties: Some(aggregate) }, group]
 }
 
-/// Parts of a query as texts, without the names of its sources.
+/// Formats parts of a query without source qualifiers.
 struct Texts<'q> {
     query: &'q Query,
     functions: &'q Functions,
@@ -161,7 +162,7 @@ impl Texts<'_> {
         format!("[{}]", expressions.map(plain).collect::<Vec<_>>().join(", "))
     }
 
-    /// Columns that the aggregate reads, in the order in which the query names them.
+    /// Lists the columns that the aggregation reads, in order of appearance.
     fn columns(&self) -> String {
         let mut columns: Vec<String> = Vec::new();
         let all = self.expressions().chain(&self.query.filter).chain(&self.query.having);
@@ -196,7 +197,7 @@ impl Texts<'_> {
     }
 }
 
-/// Text of an expression whose columns stand without their source.
+/// Formats an expression without source qualifiers.
 fn plain(expression: &Expr) -> String {
     let replaced: std::result::Result<_, std::convert::Infallible> =
         expression.replace(&mut |part| {

@@ -1,6 +1,7 @@
-//! Groups and their aggregates.
+//! Builds the nodes for aggregations.
 //!
-//! The key of a group has the expressions that make it; its state is the row of the aggregates' states.
+//! A group's key is the row of its grouping values. Its stored value is a row with the state of
+//! each aggregate.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -25,23 +26,23 @@ use crate::problems::{PlaceColumns, Problem, Reporter};
 use crate::row::RowValue;
 use crate::stored::{RowSerde, SourceRowSerde, value_len};
 
-/// Time for which windows take late rows, with their size, without the clause.
+/// Window size plus grace period in milliseconds, if there is no `GRACE PERIOD` clause.
 const DEFAULT_GRACE: i64 = 86_400_000;
 
-/// Store of the states.
+/// Name of the store that holds the aggregate states.
 pub(super) const STORE: &str = "Aggregate-Materialize";
 
-/// Functions of the groups, shared by the steps that change them.
+/// The grouping expressions and aggregate calls, shared by the nodes of an aggregation.
 #[derive(Clone)]
 pub(super) struct Groups {
     groups: Arc<[Typed]>,
     calls: Arc<[AggregateCall]>,
     last_row: Arc<AtomicI64>,
-    /// None where a problem ends the query.
+    /// If `None`, a processing error fails the query.
     problems: Option<Problems>,
 }
 
-/// Reports of rows that a group cannot take whole.
+/// Context for reporting rows that cannot be fully aggregated.
 #[derive(Clone)]
 struct Problems {
     reports: (String, Reporter),
@@ -50,9 +51,9 @@ struct Problems {
     limits: Arc<TopicLimits>,
 }
 
-/// Bytes of a number, which does not grow.
+/// Encoded size of a numeric state, which never grows.
 const NUMBER_BYTES: usize = 9;
-/// Bytes of a changelog's record around the columns of its key and the states.
+/// Overhead of a changelog record in addition to its key columns and states, in bytes.
 const AROUND_STATES: usize = 32;
 
 impl Groups {
@@ -65,14 +66,14 @@ impl Groups {
         }
     }
 
-    /// Row of the results: the expressions that make the group, the aggregates, the ends of the window.
+    /// Returns the output row: the grouping values, the aggregate results and the window bounds.
     pub fn results(&self, group: &[Datum], window: Option<Window>, states: &[Datum]) -> RowValue {
         let ends = if window.is_some() { WINDOW_COLUMNS.len() } else { 0 };
         let places = 0..group.len() + self.calls.len() + ends;
         places.map(|place| self.result((group, window), states, place)).collect()
     }
 
-    /// One column of the results.
+    /// Returns one column of the output row.
     fn result(
         &self,
         (group, window): (&[Datum], Option<Window>),
@@ -91,7 +92,8 @@ impl Groups {
         end.map_or(Datum::Null, Datum::Bigint)
     }
 
-    /// Values of expressions over the results. Those that are columns need no row of all others.
+    /// Evaluates expressions on the output row. Plain column references do not require building the
+    /// whole row.
     pub fn projected(
         &self,
         values: &[Typed],
@@ -109,7 +111,7 @@ impl Groups {
         values.iter().map(value).collect()
     }
 
-    /// Key of a row's group; none if a part of it is null.
+    /// Returns a row's grouping key, or `None` if any part of the key is null.
     fn key(&self, row: &[Datum]) -> Option<Value> {
         let columns: RowValue = self.groups.iter().map(|group| value_or_null(group, row)).collect();
         (!columns.iter().any(Datum::is_null)).then(|| Value::new(columns))
@@ -119,7 +121,7 @@ impl Groups {
         self.calls.iter().map(|call| call.fold.initial()).collect()
     }
 
-    /// States with a row added or undone. An aggregate that cannot take the row stays as it was.
+    /// Adds a row to the states or removes it. An aggregate that fails keeps its previous state.
     fn change(
         &self,
         group: Nullable<'_>,
@@ -164,7 +166,8 @@ impl Groups {
         Ok(())
     }
 
-    /// Has states that would make the group's record too large for its changelog be what they can be instead.
+    /// If the group's record is too large for the changelog, replaces the states that grew with the
+    /// fallback from `instead`.
     fn limit(
         &self,
         group: Nullable<'_>,
@@ -173,7 +176,7 @@ impl Groups {
         instead: impl Fn(usize) -> Datum,
     ) -> Result<()> {
         let Some(problems) = &self.problems else { return Ok(()) };
-        // Whether the key alone is too large is for the gate of the store.
+        // The store's gate handles a key that is too large by itself.
         if states.iter().all(|state| value_len(state) <= NUMBER_BYTES) {
             return Ok(());
         }
@@ -188,10 +191,10 @@ impl Groups {
                 *state = instead;
             }
         }
-        self.report(row, format!("A group takes no more: {refusal}"))
+        self.report(row, format!("A group has reached its size limit: {refusal}"))
     }
 
-    /// States of two sessions that became one.
+    /// Merges the states of two sessions.
     fn merge(&self, group: Nullable<'_>, ones: &[Datum], twos: &[Datum]) -> Result<RowValue> {
         let merged = self.calls.iter().zip(ones.iter().zip(twos)).map(|(call, (one, two))| {
             call.fold.merge(one.clone(), two.clone()).unwrap_or_else(|_| one.clone())
@@ -217,7 +220,7 @@ impl Groups {
 }
 
 impl AggregateCall {
-    /// Gives the arguments for a row to a function.
+    /// Evaluates the call's arguments for a row and passes them to `work`.
     fn with_arguments<T>(&self, row: &[Datum], work: impl FnOnce(&[Datum]) -> T) -> T {
         match &self.arguments[..] {
             [] => work(&[]),
@@ -260,8 +263,8 @@ fn grouped(step: &AggregateStep) -> Grouped {
     }
 }
 
-/// Serde of rows on their way to their groups. A query that replaces another one finds rows of that one in the topic, from
-/// before their source got more columns.
+/// Returns the serde for the aggregation's repartition topic. A replacement query may read rows
+/// that its predecessor wrote before the source gained columns.
 fn rows_serde(rows: &Relation) -> SerdeRef {
     match &*rows.step {
         Step::Source(source) => {
@@ -281,7 +284,7 @@ impl Builder<'_> {
         Some(Problems { reports: (query, reporter), places, limits })
     }
 
-    /// Functions of the groups, which report problems.
+    /// Returns the grouping expressions and aggregate calls, with error reporting.
     pub(super) fn groups(&self, step: &AggregateStep) -> Groups {
         let columns = &step.input.columns;
         let reported = |call: &AggregateCall| AggregateCall {
@@ -296,7 +299,7 @@ impl Builder<'_> {
         }
     }
 
-    /// Table of the results.
+    /// Builds the table of aggregate results.
     pub(super) fn aggregate(&self, step: &AggregateStep) -> Result<Table> {
         let groups = Groups::new(step);
         let results = row_mapper(move |key, states| {
@@ -306,7 +309,7 @@ impl Builder<'_> {
         self.states(step)?.map_values(results, None, None)
     }
 
-    /// Table of the states.
+    /// Builds the table of aggregate states.
     pub(super) fn states(&self, step: &AggregateStep) -> Result<Table> {
         let groups = self.groups(step);
         let first = groups.clone();
@@ -321,7 +324,8 @@ impl Builder<'_> {
         }
         Ok(match self.rows(&step.input, &used)? {
             Rows::Stream(mut flow) => {
-                // The expressions of the group are evaluated once: they may give another result the next time.
+                // Evaluate the grouping expressions only once, because they may be
+                // nondeterministic.
                 flow.steps.group_by((!step.keeps_key).then(|| groups.groups.to_vec()));
                 let stream = flow.stream()?;
                 let stream = stream.group_by_key(Some(grouped(step)));

@@ -1,4 +1,4 @@
-//! Results that go to a client instead of a topic.
+//! Delivers query results to a client instead of a topic.
 
 use std::sync::Arc;
 
@@ -14,17 +14,17 @@ use crate::row::RowValue;
 /// A row of the result of a push query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResultRow {
-    /// Columns.
+    /// Column values.
     pub columns: Row,
-    /// True if the row went away; then only the columns of its key are filled.
+    /// Whether the row was deleted. A tombstone has values only in its key columns.
     pub is_tombstone: bool,
 }
 
-/// Takes the rows of a push query, one after another.
+/// Callback that receives each row of a push query.
 pub type RowReceiver = Arc<dyn Fn(ResultRow) + Send + Sync>;
 
 impl Builder<'_> {
-    /// Nodes of a query whose rows a function receives.
+    /// Builds the nodes of a query that passes its rows to `receiver`.
     pub fn deliver(&self, planned: &Planned, receiver: RowReceiver) -> Result<()> {
         let columns = &planned.rows.columns;
         let values: Vec<_> =

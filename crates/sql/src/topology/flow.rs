@@ -1,4 +1,5 @@
-//! Steps without a memory. All that lie between a source or a store and the next store or topic become one node.
+//! Stateless steps. All steps between a source or store and the next store or topic are fused into
+//! one node.
 
 use std::sync::Arc;
 
@@ -19,60 +20,60 @@ use crate::plan::value_or_null;
 use crate::problems::RecordPlace;
 use crate::row::{RowRef, RowValue};
 
-/// A stream whose records have steps before them that are no node yet.
+/// A stream with pending stateless steps that are not yet part of the topology.
 #[derive(Clone)]
 pub(super) struct Flow {
     stream: Stream,
     pub steps: Box<Steps>,
 }
 
-/// Steps in the order in which a record takes them.
+/// Stateless steps, in execution order.
 #[derive(Clone, Default)]
 pub(super) struct Steps {
-    /// Makes a row of a record that comes straight out of a topic.
+    /// Converts a record read from a source topic to a row.
     to_row: Option<ToRow>,
-    /// Conditions that the row passes.
+    /// Filter conditions.
     pub tests: Vec<Typed>,
-    /// Columns of a new key.
+    /// Expressions for a new key.
     pub keys: Option<Vec<Typed>>,
-    /// True if records without a group are left out: those without a value, or with a null in their key.
+    /// Whether to drop records that cannot be grouped because their value or a key column is null.
     is_grouped: bool,
     pub projection: Option<Projection>,
-    /// Reader of the time of the result.
+    /// Timestamp extractor for the result.
     pub clock: Option<Clock>,
 }
 
-/// Columns of a result.
+/// The expressions that compute a result's value columns.
 #[derive(Clone)]
 pub(super) struct Projection {
     pub values: Vec<Typed>,
-    /// Groups, if the rows are their states.
+    /// The aggregation, if the input rows are aggregate states.
     pub groups: Option<Groups>,
     /// True if a null in the only column makes the whole value null.
     pub can_be_null: bool,
 }
 
-/// A record behind the steps.
+/// A record after all steps have been applied.
 struct Outcome {
-    /// New key, if the steps make one.
+    /// New key, if the steps change the key.
     key: Option<Value>,
     value: Option<Value>,
     timestamp: i64,
 }
 
 impl Flow {
-    /// Rows of a stream.
+    /// Creates a flow from a stream of rows.
     pub fn of(stream: Stream) -> Self {
         Self { stream, steps: Box::default() }
     }
 
-    /// Records of a topic.
+    /// Creates a flow from a source topic's records.
     pub fn of_records(stream: Stream, to_row: ToRow) -> Self {
         let steps = Steps { to_row: Some(to_row), ..Steps::default() };
         Self { stream, steps: Box::new(steps) }
     }
 
-    /// Stream behind the steps.
+    /// Adds the pending steps to the topology and returns the resulting stream.
     pub fn stream(self) -> Result<Stream> {
         let Self { stream, steps } = self;
         if steps.is_empty() {
@@ -92,7 +93,7 @@ impl Flow {
 }
 
 impl Projection {
-    /// Result for a row with this key; none for null.
+    /// Projects a row with the given key. Returns `None` for a null value.
     pub fn of(&self, key: Nullable<'_>, row: &[Datum]) -> Option<Value> {
         match &self.groups {
             None => self.of_row(row.into(), None),
@@ -100,7 +101,7 @@ impl Projection {
         }
     }
 
-    /// Result for a row; none for null.
+    /// Projects a row. Returns `None` for a null value.
     pub fn of_row(&self, row: RowRef<'_>, place: PlaceOfRow<'_>) -> Option<Value> {
         let column = |value: &Typed| value.value_in(row, place).unwrap_or_default();
         self.value(self.values.iter().map(column).collect())
@@ -112,7 +113,7 @@ impl Projection {
 }
 
 impl Steps {
-    /// Has the records be those of groups, by new keys or by their own.
+    /// Groups the records by `keys`, or by their existing key if `keys` is `None`.
     pub fn group_by(&mut self, keys: Option<Vec<Typed>>) {
         if keys.is_none() {
             self.shorten();
@@ -120,7 +121,8 @@ impl Steps {
         (self.keys, self.is_grouped) = (keys, true);
     }
 
-    /// Lets rows end with the last column that is read. No store and no topic may get them.
+    /// Truncates rows after the last used column. Such rows must not be written to a store or
+    /// topic.
     pub fn shorten(&mut self) {
         if let Some(to_row) = &mut self.to_row {
             to_row.shorten();
@@ -137,7 +139,7 @@ impl Steps {
             && clock.is_none()
     }
 
-    /// Takes a record through the steps. None if it is left out.
+    /// Applies the steps to a record. Returns `None` if the record is dropped.
     fn take(
         &self,
         context: &ProcessorContext<'_>,
@@ -151,7 +153,7 @@ impl Steps {
             if key_place.is_none() {
                 value = to_row.fill(context, value, (key, timestamp, headers))?;
             }
-            // Results have schemas of their own, and take the other headers along.
+            // Results have their own schema IDs but keep all other headers.
             headers.remove_all(&[KEY_HEADER, VALUE_HEADER]);
         }
         let columns: &[Datum] = value.cast::<RowValue>()?;
@@ -189,7 +191,8 @@ impl Steps {
         Ok(Some(outcome))
     }
 
-    /// A record without a value has only its old key to make a new one of: expressions over other columns are null.
+    /// Handles a record with a null value. A new key can use only the old key, so expressions on
+    /// other columns evaluate to null.
     fn without_value(&self, key: Nullable<'_>, timestamp: i64) -> Option<Outcome> {
         if !self.tests.is_empty() || self.is_grouped {
             return None;
@@ -216,7 +219,7 @@ impl Steps {
     }
 }
 
-/// True if a key has columns, and none of them is null.
+/// Returns true if the key has at least one column and no null columns.
 fn has_group(key: Nullable<'_>) -> bool {
     let columns = key_of(key).0;
     !columns.is_empty() && !columns.iter().any(Datum::is_null)

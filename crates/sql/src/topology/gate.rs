@@ -1,4 +1,4 @@
-//! Gates of the topics that a query writes to: results that one would refuse are reported and left out.
+//! Gates for a query's output topics. A gate reports and skips records that its topic would reject.
 
 use std::sync::Arc;
 
@@ -14,12 +14,13 @@ use crate::problems::{Problem, RecordPlace, Reporter};
 struct TopicGate {
     topic: String,
     limits: Arc<TopicLimits>,
-    /// Id of the query, and what is told of its problems.
+    /// Query ID and the callback for processing errors.
     reports: (String, Reporter),
 }
 
 impl Builder<'_> {
-    /// Puts gates before all topics that a query writes to. A query whose problems nobody is told of fails instead.
+    /// Installs a gate for every topic that the query writes to. A query without a reporter gets no
+    /// gates and fails instead.
     pub fn guard(&self, topology: &Topology, config: &mut StreamsConfig) -> Result<()> {
         let Some(reports) = self.reports.clone() else { return Ok(()) };
         let limits = self.limits.clone();
@@ -59,7 +60,7 @@ impl Gate for TopicGate {
     }
 
     fn leaves_out(&self, error: &Error, source: Option<&RecordMetadata>) -> bool {
-        // Without a schema, say, no record can be written: then the query has failed, not the record.
+        // Some errors, such as a missing schema, affect every record and must fail the query.
         let is_about_record = error.kind() == ErrorKind::Serialization;
         if is_about_record {
             self.report(source, error.message());

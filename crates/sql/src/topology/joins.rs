@@ -1,4 +1,4 @@
-//! Joins.
+//! Builds the nodes for joins.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ use crate::plan::{Partitioning, Relation, value_or_null};
 use crate::row::{RowRef, RowValue};
 use crate::stored::RowSerde;
 
-/// Time for late rows without the clause.
+/// Grace period in milliseconds, if there is no `GRACE PERIOD` clause.
 const DEFAULT_GRACE: i64 = 86_400_000;
 
 /// One side of a join.
@@ -46,7 +46,8 @@ impl FixedKeyProcessor for Earliest {
     }
 }
 
-/// Row of both sides' columns; a side without a row has nulls. A synthetic key stands at the end.
+/// Returns a joiner that concatenates both sides, with nulls for a missing side. A synthetic key is
+/// appended last.
 fn combiner((left, right): (usize, usize), is_synthetic: bool, is_swapped: bool) -> Combiner {
     Arc::new(move |key, one, two| {
         let (one, two) = if is_swapped { (two, one) } else { (one, two) };
@@ -69,7 +70,7 @@ pub(super) fn mismatch() -> ottla_streams_core::Error {
     ottla_streams_core::Error::new(ottla_streams_core::ErrorKind::Topology, message)
 }
 
-/// A stream joined with a table.
+/// Builds a stream-table join.
 fn with_table(
     (stream, table): (&Stream, &Table),
     kind: JoinType,
@@ -153,7 +154,8 @@ impl Builder<'_> {
         }
     }
 
-    /// Results made of a stream's rows and those that they find in a table, without a row of both in between.
+    /// Builds a stream-table join that projects its result directly, without an intermediate joined
+    /// row.
     pub(super) fn joined_results(
         &self,
         (left, right): (&Relation, &Relation),
@@ -176,7 +178,7 @@ impl Builder<'_> {
         with_table((&stream, &table), kind, joiner, self.partitioning_serde(by, left.window)?)
     }
 
-    /// Rows of one side, with all their steps as nodes.
+    /// Builds one side of a join, including all pending steps.
     fn side(&self, relation: &Relation, used: &Used, table_use: TableUse<'_>) -> Result<Side> {
         match relation.kind {
             SourceKind::Stream => self.stream(relation, used).map(Side::Stream),
@@ -184,7 +186,7 @@ impl Builder<'_> {
         }
     }
 
-    /// Rows after a repartition topic.
+    /// Passes rows through a repartition topic.
     pub(super) fn reshuffled(
         &self,
         input: &Relation,
@@ -208,7 +210,7 @@ impl Builder<'_> {
         })
     }
 
-    /// Serde of the keys in a topic that has a partitioning.
+    /// Returns the key serde for a topic with the given partitioning.
     fn partitioning_serde(&self, by: &Partitioning, window: Option<KeyWindow>) -> Result<SerdeRef> {
         match by {
             Partitioning::Format(source) => self.key_serde(source),

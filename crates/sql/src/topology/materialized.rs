@@ -1,4 +1,4 @@
-//! Stores of running queries as the tables that they hold, for pull queries.
+//! Exposes the state stores of running queries as tables for pull queries.
 
 use std::fmt;
 use std::sync::Arc;
@@ -19,21 +19,22 @@ use crate::plan::{Planned, Relation, Step, value_or_null};
 use crate::schemas::Schemas;
 use crate::types::SqlType;
 
-/// Store of the rows of a result that is no aggregate.
+/// Name of the store for a result that is not an aggregation.
 pub(super) const RESULT_STORE: &str = "Project-Materialize";
 
-/// Value columns of a table made from its key, its window and the row in the store; none if the table lacks the row.
+/// Computes a table's value columns from the key, window and stored row. Returns `None` if the row
+/// is not part of the table.
 type ToValues = Arc<dyn Fn(&Row, Option<Window>, &Row) -> Option<Row> + Send + Sync>;
 
-/// A store of a running query that holds a table.
+/// A running query's state store that holds a table.
 #[derive(Clone)]
 pub struct Materialization {
     /// Name of the store.
     pub store: String,
-    /// Windows that its keys belong to.
+    /// Window type, if the keys are windowed.
     pub window: Option<KeyWindow>,
     values: ToValues,
-    /// True if the store's rows are those of queries already.
+    /// Whether the stored rows already have all the columns that queries expect.
     is_whole: bool,
 }
 
@@ -44,7 +45,7 @@ impl fmt::Debug for Materialization {
 }
 
 impl Materialization {
-    /// Row of the table with the columns that [`Source::row_columns`] lists, made of a row in the store.
+    /// Converts a stored row to a table row with the columns of [`Source::row_columns`].
     pub fn row(&self, key: &Row, window: Option<Window>, stored: &Row, time: i64) -> Option<Row> {
         if self.is_whole {
             return Some(stored.clone());
@@ -56,7 +57,7 @@ impl Materialization {
         Some(row)
     }
 
-    /// Store of a table over a topic.
+    /// Returns the materialization of a source table.
     pub(crate) fn of_source(source: &Source) -> Self {
         Self {
             store: store_name(source),
@@ -66,7 +67,7 @@ impl Materialization {
         }
     }
 
-    /// Store of a query's result.
+    /// Returns the materialization of a query's result.
     pub(crate) fn of_result(
         planned: &Planned,
         sink: &Source,
@@ -100,7 +101,7 @@ impl Materialization {
     }
 }
 
-/// Aggregate whose rows a relation has, and the conditions that they pass.
+/// Returns the aggregation that produces a relation's rows, and the filters applied to its output.
 pub(super) fn aggregate_below(
     relation: &Relation,
 ) -> Option<(Vec<Typed>, &crate::plan::AggregateStep)> {
@@ -115,7 +116,8 @@ pub(super) fn aggregate_below(
     }
 }
 
-/// Has values as a reader of the topic finds them: Protobuf has no nulls unless it was told to.
+/// Returns a function that converts values to what a consumer of the topic would read. Protobuf has
+/// no nulls by default.
 fn written_like(
     sink: &Source,
     schemas: &Arc<dyn Schemas>,
@@ -137,7 +139,7 @@ fn written_like(
 }
 
 impl Builder<'_> {
-    /// Nodes of a table that is read only, and that pull queries ask for.
+    /// Builds the nodes that materialize a source table for pull queries.
     pub fn materialize(&self, source: &Arc<Source>) -> Result<()> {
         self.source(source, &Used::all(source.row_columns().len()), TableUse::Rows).map(drop)
     }

@@ -1,4 +1,4 @@
-//! Serdes of Kafka Streams around the codecs of formats.
+//! Adapts the formats' codecs to Kafka Streams serdes.
 
 use std::sync::Arc;
 
@@ -16,14 +16,14 @@ use crate::row::RowValue;
 use crate::schemas::{NO_SCHEMA, OUTAGE};
 use crate::stored::RowSerde;
 
-/// Serde of rows in a format.
+/// A serde that wraps a codec.
 pub(super) struct CodecSerde {
     codec: CodecRef,
-    /// Header of a record that can have the id of the schema.
+    /// Name of the record header that may carry the schema ID.
     id_header: &'static str,
-    /// For each column whether anything reads it; none if all are needed.
+    /// Whether each column is used, or `None` if all columns are needed.
     used: Option<Vec<bool>>,
-    /// Row without columns, which all records share.
+    /// An empty row that all records share.
     empty: Value,
 }
 
@@ -46,7 +46,7 @@ impl CodecSerde {
         })
     }
 
-    /// Serde of values of which only some columns are read.
+    /// Creates a value serde that populates only the used columns.
     pub fn of_used(codec: CodecRef, used: Vec<bool>) -> SerdeRef {
         let (used, empty) = (Some(used), Value::new(RowValue::from(Row::new())));
         Arc::new(Self { codec, id_header: VALUE_HEADER, used, empty })
@@ -137,7 +137,7 @@ impl Serde for PartitionedKeySerde {
     }
 }
 
-/// Serde of keys in windows around that of the keys.
+/// Wraps a key serde in a windowed serde if the keys are windowed.
 pub(super) fn windowed(key: SerdeRef, window: Option<KeyWindow>) -> SerdeRef {
     match window {
         None => key,

@@ -24,7 +24,7 @@ pub(super) struct ConcatenatingSerde {
 
 impl Serde for ConcatenatingSerde {
     fn serialize(&self, topic: &str, _value: &Value) -> Result<Bytes> {
-        let message = format!("The source topic {topic} is only read");
+        let message = format!("The source topic {topic} is read-only");
         Err(Error::new(ErrorKind::IllegalState, message))
     }
 

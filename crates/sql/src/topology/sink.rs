@@ -1,4 +1,4 @@
-//! Sinks: rows become records.
+//! Sink nodes, which convert result rows to records.
 
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ pub(crate) struct Sink<'s> {
 }
 
 impl Builder<'_> {
-    /// Serde of a source's keys.
+    /// Returns the serde for a source's keys.
     pub(super) fn key_serde(&self, source: &Source) -> Result<SerdeRef> {
         let format = &source.format;
         let columns: Vec<_> =
@@ -40,7 +40,7 @@ impl Builder<'_> {
         Ok(windowed(CodecSerde::of_keys(codec), format.window))
     }
 
-    /// Nodes of a query, and the sink behind them.
+    /// Builds a query's nodes, including its sink.
     pub fn write(&self, sink: &Sink<'_>) -> Result<()> {
         let format = &sink.source.format;
         let columns: Vec<_> =
@@ -69,7 +69,7 @@ impl Builder<'_> {
         flow.stream()?.to(&format.topic[..], options)
     }
 
-    /// Results made of the rows of a relation.
+    /// Builds a relation and applies the final projection.
     fn projected(&self, rows: &Relation, projection: Projection) -> Result<Flow> {
         let used = match is_replaceable(rows) {
             true => Used::all(rows.columns.len()),
@@ -87,7 +87,7 @@ impl Builder<'_> {
                 flow.steps.keys = Some(self.all_reported(keys, &input.columns));
                 flow
             }
-            // A row of a stream that finds its partner becomes the result at once.
+            // Fuse the projection into a stream-table join.
             Step::Join { left, right, kind, is_synthetic: false, by, .. }
                 if (left.kind, right.kind) == (SourceKind::Stream, SourceKind::Table) =>
             {
@@ -103,7 +103,8 @@ impl Builder<'_> {
         Ok(flow)
     }
 
-    /// Results made of the rows of a table, which are kept for pull queries unless the states of groups are.
+    /// Applies the final projection to a table. The result is materialized for pull queries unless
+    /// an aggregation's store already serves them.
     fn projected_table(
         &self,
         rows: &Relation,
@@ -124,7 +125,8 @@ impl Builder<'_> {
     }
 }
 
-/// True for rows of a table that a query may be replaced over: the next one may read other columns of the same store.
+/// Returns true for a table query that can be replaced. The replacement may read different columns
+/// from the same store.
 fn is_replaceable(rows: &Relation) -> bool {
     match &*rows.step {
         Step::Source(source) => source.kind == SourceKind::Table,

@@ -1,4 +1,4 @@
-//! Sources: records become rows.
+//! Source nodes, which convert records to rows.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ use crate::stored::SourceRowSerde;
 use crate::time::{self, Pattern};
 use crate::types::{Column, ColumnRole, SqlType};
 
-/// Refusal of a format as an error of the topology.
+/// Converts a format error to a topology error.
 pub(super) fn broken(error: &crate::error::Error) -> Error {
     Error::new(ErrorKind::Topology, error.message.clone())
 }
@@ -37,19 +37,20 @@ fn pairs<'c>(columns: impl Iterator<Item = &'c Column>) -> Vec<(String, SqlType)
     columns.map(|column| (column.name.clone(), column.kind.clone())).collect()
 }
 
-/// Name of the store behind a table over a topic.
+/// Returns the name of the state store for an input table.
 pub(super) fn store_name(source: &Source) -> String {
     format!("KsqlTopic-{}", source.name.replace(|c: char| !c.is_ascii_alphanumeric(), "_"))
 }
 
 impl Builder<'_> {
-    /// Reader of the time in a column, or of a record's own. The column is named by its place: those of the key stand
-    /// behind the value's, of which there are `values`.
+    /// Creates a timestamp extractor for the column at index `place`, or for the record's timestamp
+    /// if `None`. The key columns follow the `values` value columns.
     pub(super) fn clock(&self, place: Option<usize>, values: usize, format: Option<&str>) -> Clock {
         Clock {
             place,
             values,
-            // New streams have checked patterns. Those of earlier releases are read on.
+            // Patterns are validated when a stream is created. Patterns from earlier releases must
+            // keep working.
             pattern: format.map(Pattern::unchecked),
             zone: self.zone.clone(),
             fails: self.fails_on_invalid_time,
@@ -58,7 +59,7 @@ impl Builder<'_> {
         }
     }
 
-    /// Table over the topic of a source. Columns that are not used are null.
+    /// Builds a table from a source's topic. Unused columns are null.
     pub(super) fn source(
         &self,
         source: &Source,
@@ -70,7 +71,7 @@ impl Builder<'_> {
         self.records(source, used)?.stream()?.to_table(Some(store), None)
     }
 
-    /// Records of a source as a stream of rows. Columns that are not used are null.
+    /// Builds a stream of rows from a source's topic. Unused columns are null.
     pub(super) fn records(&self, source: &Source, used: &Used) -> Result<Flow> {
         let topic = &source.format.topic;
         let readers = self.sources.iter().map(Arc::as_ref);
@@ -145,20 +146,20 @@ impl Builder<'_> {
     }
 }
 
-/// Makes rows of what was read from a topic: adds the columns that do not stand in the value.
+/// Converts a deserialized record to a row by appending the columns that are not part of its value.
 #[derive(Clone)]
 pub(super) struct ToRow {
-    /// Number of the value's columns.
+    /// Number of value columns.
     values: usize,
     added: Vec<Added>,
-    /// Place of the first column of the key.
+    /// Index of the first key column.
     key_place: usize,
 }
 
-/// A column that does not stand in the value.
+/// A column that is not part of the record's value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Added {
-    /// All headers, or the last one of a name.
+    /// All headers, or the last header with the given key.
     Header(Option<String>),
     Time,
     Partition,
@@ -171,7 +172,7 @@ enum Added {
 }
 
 impl ToRow {
-    /// The columns of [`Source::row_columns`] behind those of the value.
+    /// Creates a converter that appends the non-value columns of [`Source::row_columns`].
     fn new(source: &Source, used: &Used) -> Self {
         let values = source.value().count();
         let mut added: Vec<_> = source
@@ -196,20 +197,20 @@ impl ToRow {
         Self { values, added, key_place }
     }
 
-    /// Leaves out the columns at the end that are not used.
+    /// Omits trailing unused columns.
     pub fn shorten(&mut self) {
         let used = self.added.iter().rposition(|added| *added != Added::Unused);
         self.added.truncate(used.map_or(0, |last| last + 1));
     }
 
-    /// Place of the first column of the key, if no other columns are used besides those of the value: then nobody needs
-    /// the whole row.
+    /// Returns the index of the first key column if only key and value columns are used, in which
+    /// case the full row need not be built.
     pub fn key_alone(&self) -> Option<usize> {
         let is_key = |added: &Added| matches!(added, Added::Unused | Added::Key(_));
         self.added.iter().all(is_key).then_some(self.key_place)
     }
 
-    /// Row of a record's value.
+    /// Extends a record's value to a full row.
     pub fn fill(
         &self,
         context: &ProcessorContext<'_>,
@@ -235,7 +236,7 @@ impl ToRow {
         matches!(added, Some(Added::Key(_)))
     }
 
-    /// Row of a record without a value: the columns of its key.
+    /// Returns the row for a record with a null value. Only the key columns are populated.
     pub fn of_key(&self, key: Nullable<'_>) -> Row {
         let key = key_of(key).0;
         let mut row = vec![Datum::Null; self.values];
@@ -280,7 +281,7 @@ impl ToRow {
     }
 }
 
-/// All headers, or the last one of a name.
+/// Returns all headers, or the value of the last header with the given key.
 fn header(headers: &[Header], wanted: Option<&str>) -> Datum {
     let bytes = |value: &Option<bytes::Bytes>| value.clone().map_or(Datum::Null, Datum::Bytes);
     if let Some(wanted) = wanted {
@@ -292,12 +293,14 @@ fn header(headers: &[Header], wanted: Option<&str>) -> Datum {
     }))
 }
 
-/// Takes the time of a record from a column, or its own, unless that lies in the future.
+/// Extracts a timestamp from a column or from the record, and rejects timestamps that are too far
+/// in the future.
 #[derive(Clone)]
 pub(super) struct Clock {
-    /// Place of the column, with those of the key behind those of the value; none for the record's own time.
+    /// Index of the timestamp column, counting key columns after value columns. `None` uses the
+    /// record's timestamp.
     place: Option<usize>,
-    /// Number of the value's columns.
+    /// Number of value columns.
     values: usize,
     pattern: Option<std::result::Result<Pattern, String>>,
     zone: TimeZone,
@@ -307,7 +310,8 @@ pub(super) struct Clock {
 }
 
 impl Clock {
-    /// Takes note of a row without a time, which is dropped; with the setting for it the query fails.
+    /// Reports a row that is dropped for an invalid timestamp. Fails if
+    /// `ksql.timestamp.throw.on.invalid` is set.
     pub fn drop_row(&self, error: &str, place: Option<RecordPlace>) -> Result<()> {
         if let Some((query, reporter)) = &self.reports {
             let at = place.as_ref().map_or_else(String::new, RecordPlace::shown);
@@ -323,7 +327,7 @@ impl Clock {
         }
     }
 
-    /// Milliseconds in a column of a value or a key, or why there are none.
+    /// Reads the timestamp column, in milliseconds since the Unix epoch.
     pub fn read(&self, values: &[Datum], key: &[Datum]) -> std::result::Result<i64, String> {
         let value = self.place.and_then(|place| match place.checked_sub(self.values) {
             Some(place) => key.get(place),
@@ -335,17 +339,17 @@ impl Clock {
                 pattern.and_then(|pattern| time::parse(pattern, text, &self.zone))
             }
             (value, _) => {
-                value.and_then(Datum::as_i64).ok_or_else(|| "the column has no time".to_owned())
+                value.and_then(Datum::as_i64).ok_or_else(|| "the column has no timestamp".to_owned())
             }
         }?;
-        if time < 0 { Err(format!("the time {time} is negative")) } else { Ok(time) }
+        if time < 0 { Err(format!("the timestamp {time} is negative")) } else { Ok(time) }
     }
 
-    /// Time of a record that was read.
+    /// Returns the timestamp of a consumed record.
     fn time_of(&self, record: &ConsumedRecord) -> std::result::Result<i64, String> {
         match RowValue::of(record.value.as_ref()).filter(|_| self.place.is_some()) {
             Some(row) => self.read(row, key_of(record.key.as_ref()).0),
-            None if record.timestamp < 0 => Err("the record has no time".to_owned()),
+            None if record.timestamp < 0 => Err("the record has no timestamp".to_owned()),
             None => Ok(record.timestamp),
         }
     }
@@ -353,7 +357,7 @@ impl Clock {
 
 impl TimestampExtractor for Clock {
     fn extract(&self, record: &ConsumedRecord, _partition_time: i64) -> Result<i64> {
-        // One record from the future would move the time of all windows there, so it does not get any further.
+        // Drop a future-dated record here, because it would advance stream time for all windows.
         let limits = self.limits.as_ref();
         let refusal = |time| limits.and_then(|of| of.refusal_of_time(time, record.wall_clock));
         let time = self.time_of(record).and_then(|time| refusal(time).map_or(Ok(time), Err));

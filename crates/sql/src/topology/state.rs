@@ -1,10 +1,11 @@
-//! States of the aggregates of a group, as stores keep them.
+//! The stored encoding of a group's aggregate states.
 //!
-//! A byte of 1, then the states: small, so that many groups fit into a cache. Whole numbers have the byte of their kind and
-//! 7 bits in each byte that follows; other values are as in [`stored`]. The key of the group is that of the store's row.
+//! The encoding is compact so that many groups fit in the cache. It is the format byte 1 followed
+//! by the states. A `BIGINT` is a type tag and a zigzag varint, and other values are encoded as in
+//! [`stored`]. The grouping key is not included, because it is the store's key.
 //!
-//! Also read are the states of earlier servers: [`stored`] rows, which begin with a byte of 0 and repeat the columns of the
-//! key.
+//! The format of earlier releases can still be read. It is a [`stored`] row, which starts with a
+//! zero byte and repeats the key columns.
 //!
 //! [`stored`]: crate::stored
 
@@ -19,15 +20,15 @@ use crate::datum::Datum;
 use crate::row::RowValue;
 use crate::stored::{self, exact_len, read_row, read_value, value_len};
 
-/// First byte of the states.
+/// The format byte.
 const FORMAT: u8 = 1;
 
-/// Kind of a whole number whose length varies. Those of [`crate::stored`] are smaller.
+/// Type tag for a varint. All tags in [`crate::stored`] are lower.
 const WHOLE: u8 = 64;
 
-/// Serde of states.
+/// Serde for aggregate states.
 pub(super) struct StateSerde {
-    /// Number of columns of a group's key.
+    /// Number of columns in the grouping key.
     pub key_columns: usize,
 }
 
@@ -75,7 +76,7 @@ impl Serde for StateSerde {
     }
 
     fn deserialize(&self, _topic: &str, bytes: &Bytes) -> Result<Value> {
-        let broken = || Error::new(ErrorKind::Serialization, "the bytes are no state of a group");
+        let broken = || Error::new(ErrorKind::Serialization, "the data is not a valid aggregate state");
         self.read(bytes).map(Value::new).ok_or_else(broken)
     }
 }
@@ -101,12 +102,12 @@ fn read_state(bytes: &mut &[u8]) -> Option<Datum> {
     read_whole(bytes).map(Datum::Bigint)
 }
 
-/// Number with its sign in the lowest bit.
+/// Applies zigzag encoding, which moves the sign to the lowest bit.
 fn folded(number: i64) -> u64 {
     (number.cast_unsigned() << 1) ^ (number >> 63).cast_unsigned()
 }
 
-/// Bytes that a state takes at most.
+/// Returns an upper bound on a state's encoded size.
 fn state_len(state: &Datum) -> usize {
     match state {
         Datum::Bigint(number) => {
@@ -117,7 +118,7 @@ fn state_len(state: &Datum) -> usize {
     }
 }
 
-/// Writes a folded number with 7 bits to a byte.
+/// Writes a zigzag varint.
 fn write_whole(number: i64, bytes: &mut impl BufMut) {
     let mut rest = folded(number);
     while rest > 0x7F {

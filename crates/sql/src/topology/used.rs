@@ -1,26 +1,26 @@
-//! Columns that the steps behind a relation read. Others are not read from records, and take no room in stores.
+//! Tracks the columns that downstream steps read. Other columns are neither decoded nor stored.
 
 use std::collections::BTreeSet;
 
 use crate::expression::Typed;
 
-/// Places of columns.
+/// A set of column indexes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Used(BTreeSet<usize>);
 
 impl Used {
-    /// All columns of a row.
+    /// Returns all columns of a row.
     pub fn all(width: usize) -> Self {
         Self((0..width).collect())
     }
 
-    /// Columns that some expressions read.
+    /// Returns the columns that the expressions read.
     pub fn by<'t>(expressions: impl IntoIterator<Item = &'t Typed>) -> Self {
         let reads = expressions.into_iter().flat_map(|expression| expression.reads.iter());
         Self(reads.copied().collect())
     }
 
-    /// These columns and others.
+    /// Returns the union with `others`.
     #[must_use]
     pub fn and(&self, others: impl IntoIterator<Item = usize>) -> Self {
         Self(self.0.iter().copied().chain(others).collect())
@@ -38,7 +38,7 @@ impl Used {
         self.0.is_empty()
     }
 
-    /// Columns of the two sides that a row is made of; the left one has `width`.
+    /// Splits a joined row's columns into its two sides. The left side has `width` columns.
     pub fn split(&self, width: usize) -> (Self, Self) {
         let (left, right): (BTreeSet<_>, BTreeSet<_>) =
             self.places().partition(|place| *place < width);

@@ -1,4 +1,4 @@
-//! Cases as their files describe them.
+//! Loads test cases from their JSON files.
 
 use std::path::Path;
 
@@ -6,21 +6,21 @@ use ottla_sql::json::Json;
 
 use crate::steps;
 
-/// A case with one of its formats and settings.
+/// A test case with one combination of format and settings.
 pub struct Case {
     /// File, name, format and setting.
     pub id: String,
-    /// Step, from 1.
+    /// Difficulty step, starting at 1.
     pub step: usize,
-    /// Description.
+    /// The case's JSON definition.
     pub json: Json,
-    /// Statements with the format in place.
+    /// Statements with the format substituted.
     pub statements: Vec<String>,
     /// Settings of the session.
     pub properties: Vec<(String, String)>,
 }
 
-/// Text without its comments.
+/// Strips comments from the text.
 fn without_comments(text: &str) -> String {
     let mut clean = String::with_capacity(text.len());
     let mut rest = text;
@@ -57,12 +57,12 @@ fn string_length(text: &str) -> usize {
     text.len()
 }
 
-/// Text of a setting.
+/// Converts a setting's value to a string.
 fn text(value: &Json) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
-/// All cases of a folder, in the order of their files.
+/// Reads all cases in a directory, in file order.
 pub fn read_all(folder: &Path) -> Vec<Case> {
     let files = std::fs::read_dir(folder).expect("a folder with cases");
     let mut files: Vec<_> = files.flatten().map(|entry| entry.path()).collect();

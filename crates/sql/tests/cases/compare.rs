@@ -1,4 +1,4 @@
-//! Comparison of what a query wrote with what it must write.
+//! Compares a query's output with the expected output.
 
 use bytes::Bytes;
 use ottla_java::decimal::{Decimal, Rounding};
@@ -11,7 +11,7 @@ use ottla_sql::json::Json;
 
 use crate::records::{Part, Record, headers, source_of};
 
-/// A value as its format gives it back.
+/// A deserialized output value.
 enum Found {
     Null,
     Json(Json),
@@ -128,7 +128,7 @@ fn same_typed(found: &Datum, expected: &Json) -> bool {
                         .is_some_and(|(_, one)| same_typed(one, two))
                 })
         }
-        // A key that is a message with one field may stand without it.
+        // A single-field key message may be given as just the field's value.
         (Datum::Struct(fields), _) if fields.len() == 1 => same_typed(&fields[0].1, expected),
         _ => false,
     }
@@ -150,7 +150,7 @@ fn check(
     if is_same { Ok(()) } else { Err(format!("{shown} instead of {expected}")) }
 }
 
-/// Checks a record against the one that is expected.
+/// Compares a record with the expected record.
 pub fn check_record(
     engine: &Engine,
     topic: &str,

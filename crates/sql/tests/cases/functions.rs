@@ -1,4 +1,4 @@
-//! Functions that exist for the cases alone.
+//! Functions that only the test cases use.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -54,7 +54,7 @@ pub fn register(functions: &mut Functions) {
     aggregates(functions);
 }
 
-/// First element of a list or a map, or the value itself.
+/// Returns the first element of an array or map, or else the value itself.
 fn first(value: &Datum) -> Datum {
     match value {
         Datum::Array(elements) => elements.first().cloned().unwrap_or_default(),
@@ -89,7 +89,7 @@ fn rows(functions: &mut Functions) {
     });
 }
 
-/// Sum of numbers and of the lengths of texts.
+/// Sums numbers and string lengths.
 struct Lengths {
     start: i64,
     /// Added to the result once.
@@ -164,7 +164,7 @@ impl Fold for Fields {
     }
 }
 
-/// All first arguments of rows without a null.
+/// Collects the first argument of each row that has no null argument.
 struct Firsts;
 
 impl Fold for Firsts {

@@ -1,7 +1,8 @@
-//! Runs ksqlDB's own query tests, and counts those that pass.
+//! Runs ksqlDB's query tests and counts how many pass.
 //!
-//! `SQL_CASES` is their folder, from the project's root. A word after `--` runs only the cases whose id has it. The test
-//! fails if fewer of a step pass than `passed.txt` says.
+//! `SQL_CASES` sets their directory, relative to the project root. An argument after `--` selects
+//! the cases whose ID contains it. The test fails if any step passes fewer cases than `passed.txt`
+//! records.
 
 mod case;
 mod compare;
@@ -23,7 +24,7 @@ use std::sync::{Mutex, PoisonError};
 use case::Case;
 
 const DEFAULT_FOLDER: &str = "../shared/sql-cases";
-/// Numbers that only rise.
+/// Minimum pass counts, which may only increase.
 const PASSED: &str = include_str!("passed.txt");
 const THREADS: usize = 2;
 
@@ -66,7 +67,7 @@ fn main() -> ExitCode {
     if is_worse { ExitCode::FAILURE } else { ExitCode::SUCCESS }
 }
 
-/// Runs the cases for the interface of a server; returns how many passed and failed.
+/// Runs the REST API cases and returns how many passed and failed.
 fn through_server(folder: &Path, wanted: Option<&str>) -> (usize, usize) {
     let folder = folder.join("rest");
     let mut cases = if folder.is_dir() { case::read_all(&folder) } else { Vec::new() };
@@ -81,7 +82,7 @@ fn through_server(folder: &Path, wanted: Option<&str>) -> (usize, usize) {
     (cases.len() - failed, failed)
 }
 
-/// First problem of each case, or none.
+/// Returns each case's first error, or `None` if the case passed.
 fn run_all(cases: &[Case]) -> Vec<Option<String>> {
     let next = AtomicUsize::new(0);
     let results = Mutex::new(vec![None; cases.len()]);

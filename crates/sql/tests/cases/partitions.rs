@@ -1,4 +1,5 @@
-//! Runs the cases that join or aggregate with four partitions as well: the results must be those of one partition.
+//! Reruns join and aggregation cases with four partitions and checks that the results match the
+//! single-partition run.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -16,7 +17,7 @@ use crate::records::{Part, Record, source_of};
 
 /// The number of queries that were compared.
 pub static COMPARED: AtomicUsize = AtomicUsize::new(0);
-/// The number of queries that join or aggregate and were left out.
+/// The number of join or aggregation queries that were skipped.
 pub static LEFT_OUT: AtomicUsize = AtomicUsize::new(0);
 
 /// Compares the results of a query over its input records.

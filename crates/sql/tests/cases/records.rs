@@ -1,4 +1,4 @@
-//! Records of a case as bytes.
+//! Serializes the records of a test case.
 
 use std::sync::Arc;
 
@@ -24,12 +24,12 @@ pub struct Record {
     pub headers: Vec<(String, Option<Bytes>)>,
 }
 
-/// Source that reads or writes a topic.
+/// Returns the stream or table that uses a topic.
 pub fn source_of<'e>(engine: &'e Engine, topic: &str) -> Option<&'e Arc<Source>> {
     engine.catalog.sources.values().find(|source| source.format.topic == topic)
 }
 
-/// A part of a source's records.
+/// The key or the value of a source's records.
 pub struct Part<'s> {
     pub format: &'s Format,
     pub columns: Vec<(String, SqlType)>,
@@ -67,7 +67,7 @@ impl<'s> Part<'s> {
     }
 }
 
-/// JSON as a value whose type only a schema knows.
+/// Converts JSON to a value whose exact type the schema will determine.
 fn datum(json: &Json) -> Datum {
     match json {
         Json::Null => Datum::Null,
@@ -85,7 +85,7 @@ fn plain(json: &Json) -> String {
     json.as_str().map_or_else(|| json.to_string(), str::to_owned)
 }
 
-/// Bytes of a key or a value in the format of its source.
+/// Serializes a key or value in its source's format.
 pub fn encode(engine: &Engine, part: &Part<'_>, json: &Json) -> Result<Option<Bytes>, String> {
     if *json == Json::Null {
         return Ok(None);
@@ -135,7 +135,7 @@ pub fn encode(engine: &Engine, part: &Part<'_>, json: &Json) -> Result<Option<By
     Ok(Some(bytes))
 }
 
-/// Headers of a record in a case.
+/// Returns the headers of a test record.
 pub fn headers(record: &Json) -> Vec<(String, Option<Bytes>)> {
     let header = |header: &Json| {
         let value = header.get("VALUE").and_then(Json::as_str);
@@ -145,7 +145,7 @@ pub fn headers(record: &Json) -> Vec<(String, Option<Bytes>)> {
     record.get("headers").map_or(&[][..], Json::elements).iter().map(header).collect()
 }
 
-/// Record of a case as it lies in its topic.
+/// Serializes a test record.
 pub fn record(engine: &Engine, json: &Json) -> Result<Record, String> {
     let topic = json.get("topic").map(plain).unwrap_or_default();
     let (key, value) =

@@ -1,4 +1,4 @@
-//! Runs a case: its statements, its records, and what must come of them.
+//! Runs a case: executes its statements, processes its records and checks the results.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ fn schema_type(format: &str) -> SchemaType {
     }
 }
 
-/// Text of a schema: an Avro primitive stands as a plain string.
+/// Returns a schema's text. An Avro primitive is given as a plain string.
 fn schema_text(schema: &Json, kind: SchemaType) -> String {
     match schema {
         Json::String(text) if kind == SchemaType::Protobuf => text.clone(),
@@ -66,7 +66,7 @@ fn register(schemas: &MemorySchemas, topic: &Json, part: &str) -> Result<(), Str
     schemas.add(&subject, (kind, &schema_text(schema, kind)), dependencies, id).map(|_| ())
 }
 
-/// Engine with the topics and schemas of a case.
+/// Creates an engine with a case's topics and schemas.
 fn engine(case: &Case) -> Result<Engine, String> {
     let schemas = Arc::new(MemorySchemas::default());
     let surroundings =
@@ -100,7 +100,7 @@ fn engine(case: &Case) -> Result<Engine, String> {
         };
         let topic = topic.to_string();
         engine.topics.entry(topic.clone()).or_insert(size);
-        // Schemas of declared columns are there before those of the other topics.
+        // Schemas for declared columns are registered before the schemas of the other topics.
         let has_schema = |part: &str| {
             known.iter().any(|known| {
                 word(known, "name") == topic && known.get(&format!("{part}Schema")).is_some()
@@ -121,7 +121,7 @@ fn engine(case: &Case) -> Result<Engine, String> {
     Ok(engine)
 }
 
-/// Runs a case; the error is its first problem.
+/// Runs a case and returns its first error.
 pub fn run(case: &Case) -> Result<(), String> {
     let mut engine = engine(case)?;
     let mut topics = Topics::new();
@@ -298,7 +298,7 @@ fn check_outputs(
     Ok(())
 }
 
-/// Columns of a text such as `K INT KEY, V STRING`.
+/// Parses a column list such as `K INT KEY, V STRING`.
 fn columns(engine: &Engine, schema: &str) -> Result<Vec<Column>, String> {
     let schema = schema.replace("PRIMARY KEY", "KEY");
     let statement =

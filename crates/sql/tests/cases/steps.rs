@@ -1,4 +1,4 @@
-//! The ten steps from the easiest cases to the hardest, by what a case needs.
+//! Classifies cases into ten steps of increasing difficulty, by the features that they need.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Mutex;
@@ -19,7 +19,7 @@ const NOT_FUNCTIONS: &str = "AND ARRAY AS BETWEEN BIGINT BOOLEAN BY CAST DECIMAL
                              WHEN WHERE WITH WITHIN";
 const TIME_WORDS: &str = r"\b(DATE|TIME|TIMESTAMP|CONVERT_TZ|(FORMAT|PARSE)_(DATE|TIME|TIMESTAMP)|DATE(ADD|SUB)|TIME(ADD|SUB)|TIMESTAMP(ADD|SUB|TOSTRING|_FORMAT)|(STRINGTO|UNIX_)(DATE|TIMESTAMP)|DATETOSTRING|FROM_(DAYS|UNIXTIME))\b";
 
-/// Compiled patterns, each made once.
+/// Cache of compiled patterns.
 static PATTERNS: Mutex<BTreeMap<String, Regex>> = Mutex::new(BTreeMap::new());
 
 fn compiled(pattern: &str) -> Regex {
@@ -42,7 +42,7 @@ fn replaced(pattern: &str, text: &str, by: &str) -> String {
     compiled(pattern).replace_all(text, by).into_owned()
 }
 
-/// First step at whose end a case can pass.
+/// Returns the first step that covers all features of a case.
 pub fn step(
     file: &str,
     case: &Json,

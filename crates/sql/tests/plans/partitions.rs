@@ -51,7 +51,8 @@ fn shapes_of_version_1() -> impl Iterator<Item = (&'static str, &'static str)> {
     SHAPES.into_iter().take(SHAPES.len() - 1)
 }
 
-/// An engine with sources of some kinds and key formats, and two records for each key of each source.
+/// An engine with sources of the given kinds and key formats, and two records per key in each
+/// source.
 struct Setup {
     engine: Engine,
     inputs: Vec<ProducerRecord>,
@@ -167,7 +168,7 @@ fn plans_of_version_1_are_flagged_exactly_if_they_miss_matches() {
     for (kinds, select) in shapes_of_version_1() {
         for formats in combinations(kinds.len()) {
             let mut setup = Setup::new(kinds, &formats);
-            // The producer used another schema id than the query does.
+            // The producer used a different schema ID than the query.
             setup.place_registry_keys(|_, key| partition_for_key(&key[5..], 4));
             let query = setup.query(select, PlanVersion::V1);
             let is_flagged = !setup.engine.mispartitioned_topics(&query.id).is_empty();

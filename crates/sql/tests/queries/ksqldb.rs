@@ -1,4 +1,4 @@
-//! Corner cases in which results are those of ksqlDB.
+//! Corner cases in which results must match ksqlDB's.
 
 use ottla_registry::schema::Dependency;
 

@@ -1,4 +1,5 @@
-//! Topics that change while a service lives: deleted and created again, with more partitions, with a configuration of their own.
+//! Tests for topics that are recreated, gain partitions or have a custom configuration during a
+//! service's lifetime.
 
 use std::path::Path;
 
@@ -22,10 +23,10 @@ fn delete(cluster: &Cluster, topic: &str) {
     assert!(deleted.iter().all(|(_, deleted)| deleted.is_ok()), "{deleted:?}");
 }
 
-/// Writes rows of the key 1 to a partition.
+/// Writes rows with key 1 to a partition.
 fn write(cluster: &Cluster, topic: &str, partition: i32, rows: usize) {
     cluster.runtime.block_on(async {
-        // The producer may know the topic that was there before.
+        // Use a new producer, because the shared producer may have cached the old topic.
         let producer =
             ottla_client::Producer::new(ottla_client::ProducerConfig::new(&cluster.broker));
         let producer = producer.expect("valid");
@@ -37,7 +38,7 @@ fn write(cluster: &Cluster, topic: &str, partition: i32, rows: usize) {
     });
 }
 
-/// Server whose queries begin with the next record, and hear of changed topics at once.
+/// Starts a server whose queries start at the latest offset and detect topic changes immediately.
 fn latest<'c>(cluster: &'c Cluster, service: &str) -> Sql<'c> {
     let mut config = cluster.config(service, "http://127.0.0.1:9", service);
     for (key, value) in [("auto.offset.reset", "latest"), ("metadata.max.age.ms", "200")] {
@@ -75,7 +76,7 @@ fn queries_read_all_of_a_topic_that_is_there_again_and_of_new_partitions() {
     create(&cluster, topic());
     write(&cluster, "renewed", 0, 5);
     sql.wait_for(COUNT, "[7]");
-    // This time the query misses it.
+    // This time the query notices that the topic is missing.
     delete(&cluster, "renewed");
     let has_cause = |(id, cause): &(String, Option<String>)| id == "CTAS_C_1" && cause.is_some();
     let misses = || sql.queries().iter().any(has_cause);
@@ -115,7 +116,7 @@ fn paused_queries_stand_still_after_a_restart_and_show_their_tables() {
     sql.run("PAUSE CTAS_C_1;");
     let state = sql.config.settings["state.dir"].clone();
     sql.stop();
-    // One table has lost its files, the other has broken ones.
+    // One table has lost its files, and the other has corrupt files.
     let folder =
         |query: &str| Path::new(&state).join(format!("_confluent-ksql-paused_query_{query}"));
     std::fs::remove_dir_all(folder("CTAS_C_1")).expect("stores");
@@ -132,7 +133,8 @@ fn paused_queries_stand_still_after_a_restart_and_show_their_tables() {
     cluster.stop();
 }
 
-/// Writes nonsense over the files of stores, as a disk may do that has lost its power. Returns their number.
+/// Overwrites state store files with garbage, as a power failure might. Returns the number of
+/// files.
 fn break_files(folder: &Path) -> usize {
     let mut broken = 0;
     for entry in std::fs::read_dir(folder).expect("a folder").flatten() {
@@ -167,7 +169,8 @@ fn the_topic_of_the_statements_keeps_them_whatever_has_created_it() {
     assert_eq!(value("retention.ms").as_deref(), Some("-1"));
     assert_eq!(value("cleanup.policy").as_deref(), Some("delete"));
 
-    // Without variables, their signs are text. The description is that of the last statement.
+    // With substitution disabled, variable references are literal text. The description shows the
+    // last statement.
     let properties = r#""streamsProperties":{"ksql.variable.substitution.enable":"false"}"#;
     let create = |start: &str, value: &str| {
         let statement = format!(

@@ -87,7 +87,7 @@ impl Format {
         Self { encoding: Encoding::guess(Data { bytes, ..data }), window: Some(window) }
     }
 
-    /// Returns the text of a key or a value, or none if it is not in this format.
+    /// Formats a key or value, or returns `None` if the data is not in this format.
     pub fn show(self, data: Data<'_>) -> Option<String> {
         let Some(window) = self.window else { return self.encoding.show(data) };
         let (rest, start) = split_time(data.bytes)?;
@@ -100,7 +100,8 @@ impl Format {
         Some(format!("[{key}@{start}/{end}]"))
     }
 
-    /// True if every record fits the format, so that it says nothing about the next record.
+    /// Returns true for the fallback format, which matches any data and so predicts nothing about
+    /// the next record.
     pub fn is_unrecognized(self) -> bool {
         self.encoding == Encoding::Bytes
     }
@@ -199,8 +200,8 @@ impl Encoding {
     }
 }
 
-/// Returns true for a JSON object or array. A text with too many values to parse is judged by its outer brackets, which
-/// is enough because JSON and strings are shown alike.
+/// Returns true for a JSON object or array. If the text has too many values to parse, only its
+/// outer brackets are checked. That is enough, because JSON and strings are displayed the same way.
 fn looks_like_json(text: &str) -> bool {
     let has_brackets = matches!(text.trim_end().as_bytes(), [b'{', .., b'}'] | [b'[', .., b']']);
     has_brackets && (check_json_size(text.as_bytes()).is_err() || Json::parse_exact(text).is_ok())
@@ -212,7 +213,7 @@ fn split_time(bytes: &[u8]) -> Option<(&[u8], i64)> {
     (!rest.is_empty()).then_some((rest, i64::from_be_bytes(*time)))
 }
 
-/// The text of bytes that are valid UTF-8 without binary data.
+/// Returns the bytes as a string if they are printable UTF-8.
 fn printable(bytes: &[u8]) -> Option<&str> {
     let text = std::str::from_utf8(bytes).ok()?;
     text.chars().all(|c| !c.is_control() || c.is_whitespace()).then_some(text)

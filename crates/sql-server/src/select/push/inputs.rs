@@ -27,13 +27,14 @@ pub(super) struct Inputs {
     counts: PartitionCounts,
     /// True if the query ends with the records that existed at its start.
     is_bounded: bool,
-    /// True while only the tables that are read first are read.
+    /// True while the priority tables are loading and all other partitions are paused.
     is_loading: bool,
     /// True to skip records without a key or a value.
     skips_nulls: bool,
     /// Number of unprocessed records at which a partition is paused.
     buffered_max: usize,
-    /// Time for which a task waits for a partition without lag: `max.task.idle.ms`. None if it never waits.
+    /// How long a task waits for a partition that has no lag (`max.task.idle.ms`), or `None` to
+    /// never wait.
     idle: Option<Duration>,
 }
 
@@ -42,7 +43,7 @@ struct Input {
     backlog_end: Option<i64>,
     /// True if the other topics are not read until the backlog of this partition has been read.
     is_read_first: bool,
-    /// Time since which the tasks have had no records of the partition.
+    /// When the tasks last ran out of records for the partition.
     empty_since: Option<Instant>,
 }
 
@@ -135,7 +136,7 @@ impl Inputs {
         self.consumer.assign(&partitions).await
     }
 
-    /// Number of partitions that are read, by topic.
+    /// Returns the number of partitions being read, by topic.
     pub fn partition_counts(&self) -> PartitionCounts {
         self.counts.clone()
     }
@@ -163,7 +164,8 @@ impl Inputs {
         Ok(true)
     }
 
-    /// Takes note of the number of unprocessed records of each partition, and pauses the partitions that have enough.
+    /// Updates each partition's count of unprocessed records, and pauses partitions whose buffer is
+    /// full.
     pub fn note_buffered(
         &mut self,
         buffered: impl Fn(&TopicPartition) -> usize,
@@ -233,7 +235,7 @@ impl Inputs {
             .collect()
     }
 
-    /// True if the query is bounded and all its records have been returned.
+    /// Returns true if the query is bounded and all its records have been returned.
     pub fn is_complete(&self) -> bool {
         self.is_bounded && self.partitions.values().all(|input| input.backlog_end.is_none())
     }

@@ -21,8 +21,9 @@ use ottla_streams::task::{InputRecord, ProducerRecord, PunctuationType, Task, Ta
 use ottla_streams::topology::{PartitionCounts, SubtopologyTopics, TaskOptions, TaskPlan};
 use ottla_streams::{Error, ErrorKind, Result, StreamsConfig, Topology};
 
-/// Setting for the least time between two searches for closed windows. Its default here is 0: the search is cheap in memory,
-/// and a delayed search would withhold results of a backlog until another record arrives.
+/// The setting for the minimum interval between scans for closed windows. It defaults to 0 here,
+/// because the scan is cheap in memory and a delay would withhold a backlog's results until another
+/// record arrives.
 const EMIT_INTERVAL: &str = "__emit.interval.ms.kstreams.windowed.aggregation__";
 
 pub(super) struct Tasks {

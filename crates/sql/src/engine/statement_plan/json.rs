@@ -1,4 +1,5 @@
-//! Plans as JSON. Members that are not known are passed over, those that have nothing to say are left out.
+//! JSON serialization of plans. Unknown fields are ignored when reading, and empty fields are
+//! omitted when writing.
 
 use std::collections::BTreeMap;
 
@@ -25,12 +26,12 @@ fn member<'j>(json: &'j Json, name: &str) -> Outcome<&'j Json> {
 
 fn word(json: &Json, name: &str) -> Outcome<String> {
     let word = member(json, name)?.as_str().map(str::to_owned);
-    word.ok_or_else(|| format!("{name} is no text"))
+    word.ok_or_else(|| format!("{name} is not a string"))
 }
 
 fn whole<T: TryFrom<i64>>(json: &Json, what: &str) -> Outcome<T> {
     let number = json.as_i64().and_then(|number| T::try_from(number).ok());
-    number.ok_or_else(|| format!("{what} is no whole number"))
+    number.ok_or_else(|| format!("{what} is not an integer"))
 }
 
 fn is_true(json: &Json, name: &str) -> bool {
@@ -57,7 +58,7 @@ fn numbers(items: &BTreeMap<String, u32>) -> Json {
 }
 
 impl StatementPlan {
-    /// The plan as JSON.
+    /// Serializes the plan as JSON.
     pub fn to_json(&self) -> Json {
         let mut members = vec![("version".to_owned(), number(self.version as u32))];
         let mut add = |name: &str, value: Option<Json>| {
@@ -72,14 +73,14 @@ impl StatementPlan {
         Json::Object(members)
     }
 
-    /// Plan of some JSON, or why this release cannot read it.
+    /// Parses a plan from JSON. The error explains why this release cannot read the plan.
     pub fn from_json(json: &Json) -> Outcome<Self> {
         let version = match whole::<u32>(member(json, "version")?, "version")? {
             1 => PlanVersion::V1,
             2 => PlanVersion::V2,
             other => {
                 let latest = PlanVersion::LATEST as u32;
-                return Err(format!("its version is {other}, known are those up to {latest}"));
+                return Err(format!("its version is {other}, but the highest supported version is {latest}"));
             }
         };
         Ok(Self {
@@ -267,12 +268,13 @@ fn column_of(json: &Json) -> Outcome<Column> {
         Some("header") => {
             ColumnRole::Header(json.get("header").and_then(Json::as_str).map(str::to_owned))
         }
-        Some(other) => return Err(format!("Unknown role of a column: {other}")),
+        Some(other) => return Err(format!("Unknown column role: {other}")),
     };
     Ok(Column { name: word(json, "name")?, kind: type_of(member(json, "type")?)?, role })
 }
 
-/// A type without parameters is its name, another one an object of its name and them.
+/// Serializes a simple type as its name, and a parameterized type as an object that maps the name
+/// to the parameters.
 fn type_json(kind: &SqlType) -> Json {
     let parameters = match kind {
         SqlType::Decimal(precision, scale) => list([precision, scale], number),
@@ -403,7 +405,7 @@ mod tests {
             let refusal = StatementPlan::from_json(&json).expect_err(unknown);
             assert!(refusal.contains(unknown), "{refusal}");
         }
-        // Parts that are not known must not be passed over in a plan that says so.
+        // A newer version means that the plan's unknown fields must not be ignored.
         let later = Json::parse_exact(r#"{"version":3,"source":{}}"#).expect("JSON");
         let refusal = StatementPlan::from_json(&later).expect_err("a later version");
         assert_eq!(refusal, "its version is 3, known are those up to 2");

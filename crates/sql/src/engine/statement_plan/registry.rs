@@ -1,4 +1,4 @@
-//! The schema registry while a statement is planned, and when it is carried out again.
+//! Schema registry wrappers for planning and replaying a statement.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,7 +9,7 @@ use ottla_registry::state::content::Guid;
 use super::PlannedSchemas;
 use crate::schemas::{RegisteredSchema, Schemas};
 
-/// Registry that keeps what planning asked for, and why it did not answer.
+/// A registry wrapper that records the schemas that planning looks up, and any outage.
 pub(in crate::engine) struct AskedRegistry {
     real: Arc<dyn Schemas>,
     asked: Mutex<Asked>,
@@ -32,12 +32,12 @@ impl AskedRegistry {
         self.asked.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Schemas that were asked for.
+    /// Returns the schemas that were looked up.
     pub fn schemas(&self) -> PlannedSchemas {
         self.asked().schemas.clone()
     }
 
-    /// Reason for which the registry did not answer, if there was an outage.
+    /// Returns why the registry was unavailable, if there was an outage.
     pub fn outage(&self) -> Option<String> {
         self.asked().outage.clone()
     }
@@ -73,10 +73,11 @@ impl Schemas for AskedRegistry {
 
     fn register(&self, subject: &str, kind: SchemaType, text: &str) -> Result<u32, String> {
         let id = self.real.register(subject, kind, text).inspect_err(|_| {
-            // A registry that refuses the schema answers other questions.
+            // Distinguish a rejected schema from an outage: after a rejection, other requests still
+            // succeed.
             let _ = self.ask_latest(subject);
         })?;
-        // The subject may have newer schemas, which are not those of the columns.
+        // The subject may have newer schemas that do not match the columns.
         self.keep(Some(subject), self.real.ask_by_id(id))?;
         self.asked().registered.insert(subject.to_owned(), id);
         Ok(id)
@@ -103,8 +104,8 @@ impl Schemas for AskedRegistry {
     }
 }
 
-/// Registry of a query that is carried out as it was planned. The real one is asked only for schemas of records that the
-/// plan does not have.
+/// A registry wrapper that serves schemas from a stored plan. It queries the real registry only for
+/// a record's schema that is not in the plan.
 pub(in crate::engine) struct PlannedRegistry {
     pub planned: PlannedSchemas,
     pub real: Arc<dyn Schemas>,

@@ -31,7 +31,7 @@ fn decimal_scale(schema: &AvroSchema, id: TypeId) -> Option<i32> {
     }
 }
 
-/// Whole number of a value, which may stand in a text.
+/// Converts a number or a numeric string to an integer.
 fn whole(value: &Datum) -> Option<i64> {
     match value {
         Datum::String(text) => Decimal::parse(text.trim()).map(|number| number.to_bigint()),
@@ -40,7 +40,7 @@ fn whole(value: &Datum) -> Option<i64> {
     }
 }
 
-/// Appends the bytes of a value.
+/// Serializes a value and appends it to `out`.
 pub(super) fn encode(
     schema: &AvroSchema,
     id: TypeId,
@@ -77,7 +77,7 @@ pub(super) fn encode(
             };
             let number: f64 = number.ok_or_else(wrong)?;
             match primitive {
-                #[expect(clippy::cast_possible_truncation, reason = "the schema asks for it")]
+                #[expect(clippy::cast_possible_truncation, reason = "the schema requires a float")]
                 Primitive::Float => out.extend((number as f32).to_le_bytes()),
                 _ => out.extend(number.to_le_bytes()),
             }
@@ -134,7 +134,7 @@ pub(super) fn encode(
                     member(fields, &field.name).cloned().or_else(default).unwrap_or_default();
                 let start = out.len();
                 let written = encode(schema, field.schema, &value, out).or_else(|error| {
-                    // Null stands for the default where it is not allowed.
+                    // Write the default value if the field does not allow null.
                     out.truncate(start);
                     let default = default().filter(|_| value.is_null()).ok_or(error)?;
                     encode(schema, field.schema, &default, out)

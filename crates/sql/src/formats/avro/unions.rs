@@ -215,7 +215,7 @@ fn branch_field<'f>(schema: &AvroSchema, id: TypeId, fields: &'f [Field]) -> Opt
     let kind = schema.kind(id);
     let named = field(fields, kind.simple_name()).filter(|(_, column)| match (kind, column) {
         (Kind::Record(..), SqlType::Struct(_)) => true,
-        // `STRING` is inferred for a record inside itself.
+        // `STRING` is inferred for a recursive record.
         (Kind::Record(..), SqlType::String) => is_recursive(schema, id),
         (Kind::Record(..), _) => false,
         _ => has_shape(kind, column),

@@ -15,7 +15,8 @@ pub fn base64_scale(declared: &Type) -> Option<i32> {
     }
 }
 
-/// Adds the decimals in Base64 within a value to `scales`. Only the schema tells them from numbers in strings.
+/// Adds the Base64-encoded decimals in a value to `scales`. Only the schema distinguishes them from
+/// numeric strings.
 pub fn find_decimals(
     model: &Model,
     id: TypeId,

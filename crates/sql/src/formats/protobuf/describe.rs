@@ -1,4 +1,4 @@
-//! Schemas for columns, as Kafka Connect makes them.
+//! Generates Protobuf schemas from columns, as Kafka Connect does.
 
 use std::fmt::Write as _;
 
@@ -7,10 +7,10 @@ use crate::formats::codec::Layout;
 use crate::formats::{FULL_SCHEMA_NAME, Format, NULLABLE};
 use crate::types::SqlType;
 
-/// Message that rows are written as unless a name is given.
+/// Default name of the message for a row.
 const MESSAGE: &str = "ConnectDefault1";
 
-/// Text of the schema for columns.
+/// Generates the Protobuf schema for the columns.
 pub fn text(layout: &Layout<'_>, format: &Format) -> String {
     let mut writer =
         MessageWriter { nullable: format.property(NULLABLE), next: 2, imports: Vec::new() };
@@ -100,7 +100,7 @@ impl MessageWriter<'_> {
                 name
             }
             SqlType::Array(_) | SqlType::Map(..) => {
-                // A list of lists needs a message around the inner one.
+                // A nested list or map must be wrapped in a message.
                 let name = format!("{COLLECTION}{}", self.next);
                 self.next += 1;
                 *nested += &self.message(

@@ -1,10 +1,10 @@
-//! Schema of a query's rows as clients see it.
+//! The Protobuf schema of a query result, as sent to clients.
 
 use std::fmt::Write;
 
 use crate::types::SqlType;
 
-/// Text of the schema for rows with some columns. Maps are lists of entries.
+/// Generates the schema for rows with the given columns. Maps are represented as lists of entries.
 pub fn client_text(columns: &[(String, SqlType)]) -> String {
     let mut next = 2;
     format!("syntax = \"proto3\";\n\n{}", message("ConnectDefault1", columns, "", &mut next))

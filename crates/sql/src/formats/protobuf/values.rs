@@ -1,4 +1,4 @@
-//! Values as messages, and messages as values.
+//! Conversion between SQL values and Protobuf messages.
 
 use std::sync::Arc;
 
@@ -36,7 +36,7 @@ fn is_wrapper(message: &MessageDescriptor) -> bool {
     wrapped_field(message).is_some() || message.full_name() == LIST_VALUE
 }
 
-/// Message of a value.
+/// Converts a value to a message.
 pub(super) fn encode(message: &MessageDescriptor, value: &Datum) -> Outcome<DynamicMessage> {
     let mut encoded = DynamicMessage::new(message.clone());
     let wrong = || format!("Invalid value for message {}: {value}", message.full_name());
@@ -76,7 +76,7 @@ fn set_fields(
     Ok(())
 }
 
-/// Fields of the messages that stand for times and decimals.
+/// Returns the fields of the well-known messages for dates, times, timestamps and decimals.
 fn special(
     message: &MessageDescriptor,
     value: &Datum,
@@ -187,7 +187,7 @@ fn kind_value(kind: &Kind, value: &Datum) -> Outcome<Value> {
         (Kind::Enum(symbols), Datum::String(text)) => {
             Value::EnumNumber(symbols.get_value_by_name(text).ok_or_else(wrong)?.number())
         }
-        // The text of a message inside itself cannot be written back.
+        // A recursive message that was read as a string cannot be converted back.
         (Kind::Message(message), Datum::String(_))
             if message.fields().len() > 1 && meaning(message).is_none() =>
         {
@@ -206,7 +206,7 @@ fn whole_field(message: &DynamicMessage, name: &str) -> i64 {
     }
 }
 
-/// Value of a message.
+/// Converts a message to a value.
 pub(super) fn decode(message: &DynamicMessage, structs: &StructNames) -> Datum {
     let descriptor = message.descriptor();
     let part = |name: &str| whole_field(message, name);

@@ -1,4 +1,4 @@
-//! Comparison of answers with those that are expected: every expected member must be there and equal.
+//! Compares responses with the expected responses. Every expected field must be present and equal.
 
 use ottla_sql::json::Json;
 
@@ -25,7 +25,7 @@ pub fn matches(found: &Json, expected: &Json) -> bool {
     }
 }
 
-/// Compares the rows of a result, in any order but for the header.
+/// Compares result rows. Unless `is_ordered` is set, the rows after the header may be in any order.
 pub fn check_rows(found: &[Json], expected: &[Json], is_ordered: bool) -> Result<(), String> {
     let shown = || {
         let all: Vec<_> = found.iter().map(Json::to_string).collect();

@@ -1,4 +1,4 @@
-//! A node with its data in a temporary folder, and servers in front of it.
+//! A test node with a temporary data directory, and the servers that connect to it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,14 +24,14 @@ const SETTINGS: [(&str, &str); 7] = [
     ("transaction.state.log.num.partitions", "4"),
     ("auto.create.topics.enable", "false"),
     ("num.partitions", "1"),
-    // Many records are of 1970.
+    // Many test records have timestamps in 1970.
     ("log.retention.ms", "-1"),
 ];
 
-/// Longest time for a request.
+/// Request timeout.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Nobody changes levels here.
+/// A stub, because these tests do not change log levels.
 struct NoLevels;
 
 impl LogLevels for NoLevels {
@@ -55,7 +55,7 @@ pub struct Cluster {
     folder: TempDir,
 }
 
-/// A server with a registry of its own.
+/// A SQL server with its own schema registry.
 pub struct Server {
     pub sql: SqlServer,
     pub registry: RegistryServer,
@@ -88,7 +88,7 @@ impl Cluster {
         self.runtime.shutdown_timeout(Duration::from_secs(1));
     }
 
-    /// Starts a schema registry with a topic of its own.
+    /// Starts a schema registry with its own topic.
     pub fn registry(&self, number: usize, listener: &str) -> RegistryServer {
         let registry = RegistryConfig {
             listeners: vec![listener.to_owned()],
@@ -99,7 +99,7 @@ impl Cluster {
         self.runtime.block_on(RegistryServer::start(registry)).expect("a registry")
     }
 
-    /// Starts a server that shares nothing with others but the node.
+    /// Starts a server that shares only the node with other servers.
     pub fn server(&self, number: usize) -> Server {
         let service = format!("case{number}_");
         let registry = self.registry(number, "127.0.0.1:0");
@@ -108,7 +108,7 @@ impl Cluster {
         Server { sql, registry, service }
     }
 
-    /// Settings of a server whose stores are in a folder.
+    /// Returns the configuration for a server that keeps its state stores in `folder`.
     pub fn config(&self, service: &str, registry: &str, folder: &str) -> SqlConfig {
         let mut sql = SqlConfig::new(&self.broker);
         sql.listeners = vec!["127.0.0.1:0".to_owned()];

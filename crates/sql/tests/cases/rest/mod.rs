@@ -1,4 +1,4 @@
-//! Cases through the interface of a server, which runs in this process with a node and a registry.
+//! Runs cases through the REST API of an in-process server, node and schema registry.
 
 mod answers;
 mod cluster;
@@ -12,10 +12,10 @@ use std::sync::{Mutex, PoisonError};
 use crate::case::Case;
 use cluster::Cluster;
 
-/// Cases that run at a time: most of their time is spent waiting.
+/// Number of concurrent cases. Cases spend most of their time waiting.
 const THREADS: usize = 6;
 
-/// First problem of each case, or none.
+/// Returns each case's first error, or `None` if the case passed.
 pub fn run_all(cases: &[Case]) -> Vec<Option<String>> {
     if cases.is_empty() {
         return Vec::new();

@@ -1,4 +1,4 @@
-//! Rows in Protobuf as text.
+//! Converts Protobuf result rows to text.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -6,7 +6,7 @@ use ottla_registry::schema::protobuf::ProtobufSchema;
 use ottla_sql::json::Json;
 use protox::prost_reflect::{DynamicMessage, Value};
 
-/// Parts of an answer with the text of each row in place of its bytes.
+/// Replaces the bytes of each row in a response with readable text.
 pub fn readable(parts: &[Json]) -> Result<Vec<Json>, String> {
     let schema = parts.first().and_then(|part| part.get("header")?.get("protoSchema"));
     let schema = schema.and_then(Json::as_str).ok_or("the header has no schema")?;

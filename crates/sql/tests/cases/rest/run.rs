@@ -1,4 +1,5 @@
-//! Runs a case: statements, records, queries, and what must come of them.
+//! Runs a REST case: executes its statements and queries, produces its records and checks the
+//! results.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -17,9 +18,9 @@ use crate::case::Case;
 use crate::compare::check_record;
 use crate::records::{Record, record};
 
-/// Longest wait until a query has read the inputs.
+/// Timeout for a query to consume the inputs.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Longest wait for a result after that.
+/// Timeout for a result once the inputs are consumed.
 const RESULT_PATIENCE: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(20);
 const OBJECTS: &str = "application/vnd.ksql.v1+json";
@@ -36,7 +37,7 @@ fn quoted(text: &str) -> String {
     Json::String(text.to_owned()).to_string()
 }
 
-/// A case with topics of its own.
+/// A running case with its own topics.
 struct Run<'c> {
     cluster: &'c Cluster,
     server: &'c Server,
@@ -84,7 +85,7 @@ impl<'c> Run<'c> {
         Ok(run)
     }
 
-    /// Name of a topic; those that are not known belong to sinks.
+    /// Returns a topic's new name. Unknown topics are sink topics.
     fn topic(&self, name: &str) -> String {
         let own = self.topics.get(name).cloned();
         own.unwrap_or_else(|| format!("{}{name}", self.server.service))
@@ -282,7 +283,8 @@ impl<'c> Run<'c> {
         }
     }
 
-    /// Asks until the answer is the expected one, or no more time is left. True if a refusal was expected, and came.
+    /// Retries a query until the response matches or the timeout expires. Returns true if an
+    /// expected error occurred.
     fn query(
         &self,
         query: &str,
@@ -317,7 +319,7 @@ impl<'c> Run<'c> {
             == Some(&Json::Boolean(true))
     }
 
-    /// Writes the inputs once the only query runs.
+    /// Produces the inputs once the case's single push query is running.
     fn push(
         &self,
         queries: &[String],
@@ -427,7 +429,7 @@ impl<'c> Run<'c> {
             let found = self.cluster.runtime.block_on(self.read(&topic, expected.len()))?;
             let mut left = found;
             for wanted in &expected {
-                // Partitions have no order among each other.
+                // Records are not ordered across partitions.
                 let mut problem = "there is no record".to_owned();
                 let place = left.iter().position(|record| {
                     let outcome = check_record(&engine, &topic, (record, wanted), (true, false));
