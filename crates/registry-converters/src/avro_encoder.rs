@@ -1,4 +1,4 @@
-//! Values in Avro's encoding without a registry, for files that carry their schema.
+//! Encodes values in Avro without a schema registry, for files that embed their schema.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use ottla_registry::schema::{ParsedSchema, SchemaType};
 use crate::avro::Avro;
 use crate::converter::Format as _;
 
-/// Encodes the values of one of Connect's schemas, by the mapping of the Avro converter.
+/// Encodes the values of one Connect schema using the Avro converter's mapping.
 pub struct AvroEncoder {
     mapping: Avro,
     schema_text: String,
@@ -18,29 +18,29 @@ pub struct AvroEncoder {
 }
 
 impl AvroEncoder {
-    /// An encoder with the converter's settings. `None` is the schema of data without one.
+    /// Creates an encoder from the converter's settings. `schema` is `None` for schemaless data.
     ///
     /// # Errors
-    /// Avro has no such schema.
+    /// The schema cannot be expressed in Avro.
     pub fn new(settings: &Properties, schema: Option<&Arc<Schema>>) -> Result<Self, ConnectError> {
         let mapping = Avro::new(settings);
         let schema_text = mapping.describe(schema)?;
         let schema =
             ParsedSchema::parse(SchemaType::Avro, &schema_text, &[], false).map_err(|error| {
-                ConnectError::data(format!("no Avro schema for this data: {error}"))
+                ConnectError::data(format!("cannot derive an Avro schema for this data: {error}"))
             })?;
         Ok(Self { mapping, schema_text, schema })
     }
 
-    /// Avro's schema, as JSON.
+    /// Returns the Avro schema as JSON.
     pub fn schema_text(&self) -> &str {
         &self.schema_text
     }
 
-    /// The bytes of a value, with nothing in front of them.
+    /// Encodes a value without a schema ID prefix.
     ///
     /// # Errors
-    /// The value does not fit the schema.
+    /// The value does not match the schema.
     pub fn encode(&self, value: &SchemaAndValue) -> Result<Vec<u8>, ConnectError> {
         let mut datum = Vec::new();
         self.mapping.write(&self.schema, value, &mut datum).map(|()| datum)

@@ -1,7 +1,9 @@
-//! Schemas and data of Confluent's converters (version 8.3.1) beside those that are made here of the same input.
+//! Compares these converters' schemas and data with the output of Confluent's converters (version
+//! 8.3.1) for the same input.
 //!
-//! Each line of the table has `schema` and `payload` as Kafka's own JSON converter writes them, `settings`, and what each
-//! format makes of them: a text, and the data behind the schema's id, in JSON or as hexadecimal digits.
+//! Each line of the fixture has `schema` and `payload` as written by Kafka's JSON converter,
+//! `settings`, and the expected output for each format: the schema text, and the data after the
+//! schema ID as JSON or hexadecimal.
 
 use ottla_connect_api::config::Properties;
 use ottla_connect_api::convert::{Converter as _, JsonConverter};
@@ -17,7 +19,7 @@ use crate::json_schema::JsonSchema;
 use crate::protobuf::Protobuf;
 
 const WRITTEN: &str = include_str!("../tests/data/written.jsonl");
-/// Schemas of the registry and data for them, with Connect's schema and the text of the value.
+/// Registry schemas and data, with the expected Connect schema and value.
 const READ: &str = include_str!("../tests/data/read.jsonl");
 
 struct Case {
@@ -47,7 +49,7 @@ fn cases() -> Vec<Case> {
     WRITTEN.lines().map(case).collect()
 }
 
-/// Differences between the table's column and what the format makes here.
+/// Returns the differences between the fixture's `column` and the format's output.
 fn differences<F: Format>(column: &str, shown: fn(&[u8]) -> String) -> Vec<String> {
     let mut found = Vec::new();
     let mut count = 0;
@@ -99,14 +101,14 @@ fn protobuf_is_that_of_confluents_converter() {
     assert!(found.is_empty(), "{}", found.join("\n"));
 }
 
-/// Connect's schema, and the text of the value that the format reads.
+/// Reads data, and returns the Connect schema and the value as strings.
 fn read<F: Format>(line: &Json, schema: &ParsedSchema, data: &[u8]) -> (String, String) {
     let format = F::new(&settings(line));
     let version = (F::TYPE == SchemaType::Avro).then_some(3);
     let path = if F::TYPE == SchemaType::Protobuf { vec![0] } else { Vec::new() };
     let understood = format.understand(schema, &path, version).expect("understood").expect("there");
     let value = format.read(schema, &path, Some(&understood), data).expect("read");
-    // Without a value there is the schema alone.
+    // Serialize a null value to get only the schema.
     let optional = Schema { optional: true, ..(*understood).clone() };
     let bytes =
         JsonConverter::with_schemas().to_bytes("", &SchemaAndValue::new(optional, Value::Null));
@@ -151,7 +153,8 @@ fn schemas_and_data_are_read_as_by_confluents_converter() {
     assert!(found.is_empty(), "{}", found.join("\n"));
 }
 
-/// Each type has two fields of the next one: written out for each use, there would be 2^25 of the last.
+/// Each type has two fields of the next type. Expanding every use would create 2^25 copies of the
+/// last type.
 #[test]
 fn types_that_others_use_often_are_understood_once() {
     const TYPES: usize = 25;

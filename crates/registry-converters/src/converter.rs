@@ -1,4 +1,4 @@
-//! Parts that all converters have: the registry, the bytes in front of the data, and schemas that were met before.
+//! The code shared by all converters: registry access, schema ID framing, and schema caches.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -20,37 +20,38 @@ use parking_lot::Mutex;
 
 use crate::options;
 
-/// Schemas that are remembered; more than these, and all are asked for again.
+/// Maximum number of cached schemas. A full cache is cleared.
 const SCHEMAS_MAX: usize = 1000;
 
-/// Structs in a schema that holds itself. Where many types hold each other, each comes again within all others.
+/// Maximum number of structs in a recursive schema. With mutual recursion, each type is expanded
+/// again inside every other type.
 pub const STRUCTS_MAX: usize = 10_000;
 
-/// Mapping between Connect's data and that of one format.
+/// The mapping between Connect data and one serialization format.
 pub trait Format: Send + Sync + Sized + 'static {
-    /// Name in messages.
+    /// The format's name in messages.
     const NAME: &'static str;
     const TYPE: SchemaType;
 
-    /// A mapping with these settings.
+    /// Creates the mapping from the converter's settings.
     fn new(properties: &Properties) -> Self;
 
-    /// Text of the schema that stands for one of Connect's; `None` is data without a schema.
+    /// Converts a Connect schema to schema text. `None` means schemaless data.
     fn describe(&self, schema: Option<&Arc<Schema>>) -> Result<String, ConnectError>;
 
-    /// The text that earlier releases wrote for the same schema, if it was another one.
+    /// Returns the text that earlier releases generated for the same schema, if it may differ.
     fn describe_earlier(&self, schema: Option<&Arc<Schema>>) -> Option<String> {
         let _ = schema;
         None
     }
 
-    /// Path to the type of a value in a schema with several.
+    /// Returns the path to a value's type in a schema that defines several types.
     fn path(&self, value: &SchemaAndValue) -> Option<Vec<usize>> {
         let _ = value;
         None
     }
 
-    /// Appends a value.
+    /// Serializes a value and appends it to `out`.
     fn write(
         &self,
         writer: &ParsedSchema,
@@ -58,12 +59,12 @@ pub trait Format: Send + Sync + Sized + 'static {
         out: &mut Vec<u8>,
     ) -> Result<(), ConnectError>;
 
-    /// Splits what names one of the schema's types off the data.
+    /// Splits the path to the value's type from the data.
     fn split<'a>(&self, framed: Framed<'a>) -> Result<(Vec<usize>, &'a [u8]), ConnectError> {
         Ok((Vec::new(), framed.data()))
     }
 
-    /// Connect's schema for one of the registry's.
+    /// Converts a registry schema to a Connect schema.
     fn understand(
         &self,
         writer: &ParsedSchema,
@@ -71,7 +72,7 @@ pub trait Format: Send + Sync + Sized + 'static {
         version: Option<i32>,
     ) -> Result<Option<Arc<Schema>>, ConnectError>;
 
-    /// Reads a value.
+    /// Deserializes a value.
     fn read(
         &self,
         writer: &ParsedSchema,
@@ -81,12 +82,12 @@ pub trait Format: Send + Sync + Sized + 'static {
     ) -> Result<Value, ConnectError>;
 }
 
-/// A schema to write with.
+/// A cached schema for serialization.
 struct Writer {
     topic: String,
     connect: Option<Arc<Schema>>,
     schema: WriterSchema,
-    /// Time when it was looked for.
+    /// Time of the last registry lookup.
     found: Mutex<Instant>,
 }
 
@@ -101,14 +102,14 @@ impl Writer {
     }
 }
 
-/// A schema to read with, and Connect's for each of its types.
+/// A cached schema for deserialization, with the Connect schema for each of its types.
 struct Reader {
     schema: ReaderSchema,
     version: Option<i32>,
     understood: Mutex<HashMap<Vec<usize>, Option<Arc<Schema>>>>,
 }
 
-/// Converter of one format.
+/// The converter for one format.
 pub struct RegistryConverter<F> {
     format: F,
     field: Field,
@@ -116,15 +117,15 @@ pub struct RegistryConverter<F> {
     reading: ReaderSettings,
     registry: Arc<RegistryClient>,
     writers: Mutex<Vec<Arc<Writer>>>,
-    /// By topic: its subject may be in a context, which has ids of its own.
+    /// Keyed by topic, because a topic's subject may be in a schema context with its own IDs.
     readers: Mutex<HashMap<String, HashMap<SchemaId, Arc<Reader>>>>,
 }
 
 impl<F: Format> RegistryConverter<F> {
-    /// A converter with these settings.
+    /// Creates a converter.
     ///
     /// # Errors
-    /// One is missing, invalid or not served.
+    /// A setting is missing, invalid or unsupported.
     pub fn new(properties: &Properties) -> Result<Self, ConnectError> {
         let invalid =
             |error: ottla_serializers::ConfigError| ConnectError::config(error.to_string());
@@ -159,14 +160,14 @@ impl<F: Format> RegistryConverter<F> {
         let failed = |error: Error| self.failed("serialize", topic, &error);
         let described = RegistrySchema::new(F::TYPE, self.format.describe(schema)?);
         let mut resolved = self.writing.find(&self.registry, topic, &described).await;
-        // The subject may have what an earlier release registered, and take nothing else beside it.
+        // The subject may hold the schema that an earlier release registered, and reject any other.
         if resolved.as_ref().is_err_and(|error| !error.is_outage())
             && let Some(earlier) = self.format.describe_earlier(schema)
             && earlier != described.schema
         {
             let earlier = RegistrySchema::new(F::TYPE, earlier);
             match self.writing.find(&self.registry, topic, &earlier).await {
-                // The first refusal is about the schema of today.
+                // Keep the first error, which refers to the current schema.
                 Err(error) if !error.is_outage() => {}
                 found => resolved = found,
             }
@@ -174,7 +175,7 @@ impl<F: Format> RegistryConverter<F> {
         if let (Err(error), Some(known)) = (&resolved, self.writer(topic, schema))
             && error.is_outage()
         {
-            tracing::warn!(%error, topic, "no news of the schema: writing with the one that is known");
+            tracing::warn!(%error, topic, "cannot refresh the schema; using the cached schema");
             *known.found.lock() = Instant::now();
             return Ok(());
         }
@@ -218,7 +219,7 @@ impl<F: Format> RegistryConverter<F> {
         }
     }
 
-    /// Splits data from the id of their schema, which one of the headers may have.
+    /// Separates the data from its schema ID, which may be in a header.
     fn split<'a>(
         &'a self,
         topic: &str,
@@ -229,7 +230,8 @@ impl<F: Format> RegistryConverter<F> {
         split.map_err(|error| self.failed("deserialize", topic, &error))
     }
 
-    /// Gives the header for the schema's id its only value. Without one, an id that is left there from another record goes.
+    /// Replaces the schema ID header. If `id` is `None`, only removes any ID left over from another
+    /// record.
     fn set_header(&self, headers: &mut Vec<TopicHeader>, id: Option<Bytes>) {
         let name = self.field.id_header().as_bytes();
         headers.retain(|header| *header.key != *name);
@@ -238,7 +240,7 @@ impl<F: Format> RegistryConverter<F> {
     }
 }
 
-/// Value of the last header with this name.
+/// Returns the value of the last header with this name.
 fn header<'a>(headers: &'a [TopicHeader], name: &str) -> Option<&'a [u8]> {
     let found = headers.iter().rev().find(|header| *header.key == *name.as_bytes());
     found.and_then(|header| header.value.as_deref())
@@ -267,7 +269,7 @@ impl<F: Format> Converter for RegistryConverter<F> {
         match headers.is_empty() {
             true => Ok(bytes),
             false => {
-                Err(ConnectError::data("the schema's id goes into a header, and there are none"))
+                Err(ConnectError::data("the schema ID must be written to a header, but headers are not available here"))
             }
         }
     }
@@ -307,7 +309,7 @@ impl<F: Format> Converter for RegistryConverter<F> {
         headers: &'a [TopicHeader],
         bytes: Option<&'a Bytes>,
     ) -> Option<BoxFuture<'a, Result<(), ConnectError>>> {
-        // Bytes of another form fail when they are converted.
+        // Invalid framing is reported later, during conversion.
         let id = self.split(topic, headers, bytes?).ok()?.id;
         if self.reader(topic, id).is_some() {
             return None;
@@ -356,7 +358,7 @@ mod tests {
     use super::*;
     use crate::avro::Avro;
 
-    /// Reads a request whose body is not of interest, and returns its first line.
+    /// Reads a request, ignoring its body, and returns its first line.
     fn request(stream: &mut TcpStream) -> String {
         let (mut read, mut part) = (Vec::new(), [0; 4096]);
         loop {
@@ -372,8 +374,9 @@ mod tests {
         }
     }
 
-    /// A registry that does not reach its brokers when it is asked for a version for the first time. It answers questions
-    /// about associations with this status. Returns its address and the first lines of requests.
+    /// Starts a mock registry that cannot reach its brokers on the first version lookup, and that
+    /// responds to association requests with the given status. Returns its address and the request
+    /// lines it receives.
     fn registry(associations: u16) -> (String, Arc<Mutex<Vec<String>>>) {
         let requests = Arc::<Mutex<Vec<String>>>::default();
         let seen = Arc::clone(&requests);
@@ -410,7 +413,7 @@ mod tests {
             let converter = RegistryConverter::<Avro>::new(&properties).expect("valid");
             let bytes = Bytes::from_static(&[0, 0, 0, 0, 1, 2, b'x']);
             let prepare = || converter.prepare_to_value("t", Some(&bytes)).expect("not known yet");
-            // The registry is away at first.
+            // The registry is unavailable at first.
             assert!(prepare().await.expect_err("no broker").is_retriable());
             requests.lock().clear();
             prepare().await.expect("known now");

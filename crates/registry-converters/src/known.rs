@@ -1,13 +1,15 @@
-//! Structs of a schema that were understood already, so that a type which others use often is understood once.
+//! Caches the converted structs of a schema, so that a frequently referenced type is converted only
+//! once.
 
 use std::collections::BTreeMap;
 
 use ottla_connect_api::data::Schema;
 
-/// Structs by the types that they stand for. One that refers to a struct around it is not kept: elsewhere there may be none.
+/// Converted structs by source type. A struct that refers to an enclosing struct is not cached,
+/// because that struct may not enclose its other uses.
 pub struct Known<K> {
     structs: BTreeMap<K, Schema>,
-    /// Place of the outermost struct that the present one refers to, among those that are open.
+    /// Depth of the outermost enclosing struct that the current struct refers to.
     outermost: usize,
 }
 
@@ -18,22 +20,22 @@ impl<K: Ord> Default for Known<K> {
 }
 
 impl<K: Ord> Known<K> {
-    /// The struct of a type. Its fields are shared.
+    /// Returns the cached struct for a type. Its field schemas are shared.
     pub fn get(&self, key: &K) -> Option<Schema> {
         self.structs.get(key).cloned()
     }
 
-    /// Notes a reference to the open struct at this place.
+    /// Records a reference to the enclosing struct at the given depth.
     pub fn lead_to(&mut self, place: usize) {
         self.outermost = self.outermost.min(place);
     }
 
-    /// Begins a struct. The result is for [`leave`](Self::leave).
+    /// Starts a struct. Pass the result to [`leave`](Self::leave).
     pub fn enter(&mut self) -> usize {
         std::mem::replace(&mut self.outermost, usize::MAX)
     }
 
-    /// Ends a struct that was open at this place.
+    /// Finishes the struct at the given depth, and caches it if it is self-contained.
     pub fn leave(&mut self, outer: usize, place: usize, key: K, schema: &Schema) {
         if self.outermost >= place {
             self.structs.insert(key, schema.clone());

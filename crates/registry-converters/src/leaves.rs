@@ -1,4 +1,4 @@
-//! Generated schemas and values, whose leaves must all be in their Connect records.
+//! Checks that every leaf of a generated value appears in its Connect record.
 
 #[path = "../../registry/tests/generated/mod.rs"]
 mod generated;

@@ -1,12 +1,12 @@
-//! Converters of Kafka Connect for records whose schemas are in a registry, by the names of Confluent's classes and with
-//! their mapping between the schemas of Connect and those of the registry.
+//! Kafka Connect converters for records whose schemas are stored in a schema registry. They use
+//! Confluent's class names and Confluent's mapping between Connect schemas and registry schemas.
 //!
 //! # Layout
-//! - `converter`: what the three have in common: the registry, the framing, remembered schemas
-//! - `avro`, `json_schema`, `protobuf`: the mapping of one format each
-//! - `avro_encoder`: that of Avro without a registry, for files
-//! - `known`: types that come again in a schema
-//! - `options`: settings that choose between mappings
+//! - `converter`: shared code for registry access, framing and schema caching
+//! - `avro`, `json_schema`, `protobuf`: the mapping for each format
+//! - `avro_encoder`: the Avro mapping without a registry, for files
+//! - `known`: a cache for types that occur repeatedly in a schema
+//! - `options`: settings that affect the mapping
 
 mod avro;
 mod avro_encoder;

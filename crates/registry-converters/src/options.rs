@@ -1,9 +1,10 @@
-//! Settings of the converters. Those of the registry's client and of serializers have Confluent's names as well.
+//! Converter settings. The settings of the registry client and the serializers also use Confluent's
+//! names.
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{ConfigDef, ConfigKey, ConfigType, Importance, Properties, checks};
 
-/// Settings whose other value changes the mapping in a way that is not served: name and the served value.
+/// Settings for which only one value is supported, with that value.
 const FIXED: [(&str, &str); 13] = [
     ("generalized.sum.type.support", "false"),
     ("scrub.invalid.names", "false"),
@@ -25,14 +26,14 @@ fn common() -> Vec<ConfigKey> {
         ConfigKey::new(
             "schema.registry.url",
             ConfigType::List,
-            "Addresses of the registry's instances, such as http://localhost:8081.",
+            "URLs of the schema registry instances, such as http://localhost:8081.",
         )
         .importance(Importance::High)
         .check(checks::non_empty_list),
         ConfigKey::new(
             "auto.register.schemas",
             ConfigType::Boolean,
-            "Register the schema of a record that has a new one.",
+            "Register new schemas automatically.",
         )
         .or("true"),
         ConfigKey::new(
@@ -44,7 +45,7 @@ fn common() -> Vec<ConfigKey> {
         ConfigKey::new(
             "use.latest.version",
             ConfigType::Boolean,
-            "Write with the subject's latest schema, where schemas are not registered.",
+            "Serialize with the subject's latest schema if auto.register.schemas is false.",
         )
         .or("false")
         .importance(Importance::Low),
@@ -55,33 +56,33 @@ fn flag(name: &'static str, default: &'static str, documentation: &'static str) 
     ConfigKey::new(name, ConfigType::Boolean, documentation).or(default).importance(Importance::Low)
 }
 
-/// Settings of the Avro converter.
+/// Returns the settings of the Avro converter.
 pub fn avro() -> ConfigDef {
     let own = [
         flag(
             "connect.meta.data",
             "true",
-            "Keep names, versions and parameters of Connect's schemas in those of Avro.",
+            "Preserve the names, versions and parameters of Connect schemas in Avro schemas.",
         ),
-        flag("enhanced.avro.schema.support", "false", "Keep enums and the packages of names."),
+        flag("enhanced.avro.schema.support", "false", "Preserve enums and package names."),
     ];
     ConfigDef::new(common().into_iter().chain(own))
 }
 
-/// Settings of the JSON Schema converter.
+/// Returns the settings of the JSON Schema converter.
 pub fn json_schema() -> ConfigDef {
     let own = [
         flag(
             "object.additional.properties",
             "true",
-            "Allow members that the schema does not name.",
+            "Allow properties that the schema does not declare.",
         ),
         flag(
             "use.optional.for.nonrequired",
             "false",
-            "Take members that are not required as optional.",
+            "Treat properties that are not required as optional.",
         ),
-        ConfigKey::new("decimal.format", ConfigType::String, "Decimals as BASE64 or NUMERIC.")
+        ConfigKey::new("decimal.format", ConfigType::String, "Format of decimals: BASE64 or NUMERIC.")
             .or("BASE64")
             .importance(Importance::Low)
             .check(|name, value| checks::one_of_any_case(name, value, &["BASE64", "NUMERIC"])),
@@ -89,24 +90,24 @@ pub fn json_schema() -> ConfigDef {
     ConfigDef::new(common().into_iter().chain(own))
 }
 
-/// Settings of the Protobuf converter.
+/// Returns the settings of the Protobuf converter.
 pub fn protobuf() -> ConfigDef {
     let own = [
-        flag("enhanced.protobuf.schema.support", "false", "Keep the packages of names."),
+        flag("enhanced.protobuf.schema.support", "false", "Preserve package names."),
         flag("optional.for.nullables", "false", "Mark optional fields with the keyword optional."),
         flag(
             "wrapper.for.nullables",
             "false",
-            "Put optional values into the messages of google/protobuf/wrappers.proto.",
+            "Use the wrapper messages of google/protobuf/wrappers.proto for optional values.",
         ),
     ];
     ConfigDef::new(common().into_iter().chain(own))
 }
 
-/// Refuses settings that ask for a mapping that is not served.
+/// Rejects settings that request an unsupported mapping.
 ///
 /// # Errors
-/// There is one.
+/// A setting has an unsupported value.
 pub fn check(properties: &Properties) -> Result<(), ConnectError> {
     for (name, served) in FIXED {
         let given = properties.get(name).map(|value| value.trim());
@@ -117,12 +118,12 @@ pub fn check(properties: &Properties) -> Result<(), ConnectError> {
     Ok(())
 }
 
-/// True if null stays null where a field has a default.
+/// Returns true if null is preserved in fields that have a default.
 pub fn keeps_nulls(properties: &Properties) -> bool {
     is_set(properties, "ignore.default.for.nullables", false)
 }
 
-/// A flag; `default` where it is not given.
+/// Reads a boolean setting, or returns `default` if it is not set.
 pub fn is_set(properties: &Properties, name: &str, default: bool) -> bool {
     properties.get(name).map_or(default, |value| value.trim().eq_ignore_ascii_case("true"))
 }

@@ -1,9 +1,9 @@
-//! Protobuf, as Confluent's `ProtobufData` maps it.
+//! The Protobuf mapping, compatible with Confluent's `ProtobufData`.
 //!
 //! # Layout
-//! - [`describe`]: Connect's schemas as files of Protobuf
-//! - [`understand`]: Connect's schemas of files that others have written
-//! - [`write`], [`read`]: values
+//! - [`describe`]: converts Connect schemas to `.proto` files
+//! - [`understand`]: converts Protobuf schemas to Connect schemas
+//! - [`write`], [`read`]: convert values
 
 mod describe;
 mod read;
@@ -32,14 +32,14 @@ use crate::options::{is_set, keeps_nulls};
 const ENUM: &str = "io.confluent.connect.protobuf.Enum";
 const UNION: &str = "io.confluent.connect.protobuf.Union";
 const TAG: &str = "io.confluent.connect.protobuf.Tag";
-/// Parameter with the type of a number, where it is not the usual one.
+/// Parameter that holds an integer's Protobuf type if it is not the default type.
 const KIND: &str = "io.confluent.connect.protobuf.Type";
-/// Parameter of a branch whose value is in a wrapper.
+/// Parameter that marks a union branch whose value is in a wrapper message.
 const WRAPPER: &str = "io.confluent.connect.protobuf.Wrapper";
 const PRECISION: &str = "connect.decimal.precision";
 const NANOS_PER_MS: i32 = 1_000_000;
 
-/// Messages around a value that is no struct, in the order of Google's file.
+/// Wrapper messages for non-struct values, in the order of Google's `wrappers.proto`.
 const WRAPPERS: [(&str, &str, Type); 9] = [
     ("DoubleValue", "double", Type::Float64),
     ("FloatValue", "float", Type::Float32),
@@ -56,7 +56,7 @@ const WRAPPERS: [(&str, &str, Type); 9] = [
 pub struct Protobuf {
     is_enhanced: bool,
     marks_optional: bool,
-    /// Puts values that may be null into messages of their own.
+    /// Whether to use wrapper messages for nullable values.
     wraps_optional: bool,
     keeps_nulls: bool,
 }
@@ -74,13 +74,13 @@ fn failed(error: impl std::fmt::Display) -> ConnectError {
     ConnectError::data(error.to_string())
 }
 
-/// Index of the wrapper for values that are no struct.
+/// Returns the index of the wrapper message for a non-struct type.
 fn wrapper(kind: Type) -> Option<usize> {
     let kind = if matches!(kind, Type::Int8 | Type::Int16) { Type::Int32 } else { kind };
     WRAPPERS.iter().position(|(.., wrapped)| *wrapped == kind)
 }
 
-/// Type of the value in a wrapper.
+/// Returns the wrapped type if the message is a wrapper.
 fn wrapped(message: &MessageDescriptor) -> Option<Type> {
     let name = message.full_name().strip_prefix("google.protobuf.")?;
     WRAPPERS.iter().find(|(known, ..)| *known == name).map(|(.., kind)| *kind)
@@ -90,7 +90,8 @@ fn has_wrapper(schema: &Schema) -> bool {
     schema.parameters.iter().any(|(name, value)| name == WRAPPER && value == "true")
 }
 
-/// Key and value of a map's entry. Confluent's converter writes maps as lists of messages with such a name.
+/// Returns the key and value fields of a map entry. Confluent's converter writes a map as a
+/// repeated message whose name ends in `Entry`.
 fn entry_of(field: &FieldDescriptor) -> Option<[FieldDescriptor; 2]> {
     let Kind::Message(entry) = field.kind() else { return None };
     let is_entry = entry.name().ends_with("Entry") && entry.fields().len() == 2;
@@ -103,7 +104,7 @@ impl Protobuf {
     fn canonical(&self, schema: &Schema, wording: Wording) -> Result<String, ConnectError> {
         let parsed = ProtobufSchema::parse(&describe::text(self, schema, wording)?, &[]);
         parsed.map(|parsed| parsed.canonical_text()).map_err(|error| {
-            ConnectError::data(format!("no Protobuf schema for this data: {error}"))
+            ConnectError::data(format!("cannot derive a Protobuf schema for this data: {error}"))
         })
     }
 }
@@ -196,7 +197,7 @@ mod tests {
 
     use super::*;
 
-    /// Writes a value and reads it again. Returns the text of the schema.
+    /// Round-trips a value, and returns the schema text and the value read.
     fn round(value: &SchemaAndValue) -> (String, Value) {
         let format = Protobuf::new(&Properties::new());
         let text = format.describe(value.schema.as_ref()).expect("a schema");
@@ -250,7 +251,7 @@ mod tests {
         let earlier = format.describe_earlier(Some(&schema)).expect("a schema");
         assert!(earlier.contains("map<string, int32> counts = 9;"), "{earlier}");
         let (text, read) = round(&SchemaAndValue { schema: Some(schema), value: given.clone() });
-        // Schemas gain the numbers of their fields; texts show the values alone.
+        // The schemas gain field numbers, so compare the string forms, which show only values.
         assert_eq!(read.to_string(), given.to_string(), "{text}");
         assert!(text.contains("package com.acme;") && text.contains("message Order"), "{text}");
     }
@@ -285,7 +286,7 @@ mod tests {
         assert!(shown.starts_with("Struct{name=a,below=[Struct{name=b,"), "{shown}");
         assert!(shown.contains("string_value=z") && shown.contains("number_value=1.5"), "{shown}");
 
-        // A schema that is made of Connect's holds the same data under the same numbers.
+        // A schema regenerated from the Connect schema keeps the same data and field numbers.
         let value = SchemaAndValue { schema, value };
         let (text, read) = round(&value);
         assert!(text.contains("oneof kind") && text.contains("repeated Node below = 2"), "{text}");

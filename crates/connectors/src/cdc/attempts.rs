@@ -1,4 +1,4 @@
-//! Pauses between the connections of a reader, and its clock.
+//! Retry backoff between a reader's connection attempts, and the reader's wall clock.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -7,19 +7,19 @@ use tokio::time::{Instant, sleep};
 
 use super::config::CdcConfig;
 
-/// First pause before another attempt; it doubles.
+/// Initial retry backoff, which doubles after each failure.
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(500);
 
 /// Number of consecutive snapshots that may fail with the same error before the task fails.
 const SAME_SNAPSHOT_FAILURES_MAX: u32 = 5;
 
-/// Time of now in nanoseconds since 1970.
+/// Returns the current time in nanoseconds since the Unix epoch.
 pub fn now_ns() -> i64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(now.as_nanos()).unwrap_or(i64::MAX)
 }
 
-/// Failures that have followed each other.
+/// Tracks consecutive failures and the resulting backoff.
 pub struct Attempts {
     pause: Duration,
     failures: u64,
@@ -27,15 +27,16 @@ pub struct Attempts {
 }
 
 impl Attempts {
-    /// The first attempt, which begins now.
+    /// Starts the first attempt.
     pub fn begin() -> Attempts {
         Attempts { pause: RETRY_PAUSE_MIN, failures: 0, begun: Instant::now() }
     }
 
-    /// Waits for the time of the next attempt.
+    /// Waits until the next attempt is due.
     ///
     /// # Errors
-    /// There is none: the failure that ends the task.
+    /// Returns the error that fails the task if `error` is not retriable or the retries are
+    /// exhausted.
     pub async fn pause(
         &mut self,
         config: &CdcConfig,
@@ -49,7 +50,7 @@ impl Attempts {
             return Err(error);
         }
         if config.retries_max.is_some_and(|max| self.failures > max) {
-            // The worker would retry a retriable error without end.
+            // The worker would retry a retriable error forever.
             return Err(ConnectError::connect(error.message.clone()).caused_by(error));
         }
         tracing::warn!(connector = config.name, "{error}, will retry");

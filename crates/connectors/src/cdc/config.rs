@@ -1,4 +1,4 @@
-//! Settings that both sources have. Pure.
+//! Settings shared by the PostgreSQL and MySQL sources. Pure.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use super::masks::Masks;
 use super::naming::{Adjustment, Naming, topic_name};
 use super::signals::SignalConfig;
 
-/// Values of the common keys.
+/// Values of the shared settings.
 pub struct CdcConfig {
     /// `topic.prefix`.
     pub name: String,
@@ -23,18 +23,18 @@ pub struct CdcConfig {
     pub first_statements: String,
     pub filter: Filter,
     pub has_tombstones: bool,
-    /// Letters of operations without events.
+    /// Codes of the operations that produce no events.
     skipped: Vec<String>,
     pub masks: Masks,
     pub keys: KeyColumns,
-    /// `SELECT` in place of a table's own in the first copy, by schema and name.
+    /// Custom `SELECT` statements for the initial snapshot, by qualified table name.
     pub selects: BTreeMap<String, String>,
-    /// Tables of the first copy; none for all.
+    /// Tables to include in the initial snapshot; empty means all.
     pub first_copy: Names,
     pub lock_patience: Duration,
     pub skips_unchanged: bool,
     tables_max: Option<usize>,
-    /// More tables end the task.
+    /// Whether exceeding `tables_max` fails the task.
     limits_tables: bool,
     pub retries_max: Option<u64>,
     pub heartbeat_interval: Option<Duration>,
@@ -46,10 +46,11 @@ pub struct CdcConfig {
 }
 
 impl CdcConfig {
-    /// Reads valid settings. `schemas` is the first word in the keys that filter schemas: `schema` or `database`.
+    /// Reads validated settings. `schemas` is the prefix of the settings that filter schemas:
+    /// `schema` or `database`.
     ///
     /// # Errors
-    /// A value with parts of its own is invalid.
+    /// Fails if a structured value, such as a filter or a mask, is invalid.
     pub fn new(
         settings: &Settings,
         properties: &Properties,
@@ -99,24 +100,24 @@ impl CdcConfig {
         })
     }
 
-    /// Partition of the connector's offset.
+    /// Returns the source partition under which the connector's offset is stored.
     pub fn partition(&self) -> Json {
         Json::object([("server", self.name.as_str().into())])
     }
 
-    /// True for an operation without events.
+    /// Returns true if the operation produces no events.
     pub fn skips(&self, operation: Operation) -> bool {
         self.skipped.iter().any(|letter| letter == operation.letter())
     }
 
-    /// Compares the number of tables that are read with `guardrail.collections.max`.
+    /// Checks the number of captured tables against `guardrail.collections.max`.
     ///
     /// # Errors
-    /// They are more, and that ends the task.
+    /// Fails if the limit is exceeded and the configured action is `fail`.
     pub fn check_count(&self, count: usize) -> Result<(), ConnectError> {
         let Some(max) = self.tables_max.filter(|max| count > *max) else { return Ok(()) };
         let message = format!(
-            "the filters let {count} tables through, and guardrail.collections.max is {max}"
+            "the filters match {count} tables, but guardrail.collections.max is {max}"
         );
         if self.limits_tables {
             return Err(ConnectError::connect(message));
@@ -126,7 +127,7 @@ impl CdcConfig {
     }
 }
 
-/// Statements of `snapshot.select.statement.overrides`.
+/// Reads the statements configured by `snapshot.select.statement.overrides`.
 fn selects(
     settings: &Settings,
     properties: &Properties,
@@ -137,7 +138,7 @@ fn selects(
         let select = properties.get(&key).map(|text| text.trim().trim_end_matches(';').to_owned());
         let select = select.filter(|text| !text.is_empty());
         let missing =
-            || ConnectError::config(format!("{SELECTS} names {table}, and {key} is missing"));
+            || ConnectError::config(format!("{SELECTS} lists {table}, but {key} is missing"));
         Ok((table.clone(), select.ok_or_else(missing)?))
     };
     tables.map(select).collect()

@@ -1,4 +1,4 @@
-//! Parts that all of Debezium's events have: operation, envelope and `source`; and heartbeats. Pure.
+//! Heartbeats and the parts common to all Debezium events: operation, envelope and `source`. Pure.
 
 use std::sync::Arc;
 
@@ -7,10 +7,10 @@ use ottla_connect_api::record::ConnectRecord;
 
 use super::forms::{named, optional, required};
 
-/// Debezium whose events these are.
+/// Debezium version whose event format is reproduced.
 const DEBEZIUM: &str = "3.7.1.Final";
 
-/// Kind of a change, by its letter in events.
+/// Kind of change that an event describes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
     Read,
@@ -22,7 +22,7 @@ pub enum Operation {
 }
 
 impl Operation {
-    /// Letter in events.
+    /// Returns the code used in the `op` field of events.
     pub fn letter(self) -> &'static str {
         match self {
             Operation::Read => "r",
@@ -34,7 +34,7 @@ impl Operation {
         }
     }
 
-    /// Name in offsets.
+    /// Returns the name used in offsets.
     pub fn name(self) -> &'static str {
         match self {
             Operation::Read => "READ",
@@ -47,20 +47,20 @@ impl Operation {
     }
 }
 
-/// Fields that `source` has for all databases.
+/// Fields of `source` that are common to all databases.
 pub struct Origin<'a> {
     pub connector: &'static str,
     /// `topic.prefix`.
     pub server: &'a str,
     pub time_us: i64,
-    /// Place in a copy, or `false`.
+    /// Marker for the row's position in a snapshot, or `false`.
     pub snapshot: &'a str,
     pub database: &'a str,
     pub sequence: Value,
 }
 
 impl Origin<'_> {
-    /// The field `source`, with the database's own values behind the common ones.
+    /// Builds the `source` field: the common values followed by the database-specific values.
     pub fn source<const N: usize>(self, schema: &Arc<Schema>, own: [Value; N]) -> Value {
         let text = |text: &str| Value::String(text.to_owned());
         let common = [
@@ -81,7 +81,7 @@ impl Origin<'_> {
     }
 }
 
-/// Schema of `source`, with the database's own fields behind the common ones.
+/// Returns the schema of `source`: the common fields followed by the database-specific fields.
 pub fn source_schema(connector: &str, own: Vec<Field>) -> Schema {
     let mut snapshot = named(SchemaType::String, "io.debezium.data.Enum");
     snapshot.optional = true;
@@ -107,7 +107,7 @@ pub fn source_schema(connector: &str, own: Vec<Field>) -> Schema {
     Schema { version: Some(1), ..Schema::structure(fields).named(&name) }
 }
 
-/// Schema of `transaction`.
+/// Returns the schema of the `transaction` field.
 pub fn transaction_schema() -> Schema {
     let transaction = Schema::structure(vec![
         required("id", SchemaType::String),
@@ -117,7 +117,7 @@ pub fn transaction_schema() -> Schema {
     Schema { optional: true, version: Some(1), ..transaction.named("event.block") }
 }
 
-/// Schema of the events of a table whose rows have the schema `row`.
+/// Returns the event schema for a table whose rows have the schema `row`.
 pub fn envelope_schema(name: &str, row: &Arc<Schema>, source: Arc<Schema>) -> Schema {
     let fields = vec![
         Field::new("before", Arc::clone(row)),
@@ -132,7 +132,8 @@ pub fn envelope_schema(name: &str, row: &Arc<Schema>, source: Arc<Schema>) -> Sc
     Schema { version: Some(2), ..Schema::structure(fields).named(name) }
 }
 
-/// Place of a row in the first copy, for `source.snapshot`. Each pair says whether it is so in its table, and of all rows.
+/// Returns the `source.snapshot` marker for a row of the initial snapshot. In each pair, the first
+/// flag refers to the row's table and the second to the whole snapshot.
 pub fn copy_marker(is_first: (bool, bool), is_last: (bool, bool)) -> &'static str {
     match (is_first, is_last) {
         (_, (_, true)) => "last",
@@ -143,7 +144,7 @@ pub fn copy_marker(is_first: (bool, bool), is_last: (bool, bool)) -> &'static st
     }
 }
 
-/// Record that shows the connector's progress where tables are quiet.
+/// Builds a heartbeat record, which shows the connector's progress while the tables are idle.
 pub fn heartbeat(topic: &str, server: &str, now_ms: i64) -> ConnectRecord {
     let record = |name: &str, field: &str, kind, value| {
         let schema = Schema::structure(vec![Field::new(field, Schema::new(kind))]);

@@ -1,6 +1,7 @@
-//! Changes of a table's rows as Debezium's events. Pure.
+//! Converts row changes to Debezium events. Pure.
 //!
-//! A row is the values of the table's [`EventColumn`]s, in their order and without masks: these are applied on the way out.
+//! A row holds the unmasked values of the table's [`EventColumn`]s, in column order. Masks are
+//! applied when the event is built.
 
 use std::sync::Arc;
 
@@ -12,13 +13,14 @@ use super::config::CdcConfig;
 use super::envelope::{Operation, envelope_schema};
 use super::masks::Mask;
 
-/// A column that events have. One that the filters leave out is in keys alone, and stands behind all others.
+/// A column that appears in events. A key column that the filters exclude appears only in record
+/// keys and comes after all other columns.
 pub struct EventColumn {
     pub name: String,
     pub schema: Arc<Schema>,
-    /// Longest text that the column takes.
+    /// Maximum string length of the column.
     pub length: Option<usize>,
-    /// Mark of a value that the server did not send.
+    /// Placeholder for a value that the server did not send.
     pub unsent: Option<Value>,
 }
 
@@ -36,10 +38,10 @@ pub struct TableEvents {
 }
 
 impl TableEvents {
-    /// Events of the table with this schema and name. `source` is the schema of their field of that name.
+    /// Builds the event schemas for a table. `source` is the schema of the `source` field.
     ///
     /// # Errors
-    /// A column that has to be masked cannot be.
+    /// Fails if a configured mask cannot be applied to its column.
     pub fn new(
         config: &CdcConfig,
         (schema, name): (&str, &str),
@@ -78,15 +80,15 @@ impl TableEvents {
         })
     }
 
-    /// Schema of the field `source`.
+    /// Returns the schema of the `source` field.
     pub fn source_schema(&self) -> &Arc<Schema> {
         &self.envelope.fields[2].schema
     }
 
-    /// Key of a row, null for tables without one.
+    /// Returns the record key for a row, or null if the table has no key.
     pub fn key(&self, row: &[Value]) -> SchemaAndValue {
         let Some((schema, places)) = &self.key else { return SchemaAndValue::NULL };
-        // A key that is cut could be that of two rows.
+        // Keys are not truncated, because two rows could end up with the same key.
         let value = |place: &usize| match &self.columns[*place] {
             (column, Some(mask @ Mask::Hash(_))) => mask.apply(&row[*place], column.length),
             _ => row[*place].clone(),
@@ -96,13 +98,14 @@ impl TableEvents {
         SchemaAndValue { schema: Some(Arc::clone(schema)), value: Value::Struct(key) }
     }
 
-    /// Names of the columns in the key.
+    /// Returns the names of the key columns.
     pub fn key_columns(&self) -> Vec<&str> {
         let places = self.key.iter().flat_map(|(_, places)| places);
         places.map(|place| self.columns[*place].0.name.as_str()).collect()
     }
 
-    /// Records of a change: a deletion has its tombstone, and a row with another key is another row.
+    /// Returns the records for a change. A delete is followed by a tombstone, if enabled, and a key
+    /// change becomes a delete and a create.
     pub fn records(
         &self,
         operation: Operation,
@@ -141,11 +144,11 @@ impl TableEvents {
 
     fn is_same_key(&self, before: &[Value], after: &[Value]) -> bool {
         let mut places = self.key.iter().flat_map(|(_, places)| places);
-        // Two hashes that are cut may be the same.
+        // Truncated hashes of different values may be equal.
         places.all(|place| before[*place] == after[*place]) || self.key(before) == self.key(after)
     }
 
-    /// One event.
+    /// Builds a single change event.
     pub fn event(
         &self,
         operation: Operation,
@@ -175,12 +178,13 @@ impl TableEvents {
         record
     }
 
-    /// A row as events show it.
+    /// Returns a row as it appears in events: masked, and without the excluded columns.
     pub fn masked(&self, mut values: Vec<Value>) -> Struct {
         values.truncate(self.value.fields.len());
         for (value, (column, mask)) in values.iter_mut().zip(&self.columns) {
             let Some(mask) = mask else { continue };
-            // The mark of a value that was not sent tells nothing, and changed it would be taken for a value.
+            // The placeholder for an unsent value reveals nothing, and once altered it would be
+            // mistaken for a real value.
             if matches!(mask, Mask::Stars(_)) || column.unsent.as_ref() != Some(&*value) {
                 *value = mask.apply(value, column.length);
             }
@@ -189,7 +193,7 @@ impl TableEvents {
     }
 }
 
-/// A column with its mask, which its schema names.
+/// Looks up a column's mask and records it in the column's schema.
 fn with_mask(
     config: &CdcConfig,
     table: &str,
@@ -200,8 +204,8 @@ fn with_mask(
     let Some(mask) = config.masks.of(&full, &column.schema)? else { return Ok((column, None)) };
     if matches!(mask, Mask::Stars(_)) && key.contains(&column.name) {
         return Err(ConnectError::config(format!(
-            "column {full} is part of the key, which would be the same for all rows: use column.mask.hash.v2, \
-             or name other columns in message.key.columns"
+            "column {full} is part of the key, so masking it would give all rows the same key: \
+             use column.mask.hash.v2, or list other columns in message.key.columns"
         )));
     }
     let schema = Arc::make_mut(&mut column.schema);

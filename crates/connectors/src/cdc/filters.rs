@@ -1,4 +1,4 @@
-//! Tables and columns that are read, and columns that are keys. Pure.
+//! Filters that select the captured tables and columns, and custom key columns. Pure.
 
 use fancy_regex::Regex;
 use ottla_connect_api::ConnectError;
@@ -6,14 +6,14 @@ use ottla_connect_api::config::{Settings, invalid};
 
 use super::keys::KEY_COLUMNS;
 
-/// Regular expressions for whole names, in any case.
+/// Regular expressions that match whole names, ignoring case.
 pub struct Names {
     items: Vec<String>,
     regexes: Vec<Regex>,
 }
 
 impl Names {
-    /// Reads the value of a key.
+    /// Parses the comma-separated value of the setting `key`.
     ///
     /// # Errors
     /// An expression is invalid.
@@ -28,17 +28,17 @@ impl Names {
         Ok(Names { items, regexes })
     }
 
-    /// True without any expression.
+    /// Returns true if there are no expressions.
     pub fn is_empty(&self) -> bool {
         self.items.is_empty()
     }
 
-    /// True if one of them matches.
+    /// Returns true if any expression matches `name`.
     pub fn has(&self, name: &str) -> bool {
         self.regexes.iter().any(|regex| regex.is_match(name).unwrap_or(false))
     }
 
-    /// Expressions that match none of these names.
+    /// Returns the expressions that match none of `names`.
     pub fn idle(&self, names: &[String]) -> Vec<&str> {
         let is_idle =
             |regex: &Regex| !names.iter().any(|name| regex.is_match(name).unwrap_or(false));
@@ -47,7 +47,7 @@ impl Names {
     }
 }
 
-/// The keys `PART.include.list` and `PART.exclude.list`.
+/// The settings `PART.include.list` and `PART.exclude.list`.
 pub struct Lists {
     part: &'static str,
     include: Names,
@@ -55,7 +55,7 @@ pub struct Lists {
 }
 
 impl Lists {
-    /// Reads both keys.
+    /// Reads both settings.
     ///
     /// # Errors
     /// An expression is invalid.
@@ -67,7 +67,7 @@ impl Lists {
         Ok(Lists { part, include: names("include")?, exclude: names("exclude")? })
     }
 
-    /// True for a name that both let through.
+    /// Returns true if `name` is included and not excluded.
     pub fn has(&self, name: &str) -> bool {
         (self.include.is_empty() || self.include.has(name)) && !self.exclude.has(name)
     }
@@ -78,7 +78,7 @@ impl Lists {
     }
 }
 
-/// Tables and columns to read.
+/// Selects the tables and columns to capture.
 pub struct Filter {
     schemas: Lists,
     tables: Lists,
@@ -86,7 +86,8 @@ pub struct Filter {
 }
 
 impl Filter {
-    /// Reads the lists. `schemas` is the first word in the keys for them: `schema` or `database`.
+    /// Reads the include and exclude lists. `schemas` is the prefix of the settings that filter
+    /// schemas: `schema` or `database`.
     ///
     /// # Errors
     /// An expression is invalid.
@@ -98,22 +99,23 @@ impl Filter {
         })
     }
 
-    /// True for a schema whose tables may be read.
+    /// Returns true if tables in this schema may be captured.
     pub fn has_schema(&self, schema: &str) -> bool {
         self.schemas.has(schema)
     }
 
-    /// True for a table that is read.
+    /// Returns true if the table is captured.
     pub fn has_table(&self, schema: &str, table: &str) -> bool {
         self.has_schema(schema) && self.tables.has(&format!("{schema}.{table}"))
     }
 
-    /// True for a column that is read.
+    /// Returns true if the column is captured.
     pub fn has_column(&self, schema: &str, table: &str, column: &str) -> bool {
         self.columns.has(&format!("{schema}.{table}.{column}"))
     }
 
-    /// Settings that name tables or schemas to read, of which there are none among these schemas and names.
+    /// Returns the schema and table include patterns that match none of the given tables, as
+    /// `setting=pattern`.
     pub fn idle<'a>(&self, all: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<String> {
         let names = all.map(|(schema, table)| (schema.to_owned(), format!("{schema}.{table}")));
         let (schemas, tables): (Vec<String>, Vec<String>) = names.unzip();
@@ -121,18 +123,18 @@ impl Filter {
     }
 }
 
-/// Columns that are the keys of tables in place of their own: `message.key.columns`.
+/// Custom key columns that override the tables' primary keys (`message.key.columns`).
 #[derive(Default)]
 pub struct KeyColumns(Vec<Names>);
 
 impl KeyColumns {
-    /// Reads `TABLES:COLUMN,COLUMN;TABLES:COLUMN`, where tables are regular expressions.
+    /// Parses `TABLES:COLUMN,COLUMN;TABLES:COLUMN`, where `TABLES` is a regular expression.
     ///
     /// # Errors
-    /// The text has another form.
+    /// The value is malformed.
     pub fn new(text: &str) -> Result<KeyColumns, ConnectError> {
         let refused = || {
-            let reason = "it has the form SCHEMA.TABLE:COLUMN,COLUMN;SCHEMA.TABLE:COLUMN";
+            let reason = "expected the form SCHEMA.TABLE:COLUMN,COLUMN;SCHEMA.TABLE:COLUMN";
             ConnectError::config(invalid(KEY_COLUMNS, text, reason))
         };
         let mut names = Vec::new();
@@ -148,7 +150,7 @@ impl KeyColumns {
         Ok(KeyColumns(names))
     }
 
-    /// Key of a table with these columns; `None` if it keeps its own.
+    /// Returns the custom key columns of a table, or `None` if its key is not overridden.
     pub fn of<'a>(
         &self,
         schema: &str,

@@ -1,4 +1,5 @@
-//! Forms that numbers, times, bytes and shapes have in Debezium's events, and the settings that choose between them. Pure.
+//! Representations of numbers, times, binary data and geometries in Debezium events, and the
+//! settings that select them. Pure.
 
 use std::sync::Arc;
 
@@ -23,7 +24,7 @@ pub enum TimeMode {
     Adaptive,
     AdaptiveTimeMicroseconds,
     Microseconds,
-    /// Kafka Connect's own types.
+    /// Kafka Connect's built-in logical types.
     Connect,
 }
 
@@ -41,12 +42,12 @@ pub enum BinaryMode {
 pub enum Unit {
     Millis,
     Micros,
-    /// Kafka Connect's own types.
+    /// Kafka Connect's built-in logical types.
     Connect,
 }
 
 impl DecimalMode {
-    /// The mode that settings name.
+    /// Returns the configured mode.
     pub fn of(settings: &Settings) -> DecimalMode {
         match settings.text("decimal.handling.mode") {
             Some("double") => DecimalMode::Double,
@@ -57,7 +58,7 @@ impl DecimalMode {
 }
 
 impl TimeMode {
-    /// The mode that settings name.
+    /// Returns the configured mode.
     pub fn of(settings: &Settings) -> TimeMode {
         match settings.text("time.precision.mode") {
             Some("adaptive_time_microseconds") => TimeMode::AdaptiveTimeMicroseconds,
@@ -67,7 +68,7 @@ impl TimeMode {
         }
     }
 
-    /// Form of dates.
+    /// Returns the schema and unit for dates.
     pub fn date(self) -> (Schema, Unit) {
         match self {
             TimeMode::Connect => (Schema::logical(logical::DATE, 0), Unit::Connect),
@@ -75,7 +76,7 @@ impl TimeMode {
         }
     }
 
-    /// Form of times with so many digits behind the second.
+    /// Returns the schema and unit for times with `digits` fractional digits.
     pub fn time(self, digits: i32) -> (Schema, Unit) {
         match self {
             TimeMode::Connect => (Schema::logical(logical::TIME, 0), Unit::Connect),
@@ -86,7 +87,7 @@ impl TimeMode {
         }
     }
 
-    /// Form of timestamps without a zone, with so many digits behind the second.
+    /// Returns the schema and unit for timestamps with `digits` fractional digits and no time zone.
     pub fn timestamp(self, digits: i32) -> (Schema, Unit) {
         match self {
             TimeMode::Connect => (Schema::logical(logical::TIMESTAMP, 0), Unit::Connect),
@@ -99,7 +100,7 @@ impl TimeMode {
 }
 
 impl Unit {
-    /// Value of a date, from days since 1970.
+    /// Converts a date given in days since the Unix epoch.
     pub fn date(self, days: i64) -> Option<Value> {
         Some(match self {
             Unit::Connect => Value::Date(days.checked_mul(DAY_MS)?),
@@ -107,7 +108,7 @@ impl Unit {
         })
     }
 
-    /// Value of a time, from microseconds.
+    /// Converts a time given in microseconds.
     pub fn time(self, us: i64) -> Option<Value> {
         Some(match self {
             Unit::Millis => Value::Int32(i32::try_from(us / 1000).ok()?),
@@ -116,7 +117,7 @@ impl Unit {
         })
     }
 
-    /// Value of a timestamp, from microseconds since 1970.
+    /// Converts a timestamp given in microseconds since the Unix epoch.
     pub fn timestamp(self, us: i64) -> Value {
         match self {
             Unit::Millis => Value::Int64(us.div_euclid(1000)),
@@ -127,7 +128,7 @@ impl Unit {
 }
 
 impl BinaryMode {
-    /// The mode that settings name.
+    /// Returns the configured mode.
     pub fn of(settings: &Settings) -> BinaryMode {
         match settings.text("binary.handling.mode") {
             Some("base64") => BinaryMode::Base64,
@@ -137,12 +138,12 @@ impl BinaryMode {
         }
     }
 
-    /// Type of its values.
+    /// Returns the schema type of binary values in this mode.
     pub fn kind(self) -> SchemaType {
         if self == BinaryMode::Bytes { SchemaType::Bytes } else { SchemaType::String }
     }
 
-    /// Value of these bytes.
+    /// Encodes `bytes` according to this mode.
     pub fn value(self, bytes: &[u8]) -> Value {
         match self {
             BinaryMode::Bytes => Value::Bytes(Bytes::copy_from_slice(bytes)),
@@ -155,29 +156,29 @@ impl BinaryMode {
     }
 }
 
-/// Bytes of their hexadecimal digits.
+/// Decodes a hexadecimal string.
 pub fn from_hex(text: &str) -> Option<Vec<u8>> {
     let digit = |digit: &u8| (*digit as char).to_digit(16);
     let pair = |pair: &[u8]| Some((digit(pair.first()?)? << 4 | digit(pair.get(1)?)?) as u8);
     text.as_bytes().chunks(2).map(pair).collect()
 }
 
-/// A field that is never null.
+/// Creates a non-nullable field.
 pub fn required(name: &str, kind: SchemaType) -> Field {
     Field::new(name, Schema::new(kind))
 }
 
-/// A field that may be null.
+/// Creates a nullable field.
 pub fn optional(name: &str, kind: SchemaType) -> Field {
     Field::new(name, Schema::optional(kind))
 }
 
-/// Schema of one of Debezium's own types.
+/// Returns the schema of a Debezium semantic type.
 pub fn named(kind: SchemaType, name: &str) -> Schema {
     Schema { version: Some(1), ..Schema::new(kind).named(name) }
 }
 
-/// Schema of exact decimals.
+/// Returns the schema of exact decimals.
 pub fn decimal_schema(scale: i32, precision: Option<i32>) -> Schema {
     let mut schema = Schema::logical(logical::DECIMAL, scale);
     if let Some(precision) = precision {
@@ -186,14 +187,14 @@ pub fn decimal_schema(scale: i32, precision: Option<i32>) -> Schema {
     schema
 }
 
-/// Schema of so many bits, in little-endian bytes.
+/// Returns the schema of a string of `len` bits, stored as little-endian bytes.
 pub fn bits_schema(len: i32) -> Schema {
     let mut schema = named(SchemaType::Bytes, "io.debezium.data.Bits");
     schema.parameters.push(("length".to_owned(), len.to_string()));
     schema
 }
 
-/// Schema of one of Debezium's geometric types.
+/// Returns the schema of a Debezium geometry type.
 pub fn shape_schema(fields: Vec<Field>, name: &str, version: i32, doc: &str) -> Schema {
     Schema {
         version: Some(version),
@@ -202,7 +203,7 @@ pub fn shape_schema(fields: Vec<Field>, name: &str, version: i32, doc: &str) -> 
     }
 }
 
-/// Schema of a point.
+/// Returns the schema of a point.
 pub fn point_schema() -> Schema {
     let fields = vec![
         required("x", SchemaType::Float64),
@@ -213,7 +214,7 @@ pub fn point_schema() -> Schema {
     shape_schema(fields, "Point", 1, "Geometry (POINT)")
 }
 
-/// Schema of any shape, in well-known binary.
+/// Returns the schema of an arbitrary geometry in well-known binary (WKB).
 pub fn geometry_schema() -> Schema {
     let text = || Arc::new(Schema::new(SchemaType::String));
     let extensions = Schema { optional: true, ..Schema::map(text(), text()) };

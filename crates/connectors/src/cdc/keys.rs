@@ -1,4 +1,5 @@
-//! Keys that both sources have, with Debezium's names and defaults, and their checks. Pure.
+//! Definitions and validators of the settings shared by both sources, with Debezium's names and
+//! defaults. Pure.
 
 use fancy_regex::Regex;
 use ottla_connect_api::config::{ConfigKey, ConfigType, ConfigValue, Importance, checks, invalid};
@@ -8,30 +9,30 @@ use super::{masks, signals};
 pub const KEY_COLUMNS: &str = "message.key.columns";
 pub const SELECTS: &str = "snapshot.select.statement.overrides";
 
-/// A key of medium importance.
+/// Defines a setting of medium importance.
 pub fn key(name: &'static str, kind: ConfigType, documentation: &'static str) -> ConfigKey {
     ConfigKey::new(name, kind, documentation)
 }
 
-/// A key with a text.
+/// Defines a string setting.
 pub fn text(name: &'static str, documentation: &'static str) -> ConfigKey {
     key(name, ConfigType::String, documentation)
 }
 
-/// A key that few users set.
+/// Defines a setting of low importance.
 pub fn low(name: &'static str, kind: ConfigType, documentation: &'static str) -> ConfigKey {
     key(name, kind, documentation).importance(Importance::Low)
 }
 
-/// A key with regular expressions.
+/// Defines a setting that holds a list of regular expressions.
 pub fn list(name: &'static str, documentation: &'static str) -> ConfigKey {
     key(name, ConfigType::List, documentation).or("").check(patterns)
 }
 
-/// Refuses the names of Java classes.
+/// Rejects Java class names.
 pub fn no_classes(name: &str, value: &ConfigValue) -> Result<(), String> {
     match value.to_property().filter(|classes| !classes.is_empty()) {
-        Some(classes) => Err(invalid(name, &classes, "Java classes do not run here")),
+        Some(classes) => Err(invalid(name, &classes, "Java classes are not supported")),
         None => Ok(()),
     }
 }
@@ -48,93 +49,97 @@ fn patterns(name: &str, value: &ConfigValue) -> Result<(), String> {
     })
 }
 
-/// The common keys.
+/// Returns the shared settings.
 pub fn common() -> Vec<ConfigKey> {
     let mut keys = vec![
-        text("topic.prefix", "First part of the topics' names: PREFIX.SCHEMA.TABLE.")
+        text("topic.prefix", "Prefix of the topic names, which have the form PREFIX.SCHEMA.TABLE.")
             .importance(Importance::High)
             .check(checks::non_empty),
-        list("table.include.list", "Tables to read, as SCHEMA.TABLE: regular expressions."),
-        list("table.exclude.list", "Tables to leave out, as SCHEMA.TABLE: regular expressions."),
+        list("table.include.list", "Tables to capture, as regular expressions that match SCHEMA.TABLE."),
+        list("table.exclude.list", "Tables to exclude, as regular expressions that match SCHEMA.TABLE."),
         list(
             "column.include.list",
-            "Columns to read, as SCHEMA.TABLE.COLUMN: regular expressions.",
+            "Columns to capture, as regular expressions that match SCHEMA.TABLE.COLUMN.",
         ),
         list(
             "column.exclude.list",
-            "Columns to leave out, as SCHEMA.TABLE.COLUMN: regular expressions.",
+            "Columns to exclude, as regular expressions that match SCHEMA.TABLE.COLUMN.",
         ),
         key(
             "tombstones.on.delete",
             ConfigType::Boolean,
-            "Write a record without value after a deletion.",
+            "Write a tombstone after each delete event.",
         )
         .or("true"),
-        low("skipped.operations", ConfigType::List, "Changes without events: c, u, d, t; or none.")
+        low("skipped.operations", ConfigType::List, "Operations to skip: any of c, u, d and t, or none.")
             .or("t"),
-        text("decimal.handling.mode", "Form of decimal numbers.")
+        text("decimal.handling.mode", "How decimal values are represented.")
             .or("precise")
             .check(|name, value| checks::one_of(name, value, &["precise", "double", "string"])),
-        low("binary.handling.mode", ConfigType::String, "Form of binary columns.").or("bytes").check(
+        low("binary.handling.mode", ConfigType::String, "How binary values are represented.").or("bytes").check(
             |name, value| {
                 checks::one_of(name, value, &["bytes", "base64", "base64-url-safe", "hex"])
             },
         ),
-        text(KEY_COLUMNS, "Columns that are keys: SCHEMA.TABLE:COLUMN,COLUMN;...").or(""),
+        text(KEY_COLUMNS, "Custom key columns: SCHEMA.TABLE:COLUMN,COLUMN;...").or(""),
         low(
             SELECTS,
             ConfigType::List,
-            "Tables whose rows the first copy reads by a SELECT of its own, which the key with .SCHEMA.TABLE behind it has.",
+            "Tables that the initial snapshot reads with a custom SELECT. To set the \
+             statement, append .SCHEMA.TABLE to the name of this setting.",
         )
         .or(""),
         list(
             "snapshot.include.collection.list",
-            "Tables of the first copy, as SCHEMA.TABLE: regular expressions; empty for all that are read.",
+            "Tables to include in the initial snapshot, as regular expressions that match \
+             SCHEMA.TABLE; empty for all captured tables.",
         ),
         low(
             "snapshot.lock.timeout.ms",
             ConfigType::Long,
-            "Longest wait for tables whose definition is being changed.",
+            "Maximum time to wait for a lock on a table that is being altered.",
         )
         .or("10000")
         .check(checks::at_least_zero),
-        low("snapshot.query.mode", ConfigType::String, "Rows of the first copy.")
+        low("snapshot.query.mode", ConfigType::String, "Which rows the initial snapshot selects.")
             .or("select_all")
             .check(|name, value| checks::one_of(name, value, &["select_all"])),
         low(
             "skip.messages.without.change",
             ConfigType::Boolean,
-            "Leave out updates that change no column that is read, where the server sends whole old rows.",
+            "Skip updates that change no captured column. Requires the server to send complete \
+             old rows.",
         )
         .or("false"),
         low(
             "database.initial.statements",
             ConfigType::String,
-            "Statements for each connection but that of the changes; a semicolon within one is doubled.",
+            "Statements to run on every connection except the replication connection. Double a \
+             semicolon to use it within a statement.",
         )
         .or(""),
-        low("schema.name.adjustment.mode", ConfigType::String, "Names of schemas, as Avro has them.")
+        low("schema.name.adjustment.mode", ConfigType::String, "How schema names are adjusted for Avro.")
             .or("none")
             .check(adjustments),
-        low("field.name.adjustment.mode", ConfigType::String, "Names of fields, as Avro has them.")
+        low("field.name.adjustment.mode", ConfigType::String, "How field names are adjusted for Avro.")
             .or("none")
             .check(adjustments),
-        low("topic.delimiter", ConfigType::String, "Text between the parts of a topic's name.")
+        low("topic.delimiter", ConfigType::String, "Delimiter between the parts of a topic name.")
             .or("."),
-        low("topic.heartbeat.name", ConfigType::String, "Topic of the heartbeats, as a whole.")
+        low("topic.heartbeat.name", ConfigType::String, "Full name of the heartbeat topic.")
             .or(""),
-        low("guardrail.collections.max", ConfigType::Int, "Most tables to read; 0 for any number.")
+        low("guardrail.collections.max", ConfigType::Int, "Maximum number of captured tables; 0 for no limit.")
             .or("0")
             .check(checks::at_least_zero),
-        low("guardrail.collections.limit.action", ConfigType::String, "What more tables cause.")
+        low("guardrail.collections.limit.action", ConfigType::String, "Action to take when the table limit is exceeded.")
             .or("warn")
             .check(|name, value| checks::one_of(name, value, &["warn", "fail"])),
-        low("errors.max.retries", ConfigType::Int, "Attempts after a failure that may pass; -1 for any number.")
+        low("errors.max.retries", ConfigType::Int, "Maximum number of retries after a retriable error; -1 for no limit.")
             .or("-1"),
         low("converters", ConfigType::String, "Java classes that convert columns.")
             .or("")
             .check(no_classes),
-        key("heartbeat.interval.ms", ConfigType::Int, "Time between two heartbeats; 0 for none.")
+        key("heartbeat.interval.ms", ConfigType::Int, "Interval between heartbeats; 0 disables them.")
             .or("0")
             .check(checks::at_least_zero),
         low(
@@ -143,15 +148,15 @@ pub fn common() -> Vec<ConfigKey> {
             "Statement that runs with each heartbeat.",
         )
         .or_null(),
-        low("topic.heartbeat.prefix", ConfigType::String, "First part of the heartbeats' topic.")
+        low("topic.heartbeat.prefix", ConfigType::String, "Prefix of the heartbeat topic name.")
             .or("__debezium-heartbeat"),
-        low("max.batch.size", ConfigType::Int, "Events that are handed over at once.")
+        low("max.batch.size", ConfigType::Int, "Maximum number of events per batch.")
             .or("2048")
             .check(checks::at_least_one),
         low(
             "retriable.restart.connector.wait.ms",
             ConfigType::Long,
-            "Pause before another attempt.",
+            "Maximum backoff before a retry.",
         )
         .or("10000")
         .check(checks::at_least_zero),
@@ -160,7 +165,7 @@ pub fn common() -> Vec<ConfigKey> {
     keys
 }
 
-/// True for a key whose name has a part that is the user's.
+/// Returns true if the setting's name contains a user-defined part.
 pub fn is_open_key(name: &str) -> bool {
     masks::is_key(name)
         || signals::is_consumer_key(name)

@@ -1,7 +1,9 @@
-//! Marks of large values that an update left as they were: PostgreSQL does not send them. Pure.
+//! Placeholders for large (TOAST) values, which PostgreSQL does not send when an update leaves them
+//! unchanged. Pure.
 //!
-//! Debezium has marks for texts, bytes and arrays of whole numbers. Other types have theirs made in the same way, from the
-//! characters of the placeholder, so that nobody takes "not sent" for a value.
+//! Debezium defines placeholders for strings, bytes and integer arrays. Placeholders for other
+//! types are derived from the placeholder string in the same way, so that "not sent" is never
+//! mistaken for a value.
 
 use base64::Engine as _;
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE};
@@ -11,13 +13,14 @@ use ottla_connect_api::data::{Schema, SchemaType, Struct, Value, logical, long_d
 
 use super::forms::from_hex;
 
-/// Debezium's placeholder, unless a connector has its own.
+/// Debezium's default placeholder.
 pub const PLACEHOLDER: &str = "__debezium_unavailable_value";
 
-/// The text of a setting, whose bytes may stand there in hexadecimal digits behind `hex:`.
+/// Parses the placeholder setting, which is either a plain string or `hex:` followed by hexadecimal
+/// digits.
 ///
 /// # Errors
-/// They are no digits, or no text.
+/// The digits are invalid or do not decode to a non-empty UTF-8 string.
 pub fn placeholder(setting: &str) -> Result<String, ConnectError> {
     let Some(digits) = setting.strip_prefix("hex:") else { return Ok(setting.to_owned()) };
     let text = from_hex(digits).and_then(|bytes| String::from_utf8(bytes).ok());
@@ -28,11 +31,11 @@ pub fn placeholder(setting: &str) -> Result<String, ConnectError> {
     text.filter(|text| !text.is_empty()).ok_or_else(refused)
 }
 
-/// Marks that are made from one placeholder.
+/// The per-type placeholder values derived from one placeholder string.
 #[derive(Clone, Debug)]
 pub struct Marks {
     placeholder: String,
-    /// The placeholder as a text of bytes, by `binary.handling.mode`.
+    /// The placeholder in each string encoding of `binary.handling.mode`.
     encoded: [String; 3],
 }
 
@@ -49,7 +52,8 @@ impl Marks {
         }
     }
 
-    /// Mark of a column with this schema; `None` for types whose values are always sent.
+    /// Returns the placeholder for a column with this schema, or `None` if values of its type are
+    /// always sent.
     pub fn of(&self, schema: &Schema) -> Option<Value> {
         let bytes = || self.placeholder.clone().into_bytes();
         Some(match schema.kind {
@@ -94,7 +98,7 @@ impl Marks {
         })
     }
 
-    /// True for the mark of a column with this schema.
+    /// Returns true if `value` is the placeholder for a column with this schema.
     pub fn is_mark(&self, schema: &Schema, value: &Value) -> bool {
         match value {
             Value::String(text) => *text == self.placeholder || self.encoded.contains(text),
@@ -108,14 +112,14 @@ impl Marks {
     }
 }
 
-/// A character of the placeholder among numbers, dates or flags.
+/// Represents one byte of the placeholder as a number, date or boolean.
 fn number(schema: &Schema, byte: u8) -> Option<Value> {
     Some(match schema.kind {
         _ if [logical::DATE, logical::TIME, logical::TIMESTAMP]
             .iter()
             .any(|name| schema.is(name)) =>
         {
-            // Whole days, which all three can be.
+            // Dates must be whole days, and times must be less than a day.
             Value::Date(if schema.is(logical::TIME) {
                 byte.into()
             } else {

@@ -1,4 +1,5 @@
-//! Columns that leave the database masked or cut, by Debezium's settings `column.mask.*` and `column.truncate.*`. Pure.
+//! Column masking and truncation, configured by Debezium's `column.mask.*` and `column.truncate.*`
+//! settings. Pure.
 
 use md5::{Digest as _, Md5};
 use ottla_connect_api::ConnectError;
@@ -9,22 +10,22 @@ use sha2::{Sha256, Sha384, Sha512};
 
 use super::filters::Names;
 
-/// Change of a column's texts.
+/// A transformation of a column's values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Mask {
-    /// So many asterisks, whatever the text is.
+    /// Replaces every value with this many asterisks.
     Stars(usize),
     Hash(Hash),
-    /// At most so many characters, or bytes.
+    /// Truncates values to this many characters or bytes.
     Cut(usize),
 }
 
-/// Hash of a text after a salt.
+/// A hash of a salt followed by the value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hash {
     algorithm: Algorithm,
     salt: String,
-    /// The text has the form in which Java writes objects, as in the first version of this setting.
+    /// Whether the string is hashed in Java's serialization format, as in version 1 of the setting.
     is_java_object: bool,
 }
 
@@ -60,7 +61,7 @@ impl Algorithm {
     }
 }
 
-/// Form in which Java's `ObjectOutputStream` writes a text.
+/// Serializes a string as Java's `ObjectOutputStream` does.
 fn java_object(text: &str) -> Vec<u8> {
     let mut characters = Vec::with_capacity(text.len());
     for unit in text.encode_utf16() {
@@ -102,7 +103,7 @@ impl Hash {
     }
 }
 
-/// The first characters of a text, as Java counts them.
+/// Truncates a string to `len` UTF-16 code units, which is how Java counts characters.
 fn cut(text: &str, len: usize) -> String {
     let mut units = 0;
     let is_within = |one: &char| {
@@ -113,7 +114,7 @@ fn cut(text: &str, len: usize) -> String {
 }
 
 impl Mask {
-    /// Value in place of a column's own. `length` is the longest text that the column takes.
+    /// Returns the masked value. `length` is the column's maximum string length.
     pub fn apply(&self, value: &Value, length: Option<usize>) -> Value {
         match (self, value) {
             (Mask::Stars(count), _) => Value::String("*".repeat(*count)),
@@ -128,7 +129,7 @@ impl Mask {
         }
     }
 
-    /// Adds to the schema of a column that its values are changed.
+    /// Records in a column's schema that its values are masked or truncated.
     pub fn describe(&self, schema: &mut Schema) {
         let (name, value) = match self {
             Mask::Cut(count) => ("truncateLength", count.to_string()),
@@ -138,22 +139,22 @@ impl Mask {
     }
 }
 
-/// All masks with the columns that have them.
+/// All configured masks and the columns they apply to.
 #[derive(Default)]
 pub struct Masks(Vec<(Mask, Names)>);
 
-/// True for a key of this module.
+/// Returns true if `name` is a masking or truncation setting.
 pub fn is_key(name: &str) -> bool {
-    // One that says too little is of this module as well.
+    // A malformed name also belongs to this module.
     !matches!(mask(name, name), Ok(None))
 }
 
-/// Mask that a key asks for; `None` for other keys.
+/// Parses the mask from a setting name. Returns `None` for unrelated settings.
 fn mask(key: &str, columns: &str) -> Result<Option<Mask>, ConnectError> {
     let refused = |reason: &str| ConnectError::config(invalid(key, columns, reason));
     let count = |prefix: &str| {
         let count = key.strip_prefix(prefix)?.strip_suffix(".chars")?;
-        Some(count.parse::<usize>().map_err(|_| refused("the key has no number")))
+        Some(count.parse::<usize>().map_err(|_| refused("the length in the setting name must be a number")))
     };
     if let Some(count) = count("column.mask.with.") {
         return count.map(|count| Some(Mask::Stars(count)));
@@ -171,17 +172,17 @@ fn mask(key: &str, columns: &str) -> Result<Option<Mask>, ConnectError> {
     };
     let (name, salt) = rest
         .split_once(".with.salt.")
-        .ok_or_else(|| refused("the key is column.mask.hash.v2.ALGORITHM.with.salt.SALT"))?;
+        .ok_or_else(|| refused("the setting name must have the form column.mask.hash.v2.ALGORITHM.with.salt.SALT"))?;
     let algorithm = Algorithm::named(name)
-        .ok_or_else(|| refused("the algorithm is MD5, SHA-1, SHA-256, SHA-384 or SHA-512"))?;
+        .ok_or_else(|| refused("the algorithm must be MD5, SHA-1, SHA-256, SHA-384 or SHA-512"))?;
     Ok(Some(Mask::Hash(Hash { algorithm, salt: salt.to_owned(), is_java_object })))
 }
 
 impl Masks {
-    /// Reads all keys of this module.
+    /// Reads all masking and truncation settings.
     ///
     /// # Errors
-    /// One is invalid.
+    /// A setting is invalid.
     pub fn new(properties: &Properties) -> Result<Masks, ConnectError> {
         let mut masks = Vec::new();
         for (key, columns) in properties {
@@ -189,28 +190,29 @@ impl Masks {
                 masks.push((mask, Names::new(key, columns)?));
             }
         }
-        // A column that is cut and masked is masked.
+        // Masking takes precedence over truncation.
         masks.sort_by_key(|(mask, _)| matches!(mask, Mask::Cut(_)));
         Ok(Masks(masks))
     }
 
-    /// Mask of a column whose values have this schema.
+    /// Returns the mask for a column whose values have this schema.
     ///
     /// # Errors
-    /// The column has to be masked, and its values are no texts.
+    /// A mask is configured for the column, but its values are not strings.
     pub fn of(&self, column: &str, schema: &Schema) -> Result<Option<&Mask>, ConnectError> {
         let Some((mask, _)) = self.0.iter().find(|(_, names)| names.has(column)) else {
             return Ok(None);
         };
         match mask {
             _ if schema.kind == SchemaType::String => Ok(Some(mask)),
-            // Bytes with a name are numbers or bits.
+            // A named bytes schema holds decimals or bit strings, which must not be truncated.
             Mask::Cut(_) if schema.kind == SchemaType::Bytes && schema.name.is_none() => {
                 Ok(Some(mask))
             }
             Mask::Cut(_) => Ok(None),
             _ => Err(ConnectError::config(format!(
-                "column {column} cannot be masked, as its values are not text: name it in column.exclude.list"
+                "column {column} cannot be masked because its values are not strings: add it \
+                 to column.exclude.list"
             ))),
         }
     }
@@ -265,7 +267,8 @@ mod tests {
             salt: String::new(),
             is_java_object,
         };
-        // `printf abc | sha256sum`, and the same behind the head of a serialized string.
+        // The output of `printf abc | sha256sum`, and the same with Java's serialization header
+        // prepended.
         let plain = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
         assert_eq!(hash(false).of("abc"), plain);
         assert_eq!(java_object("aé"), [0xac, 0xed, 0, 5, 0x74, 0, 3, b'a', 0xc3, 0xa9]);

@@ -1,16 +1,20 @@
-//! Change data capture as Debezium's: everything that the sources for PostgreSQL and MySQL share.
+//! Debezium-compatible change data capture: the code shared by the PostgreSQL and MySQL sources.
 //!
-//! Knows no protocol and no dialect. A table is named by schema and name; MySQL's schemas are its databases.
+//! This module is independent of any wire protocol or SQL dialect. A table is identified by schema
+//! and name; in MySQL, the schema is the database.
 //!
 //! # Layout
-//! - `keys`, `config`: pure: common keys with Debezium's names, and their values
-//! - `filters`, `masks`, `naming`: pure: tables and columns that are read, columns that are masked, names of topics and schemas
-//! - `events`, `envelope`: pure: records of a table's changes, and the parts that all have
-//! - `forms`: pure: schemas and values of numbers, times, bytes and shapes
-//! - `time`: pure: texts of dates and times as numbers
-//! - `marks`: pure: large values that the server did not send, between source and sink
-//! - `signals`: requests to a running source; `incremental`: pure: the snapshots that they ask for
-//! - `attempts`: pauses between the connections of a reader
+//! - `keys`, `config` (pure): shared settings with Debezium's names, and their values
+//! - `filters`, `masks`, `naming` (pure): captured tables and columns, column masking, topic and
+//!   schema names
+//! - `events`, `envelope` (pure): change events and their common parts
+//! - `forms` (pure): schemas and values for numbers, times, binary data and geometries
+//! - `time` (pure): date and time parsing
+//! - `marks` (pure): placeholders for large values that the server did not send, used by sources
+//!   and sinks
+//! - `signals`: requests to a running source
+//! - `incremental` (pure): the incremental snapshots that signals request
+//! - `attempts`: retry backoff between a reader's connection attempts
 
 pub mod attempts;
 pub mod config;

@@ -10,24 +10,24 @@ pub struct Naming {
     pub fields: Adjustment,
 }
 
-/// Change of names for Avro, which takes letters, digits and underscores.
+/// How names are adjusted for Avro, which allows only letters, digits and underscores.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Adjustment {
     None,
-    /// Others become underscores.
+    /// Invalid characters become underscores.
     Avro,
-    /// Others, and underscores, become `_u` with their number.
+    /// Invalid characters and underscores become `_u` followed by their hexadecimal code.
     AvroUnicode,
 }
 
-/// Name of a topic, without characters that Kafka has no place for.
+/// Builds a topic name, replacing the characters that Kafka does not allow.
 pub fn topic_name(parts: &[&str], delimiter: &str) -> String {
     let is_valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     parts.join(delimiter).chars().map(|c| if is_valid(c) { c } else { '_' }).collect()
 }
 
 impl Adjustment {
-    /// The change that a setting names.
+    /// Parses the value of an adjustment setting.
     pub fn named(name: &str) -> Adjustment {
         match name {
             "avro" => Adjustment::Avro,
@@ -48,7 +48,8 @@ impl Adjustment {
                 Adjustment::None => adjusted.push(character),
                 Adjustment::Avro => {
                     adjusted.push('_');
-                    // Names that differ in their first digit go on differing.
+                    // Keep a leading digit so that names that differ only in that digit stay
+                    // distinct.
                     if character.is_ascii_digit() {
                         adjusted.push(character);
                     }
@@ -66,17 +67,17 @@ impl Adjustment {
 }
 
 impl Naming {
-    /// Topic of a table, or of messages.
+    /// Returns the topic name for a table or for logical decoding messages.
     pub fn topic(&self, parts: &[&str]) -> String {
         topic_name(&[&[self.server.as_str()], parts].concat(), &self.delimiter)
     }
 
-    /// Name of a schema.
+    /// Returns the adjusted schema name.
     pub fn schema(&self, name: &str) -> String {
         self.schemas.apply(name, true)
     }
 
-    /// Name of a column's field.
+    /// Returns the adjusted field name for a column.
     pub fn field(&self, name: &str) -> String {
         self.fields.apply(name, false)
     }

@@ -1,20 +1,22 @@
-//! Dates, times and intervals of SQL as numbers, from their texts in ISO form and UTC, with PostgreSQL's additions. Pure.
+//! Converts SQL dates, times and intervals between numbers and ISO strings in UTC, including
+//! PostgreSQL's extensions. Pure.
 
 use ottla_connect_api::data::calendar::{DAY_MS, DateTime};
 
-/// Microseconds of a second.
+/// Microseconds per second.
 pub const SECOND_US: i64 = 1_000_000;
-/// Microseconds of a day.
+/// Microseconds per day.
 pub const DAY_US: i64 = 86_400 * SECOND_US;
-/// Timestamps from which on milliseconds stand for infinity.
+/// Timestamps at or beyond these bounds represent infinity, allowing for rounding to milliseconds.
 const INFINITE_PAST: i64 = i64::MIN + 999;
 const INFINITE_FUTURE: i64 = i64::MAX - 999;
-/// Days that stand for infinity in Debezium's events, and in the past.
+/// Day counts that represent positive and negative infinity in Debezium events.
 const INFINITE_DAYS: [i64; 2] = [2_146_033_979, 2_146_033_980];
-/// 365.25 days in twelve months, as Debezium counts.
+/// One twelfth of 365.25 days, as in Debezium.
 const MONTH_US: i64 = DAY_US / 16 * 487;
 
-/// Days since 1970 of `2024-02-29`, also `0044-03-15 BC` and infinity.
+/// Parses a date such as `2024-02-29`, `0044-03-15 BC` or `infinity` into days since the Unix
+/// epoch.
 pub fn days(text: &str) -> Option<i64> {
     match text {
         "infinity" => return Some(INFINITE_DAYS[0]),
@@ -32,7 +34,7 @@ pub fn days(text: &str) -> Option<i64> {
     is_valid.then(|| DateTime { year, month, day, ms_of_day: 0 }.to_ms().div_euclid(DAY_MS))
 }
 
-/// Microseconds of `12:34:56.789`, also of `24:00:00`.
+/// Parses a time such as `12:34:56.789` or `24:00:00` into microseconds.
 pub fn time_us(text: &str) -> Option<i64> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let mut parts = whole.splitn(3, ':').map(|part| part.parse::<i64>().ok());
@@ -43,7 +45,8 @@ pub fn time_us(text: &str) -> Option<i64> {
     Some((hours * 3600 + minutes * 60 + seconds) * SECOND_US + fraction)
 }
 
-/// Microseconds since 1970 of a timestamp, which is in UTC unless it has an offset. Infinity is the first or last number.
+/// Parses a timestamp into microseconds since the Unix epoch, assuming UTC unless it has an offset.
+/// The infinities map to `i64::MIN` and `i64::MAX`.
 pub fn timestamp_us(text: &str) -> Option<i64> {
     match text {
         "infinity" => return Some(i64::MAX),
@@ -57,7 +60,8 @@ pub fn timestamp_us(text: &str) -> Option<i64> {
     days(&format!("{date}{era}"))?.checked_mul(DAY_US)?.checked_add(of_day_us)
 }
 
-/// Microseconds of an offset such as `+02`, `-03:30` or `+00:53:28`. An empty offset and `Z` are zero.
+/// Parses an offset such as `+02`, `-03:30` or `+00:53:28` into microseconds. An empty offset and
+/// `Z` are zero.
 fn offset_us(zone: &str) -> Option<i64> {
     if zone.is_empty() || zone == "Z" {
         return Some(0);
@@ -68,8 +72,9 @@ fn offset_us(zone: &str) -> Option<i64> {
     Some(if zone.starts_with('-') { -us } else { us })
 }
 
-/// Microseconds since 1970 of a string that is exactly `2024-02-29`, or that and a time such as `12:34:56.789` without an offset.
-/// Unlike [`timestamp_us`], it accepts any input, such as the field of a record.
+/// Parses a date such as `2024-02-29`, optionally followed by a time such as `12:34:56.789` without
+/// an offset, into microseconds since the Unix epoch. Unlike [`timestamp_us`], it is safe for
+/// arbitrary input, such as a record field.
 pub fn local_timestamp_us(text: &str) -> Option<i64> {
     let text = text.trim();
     let has_offset = text.get(10..)?.contains(['+', '-', 'Z', 'z', '[']);
@@ -77,7 +82,8 @@ pub fn local_timestamp_us(text: &str) -> Option<i64> {
     Some(jiff::tz::Offset::UTC.to_timestamp(local).ok()?.as_microsecond())
 }
 
-/// Text of a timestamp as PostgreSQL reads it. The first and the last number are infinity, in milliseconds too.
+/// Formats a timestamp for PostgreSQL. The smallest and largest values become infinity, even after
+/// rounding to milliseconds.
 pub fn timestamp_text(us: i64) -> String {
     match us {
         ..=INFINITE_PAST => return "-infinity".to_owned(),
@@ -88,7 +94,7 @@ pub fn timestamp_text(us: i64) -> String {
     format!("{day} {}{era}", clock_text(us.rem_euclid(DAY_US)))
 }
 
-/// Text of a date as PostgreSQL reads it.
+/// Formats a date for PostgreSQL.
 pub fn date_text(days: i64) -> String {
     if let Some(sign) = ["", "-"].iter().zip(INFINITE_DAYS).find(|(_, known)| *known == days) {
         return format!("{}infinity", sign.0);
@@ -103,12 +109,12 @@ fn day_text(days: i64) -> (String, &'static str) {
     (format!("{year:04}-{:02}-{:02}", date.month, date.day), era)
 }
 
-/// Text of a time of day, in microseconds.
+/// Formats a time of day with microsecond precision.
 pub fn clock_text(of_day_us: i64) -> String {
     format!("{}.{:06}", clock(of_day_us), of_day_us % SECOND_US)
 }
 
-/// ISO text of a timestamp in UTC, with so many digits behind the second.
+/// Converts a timestamp to an ISO string in UTC with `digits` fractional digits.
 pub fn zoned_timestamp(text: &str, digits: usize) -> Option<String> {
     if text.ends_with("infinity") {
         return Some(text.to_owned());
@@ -124,7 +130,7 @@ pub fn zoned_timestamp(text: &str, digits: usize) -> Option<String> {
     Some(format!("{}T{clock}{fraction}Z", date.local_date_text()))
 }
 
-/// A timestamp with its zone as PostgreSQL reads it, from its ISO text: years have no sign there.
+/// Converts an ISO timestamp with a time zone to PostgreSQL's syntax, in which years are unsigned.
 pub fn zoned_text(text: &str) -> String {
     let at = text.char_indices().skip(1).find(|(_, character)| *character == '-');
     let Some((year, rest)) = at.map(|(at, _)| text.split_at(at)) else { return text.to_owned() };
@@ -140,7 +146,7 @@ fn clock(of_day_us: i64) -> String {
     format!("{:02}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60)
 }
 
-/// ISO text in UTC of a time with its zone, such as `12:34:56.5+02`.
+/// Converts a time with an offset, such as `12:34:56.5+02`, to an ISO string in UTC.
 pub fn zoned_time(text: &str) -> Option<String> {
     let at = text.rfind(['+', '-'])?;
     let (time, zone) = text.split_at(at);
@@ -161,7 +167,7 @@ pub struct Interval {
 }
 
 impl Interval {
-    /// Reads `1 year 2 mons -3 days -04:05:06.7`.
+    /// Parses an interval such as `1 year 2 mons -3 days -04:05:06.7`.
     pub fn parse(text: &str) -> Option<Interval> {
         let mut interval = Interval::default();
         let mut words = text.split_whitespace();
@@ -183,14 +189,14 @@ impl Interval {
         Some(interval)
     }
 
-    /// Length, with months of average length.
+    /// Returns the duration in microseconds, using the average month length.
     pub fn to_us(self) -> Option<i64> {
         let months = self.years.checked_mul(12)?.checked_add(self.months)?;
         let days = self.days.checked_mul(DAY_US)?;
         months.checked_mul(MONTH_US)?.checked_add(days)?.checked_add(self.us)
     }
 
-    /// `P1Y2M3DT4H5M6.7S`
+    /// Formats the interval as in `P1Y2M3DT4H5M6.7S`.
     pub fn iso_text(self) -> String {
         let Interval { years, months, days, us } = self;
         let (minutes, rest) = (us / SECOND_US / 60, us % (60 * SECOND_US));

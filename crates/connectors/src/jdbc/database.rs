@@ -1,4 +1,5 @@
-//! The database that a connector's settings name, and the keys that sink and source share. Pure.
+//! The database that a connector is configured for, and the settings shared by the sink and the
+//! source. Pure.
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{
@@ -9,39 +10,41 @@ use crate::cdc::keys::no_classes;
 use crate::zone::Zone;
 use crate::{mysql, postgres};
 
-/// Setting for the time zone of columns that have none.
+/// Setting for the time zone of columns that do not store a zone.
 pub const TIME_ZONE: &str = "db.timezone";
 
 const POSTGRES: &str = "PostgreSqlDatabaseDialect";
 const MYSQL: &str = "MySqlDatabaseDialect";
 
-/// Maker of the connector that one stands for. Aiven's began as Confluent's, and has some keys more.
+/// Vendor of the emulated connector. Aiven's is a fork of Confluent's with some additional
+/// settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Maker {
     Confluent,
     Aiven,
 }
 
-/// A database with its user.
+/// A database's address and credentials.
 #[derive(Clone, Debug)]
 pub enum Database {
     Postgres(postgres::settings::Server),
     MySql(mysql::client::Server),
 }
 
-/// Keys that say where the database is.
+/// Returns the connection settings.
 pub fn keys() -> [ConfigKey; 6] {
     let text = |name, text| ConfigKey::new(name, ConfigType::String, text);
     [
         text(
             "connection.url",
-            "Database: jdbc:postgresql://HOST:PORT/DATABASE, or the same with mysql or mariadb.",
+            "JDBC URL: jdbc:postgresql://HOST:PORT/DATABASE, or the equivalent with mysql or \
+             mariadb.",
         )
         .importance(Importance::High)
         .check(checks::non_empty),
-        text("connection.user", "User of the database.").importance(Importance::High).or_null(),
-        text("connection.password", "Password of the user.").importance(Importance::High).or_null(),
-        text("dialect.name", "Kind of database, which has to be that of the URL.")
+        text("connection.user", "Database user.").importance(Importance::High).or_null(),
+        text("connection.password", "Password of the database user.").importance(Importance::High).or_null(),
+        text("dialect.name", "Database dialect, which must match the URL.")
             .importance(Importance::Low)
             .or("")
             .check(|name, value| checks::one_of(name, value, &["", POSTGRES, MYSQL])),
@@ -50,24 +53,24 @@ pub fn keys() -> [ConfigKey; 6] {
             .check(|name, value| {
                 Zone::parse(name, &value.to_property().unwrap_or_default()).map(drop)
             }),
-        text("jdbc.credentials.provider.class", "Java class that logs in.")
+        text("jdbc.credentials.provider.class", "Java class that provides credentials.")
             .importance(Importance::Low)
             .or("")
             .check(no_classes),
     ]
 }
 
-/// True for a key that hands a property to a JDBC driver: `connection.sslmode`.
+/// Returns true if the setting passes a property to the JDBC driver, such as `connection.sslmode`.
 pub fn is_driver_key(key: &str) -> bool {
     postgres::settings::is_driver_key(key) || mysql::client::is_driver_key(key)
 }
 
 impl Database {
-    /// Reads the URL, the login beside it, and properties of the driver.
+    /// Reads the URL, the credentials and the driver properties.
     ///
     /// # Errors
-    /// The database is of another kind, or something is asked for that is not served. The message does not show the URL, which
-    /// may hold a password.
+    /// The database or a requested feature is not supported. The message omits the URL, which may
+    /// contain a password.
     pub fn new(settings: &Settings, properties: &Properties) -> Result<Database, ConnectError> {
         let url = settings.string("connection.url");
         let (database, dialect) = if mysql::client::is_url(&url) {
@@ -77,8 +80,9 @@ impl Database {
             (Database::Postgres(server), POSTGRES)
         } else {
             return Err(ConnectError::config(
-                "Invalid value for configuration connection.url: only PostgreSQL, MySQL and MariaDB are served: \
-                 jdbc:postgresql://HOST:PORT/DATABASE, jdbc:mysql://HOST:PORT/DATABASE, jdbc:mariadb://HOST:PORT/DATABASE",
+                "Invalid value for configuration connection.url: only PostgreSQL, MySQL and \
+                 MariaDB are supported: jdbc:postgresql://HOST:PORT/DATABASE, \
+                 jdbc:mysql://HOST:PORT/DATABASE, jdbc:mariadb://HOST:PORT/DATABASE",
             ));
         };
         let is_read: fn(&str) -> bool = match database {
@@ -91,7 +95,7 @@ impl Database {
         match settings.string("dialect.name") {
             named if named.is_empty() || named == dialect => Ok(database),
             named => {
-                let reason = format!("that of connection.url is {dialect}");
+                let reason = format!("the dialect of connection.url is {dialect}");
                 Err(ConnectError::config(invalid("dialect.name", &named, &reason)))
             }
         }

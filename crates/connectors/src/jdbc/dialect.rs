@@ -1,41 +1,42 @@
-//! A kind of database, as far as sink and source need the same of it.
+//! The database-specific behavior that both the sink and the source need.
 
 use std::fmt::Display;
 
 use ottla_connect_api::ConnectError;
 
-/// An open connection that speaks the SQL of its kind of database.
+/// An open connection that implements its database's SQL dialect.
 pub trait Dialect: Sized + Send + 'static {
-    /// A database with its user.
+    /// A database's address and credentials.
     type Server: Send + Sync + 'static;
     type Error: DatabaseError;
-    /// Character around names.
+    /// The identifier quote character.
     const QUOTE: char;
 
     /// Connects and logs in. The session keeps the server's time zone, so that queries, views, defaults and triggers mean the
     /// same as for the database's other clients.
     fn open(server: &Self::Server) -> impl Future<Output = Result<Self, ConnectError>> + Send;
 
-    /// Runs a statement without parameters and rows.
+    /// Runs a statement that takes no parameters and returns no rows.
     fn run(&mut self, sql: &str) -> impl Future<Output = Result<(), Self::Error>> + Send;
 
-    /// Ends the connection. The server rolls back what was begun.
+    /// Closes the connection. The server rolls back any open transaction.
     fn close(self) -> impl Future<Output = ()> + Send;
 }
 
 /// A failure of a connection or statement.
 pub trait DatabaseError: Display + Send + Sized {
-    /// True if the values of a row are at fault, so that the statement may succeed with other rows.
+    /// Returns true if a row's values caused the error, so the statement may succeed with other
+    /// rows.
     fn is_of_row(&self) -> bool;
 
-    /// True if a table or column that was to be made is there already.
+    /// Returns true if a table or column to be created already exists.
     fn is_made_already(&self) -> bool;
 
-    /// The failure of a task, with what was attempted: one that is repeated, or its end.
+    /// Converts the error to a retriable or fatal task error. `action` describes what failed.
     fn of_task(self, action: &str) -> ConnectError;
 }
 
-/// A table, in its schema or the default one. MySQL's word for a schema is database.
+/// A table name, optionally qualified by a schema, which MySQL calls a database.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TableName {
     pub schema: Option<String>,
@@ -43,7 +44,8 @@ pub struct TableName {
 }
 
 impl TableName {
-    /// The last part of a name with points, in the schema before it, and the number of parts. A part in quotes may have points.
+    /// Parses a dotted name whose last two parts are the schema and table, and also returns the
+    /// number of parts. A quoted part may contain dots.
     pub fn parse(full: &str, quote: char) -> (TableName, usize) {
         let mut parts = Vec::new();
         let mut rest = full;
@@ -66,13 +68,13 @@ impl TableName {
         (TableName { schema, name: name.to_owned() }, parts.len())
     }
 
-    /// Name for messages and offsets.
+    /// Returns the name used in messages and offsets.
     pub fn full_name(&self) -> String {
         Quotes(None).table(self)
     }
 }
 
-/// Character around names in SQL, if they have any.
+/// The identifier quote character, or `None` if identifiers are not quoted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quotes(pub Option<char>);
 

@@ -1,13 +1,14 @@
-//! Records as rows and rows as records, with the settings of Confluent's and Aiven's JDBC connectors.
+//! A sink and a source that accept the settings of Confluent's and Aiven's JDBC connectors.
 //!
-//! Nothing here knows the types, the catalogue or the protocol of a database: `postgres::dialect` and `mysql::dialect` do.
+//! Database-specific types, catalogs and protocols belong in `postgres::dialect` and
+//! `mysql::dialect`, not here.
 //!
 //! # Layout
-//! - [`sink`]: records as rows
-//! - [`source`]: rows by repeated queries
-//! - `database`: the database that settings name, and the keys that sink and source share
-//! - `dialect`: a connection, its failures, and names in its SQL
-//! - `times`: pure: arithmetic for `db.timezone`
+//! - [`sink`]: writes records as rows
+//! - [`source`]: polls tables for rows
+//! - `database`: the configured database, and the settings shared by the sink and the source
+//! - `dialect`: connections, errors and SQL identifiers
+//! - `times` (pure): arithmetic for `db.timezone`
 
 mod database;
 mod dialect;

@@ -1,10 +1,10 @@
-//! MySQL and MariaDB.
+//! MySQL and MariaDB support.
 //!
 //! # Layout
-//! - [`client`]: settings, login, queries
-//! - [`binlog`]: the binary log as a replica reads it
-//! - `source`: tables and their changes, as Debezium's connectors write them
-//! - `dialect`: types, statements and catalogue for the JDBC connectors
+//! - [`client`]: settings, authentication and queries
+//! - [`binlog`]: reads the binary log as a replica
+//! - `source`: Debezium-compatible change data capture
+//! - `dialect`: types, statements and catalog queries for the JDBC connectors
 
 pub mod binlog;
 pub mod client;

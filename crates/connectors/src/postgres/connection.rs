@@ -1,4 +1,5 @@
-//! A connection to PostgreSQL: queries with results as text, batches of statements, streams of replication.
+//! A PostgreSQL connection that supports text-format queries, batched statements, and replication
+//! streams.
 
 use std::fmt;
 use std::io;
@@ -19,40 +20,42 @@ use super::encryption::Attempt;
 use super::error::PgError;
 use super::settings::Server;
 
-/// Longest wait for a server that does not answer.
+/// Timeout for connecting and authenticating.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Statements whose answers are read before more are sent: unread answers would block the server.
+/// Maximum number of statements sent before their responses are read. Too many unread responses
+/// would block the server.
 const PIPELINED_MAX: usize = 200;
 
-/// Time after which a quiet connection is tried.
+/// Idle time before a TCP keepalive probe is sent.
 const KEEPALIVE: Duration = Duration::from_secs(30);
-/// Time after which a server that acknowledges nothing is given up.
+/// Maximum time that sent data may remain unacknowledged before the connection is dropped.
 #[cfg(target_os = "linux")]
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
-/// Tag of the answer that begins a stream in both directions, which the protocol's library does not know.
+/// Tag of `CopyBothResponse`, which starts a bidirectional stream. The protocol library does not
+/// support it.
 const COPY_BOTH: u8 = b'W';
 
-/// Answer of a server that continues with TLS.
+/// The server's response when it accepts TLS.
 const ENCRYPTS: u8 = b'S';
 
-/// Values of a row as text; `None` is null.
+/// A row's values as strings; `None` represents null.
 pub type Row = Vec<Option<String>>;
 
-/// A column of a statement's rows.
+/// A column of a result set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RowColumn {
     pub name: String,
     pub type_id: u32,
     pub modifier: i32,
-    /// Table and number of the column that it is; zero for others.
+    /// Table OID and column number, or zeros if this is not a table column.
     pub origin: (u32, i16),
 }
 
 trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
 
-/// An open connection. After an error of the network it is of no more use.
+/// An open connection. It is unusable after a network error.
 pub struct Connection {
     stream: Box<dyn Stream>,
     input: BytesMut,
@@ -65,13 +68,13 @@ impl fmt::Debug for Connection {
     }
 }
 
-/// Use of a connection.
+/// The purpose of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
     Queries,
     /// Queries that involve the user's SQL. The session keeps the server's time zone and its order of day and month.
     UserQueries,
-    /// Queries, and commands of replication.
+    /// Queries and replication commands.
     Replication,
 }
 
@@ -79,7 +82,7 @@ impl Connection {
     /// Connects and logs in. Dates and times are in ISO form from then on, and in UTC except for [`Purpose::UserQueries`].
     pub async fn open(server: &Server, purpose: Purpose) -> Result<Connection, PgError> {
         let attempts = match server.host.starts_with('/') {
-            // A socket of this machine needs no encryption.
+            // A Unix socket needs no encryption.
             true => &[Attempt::Plain][..],
             false => server.encryption.mode().attempts(),
         };
@@ -89,9 +92,10 @@ impl Connection {
                 Ok(connection) => return Ok(connection),
                 Err(error) => error,
             };
-            // The server may want the connection encrypted, or not encrypted.
+            // The server may require or forbid encryption.
             let is_final = !error.is_about_encryption();
-            // Words of the server on the user's rights say more than that it has no TLS.
+            // An error from the server is more informative than a report that it does not support
+            // TLS.
             let is_said = |error: &PgError| matches!(error, PgError::Server { .. });
             if !is_said(&refusal) || is_said(&error) {
                 refusal = error;
@@ -114,13 +118,14 @@ impl Connection {
                 Connection { stream, input: BytesMut::new(), output: BytesMut::new() };
             connection.log_in(server, purpose).await?;
             if purpose == Purpose::UserQueries {
-                // As a startup parameter, it would hide the order that is set for the database or role.
+                // As a startup parameter, this would override the day and month order set for the
+                // database or role.
                 connection.query("SET DateStyle = ISO").await?;
             }
             Ok(connection)
         };
         timeout(CONNECT_TIMEOUT, connecting).await.unwrap_or_else(|_| {
-            Err(PgError::Io(io::Error::new(io::ErrorKind::TimedOut, "no answer in 10 s")))
+            Err(PgError::Io(io::Error::new(io::ErrorKind::TimedOut, "no response within 10 s")))
         })
     }
 
@@ -133,7 +138,7 @@ impl Connection {
             ("IntervalStyle", "postgres"),
             ("extra_float_digits", "3"),
             ("bytea_output", "hex"),
-            // Amounts have a decimal point then.
+            // This makes `money` values use a decimal point.
             ("lc_monetary", "C"),
         ];
         if purpose != Purpose::UserQueries {
@@ -161,7 +166,7 @@ impl Connection {
                 Message::AuthenticationSasl(body) => {
                     if !body.mechanisms().any(|mechanism| Ok(mechanism == SCRAM_SHA_256))? {
                         return Err(PgError::protocol(
-                            "the server asks for an unknown kind of login",
+                            "the server requested an unsupported SASL mechanism",
                         ));
                     }
                     let client = ScramSha256::new(password, ChannelBinding::unsupported());
@@ -188,7 +193,8 @@ impl Connection {
                 Message::ErrorResponse(body) => return Err(server_error(body.fields())),
                 _ => {
                     return Err(PgError::protocol(
-                        "the server asks for a kind of login that is not served: use a password",
+                        "the server requested an unsupported authentication method: use \
+                         password authentication",
                     ));
                 }
             }
@@ -197,7 +203,7 @@ impl Connection {
         self.ready().await
     }
 
-    /// Runs statements that stand in one text, and returns the rows of all of them.
+    /// Runs one or more semicolon-separated statements and returns all their rows.
     pub async fn query(&mut self, sql: &str) -> Result<Vec<Row>, PgError> {
         frontend::query(sql, &mut self.output)?;
         self.flush().await?;
@@ -220,7 +226,7 @@ impl Connection {
         error.map_or(Ok(rows), Err)
     }
 
-    /// Columns of the rows that a statement would return.
+    /// Returns the result columns of a statement without running it.
     pub async fn describe(&mut self, sql: &str) -> Result<Vec<RowColumn>, PgError> {
         frontend::parse("", sql, [], &mut self.output)?;
         frontend::describe(b'S', "", &mut self.output)?;
@@ -248,9 +254,10 @@ impl Connection {
         }
     }
 
-    /// Runs one statement for each list of parameters. `None` is null; the server gives each its column's type.
+    /// Runs a statement once per parameter list. `None` represents null, and the server infers each
+    /// parameter's type from its column.
     ///
-    /// Returns how many rows were affected in all.
+    /// Returns the total number of affected rows.
     pub async fn execute(
         &mut self,
         sql: &str,
@@ -289,7 +296,7 @@ impl Connection {
         Ok(affected)
     }
 
-    /// Reads answers up to the next sync, and counts affected rows.
+    /// Reads responses up to the next sync and counts the affected rows.
     async fn outcome(&mut self) -> Result<u64, PgError> {
         let mut affected = 0;
         let mut error = None;
@@ -306,7 +313,7 @@ impl Connection {
         }
     }
 
-    /// Runs a command that begins a stream in both directions.
+    /// Runs a command that starts a bidirectional stream.
     pub async fn stream(&mut self, command: &str) -> Result<(), PgError> {
         frontend::query(command, &mut self.output)?;
         self.flush().await?;
@@ -335,7 +342,7 @@ impl Connection {
         }
     }
 
-    /// The next piece of a stream; `None` is its end. May be dropped while it waits.
+    /// Returns the next `CopyData` message, or `None` at the end of the stream. Cancellation safe.
     pub async fn next(&mut self) -> Result<Option<Bytes>, PgError> {
         loop {
             match self.message().await? {
@@ -347,16 +354,16 @@ impl Connection {
         }
     }
 
-    /// Sends a piece of a stream.
+    /// Sends a `CopyData` message.
     pub async fn send(&mut self, piece: &[u8]) -> Result<(), PgError> {
         frontend::CopyData::new(piece)?.write(&mut self.output);
         self.flush().await
     }
 
-    /// Ends the connection in order.
+    /// Closes the connection gracefully.
     pub async fn close(mut self) {
         frontend::terminate(&mut self.output);
-        // It may be gone already.
+        // The connection may already be closed.
         let _ = self.flush().await;
     }
 
@@ -390,7 +397,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Sends what is written. Continues where it was dropped.
+    /// Sends the buffered output. If the future is dropped, the next call sends the rest.
     async fn flush(&mut self) -> Result<(), PgError> {
         while !self.output.is_empty() {
             self.stream.write_buf(&mut self.output).await?;
@@ -406,7 +413,7 @@ async fn dial(server: &Server, attempt: Attempt) -> Result<Box<dyn Stream>, PgEr
     }
     let mut stream = TcpStream::connect((server.host.as_str(), server.port)).await?;
     stream.set_nodelay(true)?;
-    // A firewall may forget a quiet connection, and a server may vanish without a word.
+    // A firewall may drop an idle connection, and a server may disappear without closing it.
     let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE);
     let socket = SockRef::from(&stream);
     socket.set_tcp_keepalive(&keepalive)?;
@@ -418,7 +425,7 @@ async fn dial(server: &Server, attempt: Attempt) -> Result<Box<dyn Stream>, PgEr
     let mut request = BytesMut::new();
     frontend::ssl_request(&mut request);
     stream.write_all(&request).await?;
-    // One byte and no more: what follows belongs to TLS.
+    // Read exactly one byte, because everything after it belongs to TLS.
     match stream.read_u8().await? {
         ENCRYPTS => {
             let tls = server.encryption.tls().map_err(|error| PgError::Protocol(error.message))?;

@@ -1,4 +1,4 @@
-//! Encryption of connections, by the names that settings have in the JDBC driver and in Debezium's connector.
+//! TLS settings, under the names used by the JDBC driver and by Debezium's connector.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -9,7 +9,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::Secret;
 use ottla_tls::ClientTls;
 
-/// Certificates that count where no others are named, in the home directory.
+/// Default CA certificate file, relative to the home directory.
 const USUAL_ROOTS: &str = ".postgresql/root.crt";
 
 /// `sslmode`: whether connections are encrypted, and how much of the server's certificate is checked.
@@ -21,15 +21,15 @@ pub enum SslMode {
     /// `prefer`: encrypts if the server offers it.
     #[default]
     Prefer,
-    /// `require`: encrypts, does not verify the server.
+    /// `require`: encrypts without verifying the server's certificate.
     Require,
     /// `verify-ca`: encrypts, and verifies that the certificate is trusted.
     VerifyCa,
-    /// `verify-full`: also verifies that the certificate names the host.
+    /// `verify-full`: also verifies that the certificate matches the host name.
     VerifyFull,
 }
 
-/// One attempt to connect.
+/// The encryption used for one connection attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Attempt {
     Plain,
@@ -38,29 +38,29 @@ pub enum Attempt {
     Encrypted,
 }
 
-/// Settings of encryption.
+/// TLS settings of a connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Encryption {
-    /// `sslmode`, which goes before the older `ssl` and `sslfactory`.
+    /// `sslmode`, which takes precedence over the older `ssl` and `sslfactory`.
     mode: Option<SslMode>,
     /// `ssl`
     is_wanted: bool,
-    /// `sslfactory` is the one that takes any certificate.
+    /// Whether `sslfactory` is `NonValidatingFactory`, which accepts any certificate.
     takes_all: bool,
-    /// `sslrootcert`: file with the certificates of authorities, in PEM.
+    /// `sslrootcert`: PEM file with the CA certificates.
     roots: Option<String>,
     /// `sslcert` and `sslkey`: files with the client's certificate and its key, the latter in PEM, DER or PKCS 12.
     certificate: Option<String>,
     key: Option<String>,
-    /// `sslpassword`: of the key.
+    /// `sslpassword`: password of the private key.
     password: Option<Secret>,
 }
 
 impl SslMode {
-    /// The mode of a name.
+    /// Parses a mode name.
     ///
     /// # Errors
-    /// There is none.
+    /// The name is unknown.
     pub fn named(name: &str) -> Result<SslMode, ConnectError> {
         Ok(match name.to_ascii_lowercase().as_str() {
             "disable" => SslMode::Disable,
@@ -71,13 +71,15 @@ impl SslMode {
             "verify-full" => SslMode::VerifyFull,
             _ => {
                 return Err(ConnectError::config(format!(
-                    "Invalid sslmode value: {name}; disable, allow, prefer, require, verify-ca and verify-full are served"
+                    "Invalid sslmode value: {name}; expected disable, allow, prefer, require, \
+                     verify-ca or verify-full"
                 )));
             }
         })
     }
 
-    /// Attempts to connect, each after the server or TLS has refused the one before.
+    /// Returns the connection attempts in order. Each is made only if the server rejected the
+    /// previous attempt or TLS failed.
     pub fn attempts(self) -> &'static [Attempt] {
         match self {
             SslMode::Disable => &[Attempt::Plain],
@@ -89,7 +91,7 @@ impl SslMode {
 }
 
 impl Encryption {
-    /// The mode that the settings amount to.
+    /// Returns the effective mode.
     pub fn mode(&self) -> SslMode {
         self.mode.unwrap_or(match (self.is_wanted, self.takes_all) {
             (true, true) => SslMode::Require,
@@ -98,10 +100,10 @@ impl Encryption {
         })
     }
 
-    /// Sets what a name in a JDBC URL stands for. False: the name has nothing to do with encryption.
+    /// Sets a JDBC URL property. Returns false if the property is unrelated to TLS.
     ///
     /// # Errors
-    /// The value is not served.
+    /// The value is not supported.
     pub fn set(&mut self, name: &str, value: &str) -> Result<bool, ConnectError> {
         let text = Some(value.to_owned()).filter(|value| !value.is_empty());
         match name {
@@ -115,7 +117,7 @@ impl Encryption {
             "sslfactory" if value.ends_with(".NonValidatingFactory") => self.takes_all = true,
             "sslfactory" => {
                 return Err(ConnectError::config(format!(
-                    "sslfactory={value} is not served, there is no JVM"
+                    "sslfactory={value} is not supported because there is no JVM"
                 )));
             }
             _ => return Ok(false),
@@ -123,10 +125,10 @@ impl Encryption {
         Ok(true)
     }
 
-    /// Reads the certificates.
+    /// Loads the certificates.
     ///
     /// # Errors
-    /// A file can't be read.
+    /// A file cannot be read.
     pub fn tls(&self) -> Result<ClientTls, ConnectError> {
         let verifies = matches!(self.mode(), SslMode::VerifyCa | SslMode::VerifyFull);
         let mut settings = self.identity()?;
@@ -143,7 +145,8 @@ impl Encryption {
             settings.insert("ssl.endpoint.identification.algorithm", checked.to_owned());
         } else if self.roots.is_some() {
             tracing::warn!(
-                "sslrootcert has no effect: sslmode verify-ca or verify-full checks certificates"
+                "sslrootcert has no effect: only sslmode verify-ca or verify-full checks \
+                 certificates"
             );
         }
         let value_of = |key: &str| settings.get(key).cloned();
@@ -152,11 +155,11 @@ impl Encryption {
             false => ClientTls::load_unverified(&value_of),
         };
         loaded.map_err(|error| {
-            ConnectError::config(format!("encryption of the connection to PostgreSQL: {error}"))
+            ConnectError::config(format!("invalid TLS settings for the connection to PostgreSQL: {error}"))
         })
     }
 
-    /// Settings for the client's own certificate.
+    /// Returns the settings for the client certificate.
     fn identity(&self) -> Result<BTreeMap<&'static str, String>, ConnectError> {
         let password = self.password.as_ref().map(|password| password.reveal().to_owned());
         let Some(key) = &self.key else { return Ok(BTreeMap::new()) };
@@ -185,13 +188,14 @@ impl Encryption {
     }
 }
 
-/// A key in PEM; one in DER is put into it.
+/// Returns a key in PEM format, converting it from DER if necessary.
 fn in_pem(key: &[u8]) -> String {
     const SEQUENCE: u8 = 0x30;
     if key.first() != Some(&SEQUENCE) {
         return String::from_utf8_lossy(key).into_owned();
     }
-    // Behind the length stands the version of a key, or a sequence with the kind of its encryption.
+    // The length is followed by the key's version or, for an encrypted key, by a sequence that
+    // identifies the algorithm.
     let length_bytes = key
         .get(1)
         .map_or(1, |first| if first & 0x80 == 0 { 1 } else { 1 + usize::from(first & 0x7f) });

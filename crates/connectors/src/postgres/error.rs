@@ -1,4 +1,4 @@
-//! Failures of a database or of the way to it.
+//! Database and connection errors.
 
 use std::fmt;
 use std::io;
@@ -10,19 +10,19 @@ use ottla_tls::TlsFailure;
 #[derive(Debug)]
 pub enum PgError {
     Io(io::Error),
-    /// Refusal by the server, with its SQLSTATE.
+    /// An error returned by the server, with its SQLSTATE.
     Server {
         code: String,
         message: String,
         detail: String,
         hint: String,
     },
-    /// An answer that makes no sense.
+    /// An invalid or unexpected response.
     Protocol(String),
 }
 
 impl PgError {
-    /// A refusal.
+    /// Creates a server error.
     pub fn server(code: &str, message: &str) -> PgError {
         PgError::Server {
             code: code.to_owned(),
@@ -32,12 +32,12 @@ impl PgError {
         }
     }
 
-    /// An answer that makes no sense.
+    /// Creates an error for an invalid or unexpected response.
     pub fn protocol(message: &str) -> PgError {
         PgError::Protocol(message.to_owned())
     }
 
-    /// Sets a field of a refusal by the letter that it has in the protocol.
+    /// Sets a field of a server error, identified by its protocol type byte.
     pub fn set(&mut self, field: u8, value: &str) {
         let PgError::Server { code, message, detail, hint } = self else { return };
         let place = match field {
@@ -50,7 +50,7 @@ impl PgError {
         value.clone_into(place);
     }
 
-    /// SQLSTATE of a refusal.
+    /// Returns the SQLSTATE of a server error, or an empty string for other errors.
     pub fn code(&self) -> &str {
         match self {
             PgError::Server { code, .. } => code,
@@ -58,8 +58,8 @@ impl PgError {
         }
     }
 
-    /// True if the connection may succeed with encryption, or without: the server's rules have none of this kind, or TLS
-    /// has failed.
+    /// Returns true if the connection may succeed with encryption switched on or off, because no
+    /// `pg_hba.conf` rule allowed it or TLS failed.
     pub fn is_about_encryption(&self) -> bool {
         match self {
             PgError::Io(error) => TlsFailure::of(error).is_some(),
@@ -68,15 +68,17 @@ impl PgError {
         }
     }
 
-    /// True if the same may succeed later: the server is away, starts, stops, or is too busy.
+    /// Returns true if a retry may succeed, because the server is unreachable, starting up,
+    /// shutting down or overloaded.
     pub fn is_transient(&self) -> bool {
         match self {
             PgError::Io(error) => TlsFailure::of(error).is_none(),
             PgError::Server { code, .. } => {
-                // Connections, resources, deadlocks, shutdown.
+                // Connection errors, insufficient resources, deadlocks and shutdown.
                 const CLASSES: [&str; 4] = ["08", "53", "40", "57P"];
-                // A former primary after a failover, a statement that took too long, objects in use, and a table or column
-                // that a migration replaces: the next attempt looks again which there are.
+                // A former primary after a failover, a statement timeout, an object in use, and a
+                // table or column that a migration is replacing. The next attempt reloads the
+                // metadata.
                 const CODES: [&str; 6] = ["25006", "57014", "55006", "55P03", "42P01", "42703"];
                 CLASSES.iter().any(|class| code.starts_with(class))
                     || CODES.contains(&code.as_str())
@@ -85,7 +87,7 @@ impl PgError {
         }
     }
 
-    /// The failure of a task: one that is repeated, or its end.
+    /// Converts the error to a retriable or fatal task error.
     pub fn into_connect(self, action: &str) -> ConnectError {
         let message = format!("{action}: {self}");
         if self.is_transient() {
@@ -96,7 +98,7 @@ impl PgError {
     }
 }
 
-/// Turns a failure into that of a task, with what was attempted.
+/// Returns a function that converts an error to a task error, with `action` as context.
 pub fn failed(action: &str) -> impl FnOnce(PgError) -> ConnectError + use<> {
     let action = action.to_owned();
     move |error| error.into_connect(&action)

@@ -1,9 +1,9 @@
-//! PostgreSQL: its changes as records, and records as rows.
+//! PostgreSQL support.
 //!
 //! # Layout
-//! - `source`: tables and their changes, as Debezium's connector writes them
-//! - `dialect`: types, statements and catalogue for the JDBC connectors
-//! - `connection`, `encryption`, `error`, `settings`: the way to a database
+//! - `source`: Debezium-compatible change data capture
+//! - `dialect`: types, statements and catalog queries for the JDBC connectors
+//! - `connection`, `encryption`, `error`, `settings`: the database client
 
 mod connection;
 pub mod dialect;

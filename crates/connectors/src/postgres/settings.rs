@@ -1,35 +1,35 @@
-//! Place of a database, from settings of their own or from a JDBC URL. Pure.
+//! Connection parameters, from individual settings or a JDBC URL. Pure.
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{Properties, Secret, Settings};
 
 use super::encryption::Encryption;
 
-/// Port of PostgreSQL.
+/// Default port of PostgreSQL.
 pub const PORT: u16 = 5432;
 
-/// A database with its user.
+/// A database's address, credentials and connection options.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Server {
-    /// Name, address, or directory of a unix socket.
+    /// Host name, IP address, or Unix socket directory.
     pub host: String,
     pub port: u16,
     pub database: String,
     pub user: String,
     pub password: Secret,
     pub encryption: Encryption,
-    /// Parameters of the server's session.
+    /// Session parameters sent at startup.
     pub session: Vec<(&'static str, String)>,
 }
 
-/// Properties of the JDBC driver that say where and as whom a session works, with the parameters of the server.
+/// JDBC driver properties that configure the session, with the corresponding server parameters.
 const SESSION: [(&str, &str); 3] = [
     ("currentSchema", "search_path"),
     ("options", "options"),
     ("ApplicationName", "application_name"),
 ];
 
-/// True for a key that hands a property to the JDBC driver: `connection.sslmode`.
+/// Returns true if the setting passes a property to the JDBC driver, such as `connection.sslmode`.
 pub fn is_driver_key(key: &str) -> bool {
     let is_known = |name: &str| {
         name.starts_with("ssl") || SESSION.iter().any(|(property, _)| *property == name)
@@ -37,7 +37,7 @@ pub fn is_driver_key(key: &str) -> bool {
     key.strip_prefix("connection.").is_some_and(is_known)
 }
 
-/// True for a URL that names PostgreSQL.
+/// Returns true for a PostgreSQL URL.
 pub fn is_url(url: &str) -> bool {
     behind_scheme(url).is_some()
 }
@@ -48,10 +48,10 @@ fn behind_scheme(url: &str) -> Option<&str> {
 }
 
 impl Server {
-    /// Reads the URL, the login beside it, and properties of the driver such as `connection.sslmode`.
+    /// Reads the URL, the credentials, and driver properties such as `connection.sslmode`.
     ///
     /// # Errors
-    /// As [`from_url`](Server::from_url).
+    /// Same as [`from_url`](Server::from_url).
     pub fn from_properties(
         settings: &Settings,
         properties: &Properties,
@@ -67,7 +67,7 @@ impl Server {
         Ok(server)
     }
 
-    /// Takes a property of the JDBC driver.
+    /// Sets a JDBC driver property.
     fn set(&mut self, name: &str, value: &str) -> Result<(), ConnectError> {
         match SESSION.iter().find(|(property, _)| *property == name) {
             Some((_, parameter)) => self.session.push((parameter, value.to_owned())),
@@ -77,11 +77,12 @@ impl Server {
         Ok(())
     }
 
-    /// Reads `jdbc:postgresql://HOST:PORT/DATABASE?user=…`; user and password beside it win.
+    /// Parses `jdbc:postgresql://HOST:PORT/DATABASE?user=…`. `user` and `password` override the
+    /// URL's credentials.
     ///
     /// # Errors
-    /// It is no such URL, or asks for something that is not served. The message does not show the URL, which may hold a
-    /// password.
+    /// The URL is invalid or requests an unsupported feature. The message omits the URL, which may
+    /// contain a password.
     pub fn from_url(
         url: &str,
         user: Option<&str>,
@@ -93,7 +94,7 @@ impl Server {
             ))
         };
         let rest = behind_scheme(url)
-            .ok_or_else(|| refused("it is not jdbc:postgresql://HOST:PORT/DATABASE"))?;
+            .ok_or_else(|| refused("expected jdbc:postgresql://HOST:PORT/DATABASE"))?;
         let (place, options) = rest.split_once('?').unwrap_or((rest, ""));
         let (address, database) = match place.strip_prefix("//") {
             Some(place) => place.split_once('/').unwrap_or((place, "")),
@@ -146,7 +147,7 @@ impl Server {
     }
 }
 
-/// Text with its `%XX` replaced.
+/// Decodes `%XX` escapes.
 fn decoded(text: &str) -> String {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();

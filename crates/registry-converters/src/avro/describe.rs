@@ -1,4 +1,4 @@
-//! Connect's schemas as Avro's.
+//! Converts Connect schemas to Avro schemas.
 
 use std::sync::Arc;
 
@@ -9,10 +9,10 @@ use ottla_registry::json::{Json, Members};
 
 use super::{Avro, DEFAULT_NAME, ENUM, FIXED_SIZE, MAP_ENTRY, NAMESPACE, PRECISION, UNION, write};
 
-/// Name of the entries of a map that has none.
+/// Record name for the entries of an unnamed map.
 const MAP_ENTRY_NAME: &str = "io.confluent.connect.avro.MapEntry";
 
-/// Schema of data that have none: each value under the name of its type.
+/// Schema for schemaless data. Each value is stored in the field named after its type.
 pub const ANYTHING: &str = r#"{"type":"record","name":"Anything","namespace":"io.confluent.connect.avro","fields":[
 {"name":"boolean","type":["null","boolean"],"default":null},{"name":"bytes","type":["null","bytes"],"default":null},
 {"name":"double","type":["null","double"],"default":null},{"name":"float","type":["null","float"],"default":null},
@@ -22,7 +22,7 @@ pub const ANYTHING: &str = r#"{"type":"record","name":"Anything","namespace":"io
 {"name":"map","type":["null",{"type":"array","items":{"type":"record","name":"MapEntry","fields":[
 {"name":"key","type":"Anything"},{"name":"value","type":"Anything"}]}}],"default":null}]}"#;
 
-/// Text of the schema.
+/// Returns the Avro schema as JSON text.
 pub fn text(format: &Avro, schema: &Schema) -> Result<String, ConnectError> {
     let mut describer = Describer { format, declared: Vec::new(), unnamed: 0 };
     Ok(describer.schema(schema, false)?.to_string())
@@ -30,7 +30,7 @@ pub fn text(format: &Avro, schema: &Schema) -> Result<String, ConnectError> {
 
 struct Describer<'a> {
     format: &'a Avro,
-    /// Types that were written out, with their whole names. From then on there is the name alone.
+    /// The types defined so far, with their full names. Later uses refer to them by name.
     declared: Vec<(Schema, String)>,
     unnamed: usize,
 }
@@ -50,7 +50,7 @@ fn word(schema: &Schema) -> &'static str {
     }
 }
 
-/// Value of a parameter.
+/// Returns the value of a schema parameter.
 pub fn parameter<'a>(schema: &'a Schema, name: &str) -> Option<&'a str> {
     let found = schema.parameters.iter().find(|(known, _)| known == name);
     found.map(|(_, value)| value.as_str())
@@ -73,7 +73,7 @@ impl Describer<'_> {
         if !schema.optional || ignores_optional {
             return Ok(described);
         }
-        // The default of a union is one of its first type.
+        // A union's default must match its first branch.
         let null = Json::from("null");
         let has_default = schema.default.is_some() && schema.kind != SchemaType::Struct;
         Ok(Json::Array(if has_default { vec![described, null] } else { vec![null, described] }))
@@ -100,7 +100,7 @@ impl Describer<'_> {
                     let found = self.declared.iter().rev().find(is_it);
                     let missing = || {
                         let message = format!(
-                            "the schema stands for the struct {id}, which is not around it"
+                            "the schema refers to the struct {id}, which does not enclose it"
                         );
                         ConnectError::data(message)
                     };
@@ -152,8 +152,8 @@ impl Describer<'_> {
         Ok(Json::Object(members))
     }
 
-    /// The name of a type that was written out already. Like Confluent's converter, it is the name that counts: the type may
-    /// have had another version or other parameters there.
+    /// Returns a type's name if it has already been defined. As in Confluent's converter, types are
+    /// matched by name, even if their versions or parameters differ.
     fn known(&self, schema: &Schema) -> Result<Option<Json>, ConnectError> {
         let is_it = |(known, _): &&(Schema, String)| match &schema.name {
             Some(name) => known.name.as_ref() == Some(name),
@@ -171,7 +171,7 @@ impl Describer<'_> {
         }
     }
 
-    /// Name and namespace of a type.
+    /// Inserts a type's name and namespace, and returns its full name.
     fn insert_name(&mut self, schema: &Schema, members: &mut Members) -> String {
         let (namespace, name) = match schema.name.as_deref().filter(|name| !name.is_empty()) {
             Some(full) => match full.rsplit_once('.') {
@@ -190,7 +190,7 @@ impl Describer<'_> {
             None => name.clone(),
         };
         members.insert("name".to_owned(), Json::Text(name));
-        // An empty one keeps the name out of the record's around it.
+        // An empty namespace prevents the type from inheriting the enclosing record's namespace.
         members.insert("namespace".to_owned(), Json::Text(namespace.unwrap_or_default()));
         full
     }
@@ -227,7 +227,8 @@ impl Describer<'_> {
         Ok(Json::Object(members))
     }
 
-    /// A map with text keys, or else a list of entries.
+    /// Describes a map as an Avro map if its keys are strings, and as an array of entries
+    /// otherwise.
     fn map(&mut self, schema: &Schema, members: &mut Members) -> Result<(), ConnectError> {
         let (key, value) = (key(schema)?, element(schema)?);
         if write::has_text_keys(schema) {
@@ -256,11 +257,11 @@ impl Describer<'_> {
         Ok(())
     }
 
-    /// An enum; `own` has its name.
+    /// Describes an enum, whose name is taken from `own`.
     fn enumeration(&mut self, schema: &Schema, own: &Schema, members: &mut Members) {
         let name = self.insert_name(own, members);
         members.insert("type".to_owned(), "enum".into());
-        // Confluent's converter counts it among the types without a name, though it has one.
+        // Confluent's converter counts the enum as an unnamed type even though it has a name.
         self.unnamed += usize::from(schema.name.is_none());
         let simple = schema.name.as_deref().map(|name| name.rsplit('.').next().unwrap_or(name));
         let about = |what: &str| parameter(schema, &format!("{NAMESPACE}.enum.{what}.{}", simple?));
@@ -300,7 +301,7 @@ impl Describer<'_> {
             add("version", number(version.into()));
         }
         let flag = format!("{NAMESPACE}.field.default");
-        // Avro's own names say what holds itself.
+        // Avro expresses recursion through type names, so the struct ID is not needed.
         let is_kept = |(name, _): &&(String, String)| *name != flag && name != STRUCT_ID;
         let parameters = schema.parameters.iter().filter(is_kept);
         let parameters: Members =
@@ -325,12 +326,12 @@ impl Describer<'_> {
     }
 }
 
-/// True for bytes of a fixed number, which have a name.
+/// Returns true if the schema maps to Avro's `fixed`, which requires a name and a size.
 pub fn is_fixed(schema: &Schema) -> bool {
     schema.name.is_some() && parameter(schema, FIXED_SIZE).is_some()
 }
 
-/// True if values of one schema are values of the other, whatever else the two say.
+/// Returns true if both schemas describe the same values, ignoring other metadata.
 fn has_same_data(one: &Schema, other: &Schema) -> bool {
     let same = |one: &Option<Arc<Schema>>, other: &Option<Arc<Schema>>| match (one, other) {
         (Some(one), Some(other)) => Arc::ptr_eq(one, other) || has_same_data(one, other),
@@ -355,13 +356,13 @@ fn has_same_data(one: &Schema, other: &Schema) -> bool {
         && same(&one.element, &other.element)
 }
 
-/// Schema of an array's elements or a map's values.
+/// Returns the schema of an array's elements or a map's values.
 pub fn element(schema: &Schema) -> Result<&Schema, ConnectError> {
-    let missing = || ConnectError::data("the schema does not say what the array or map holds");
+    let missing = || ConnectError::data("the array or map schema has no value schema");
     schema.element.as_deref().ok_or_else(missing)
 }
 
-/// Schema of a map's keys.
+/// Returns the schema of a map's keys.
 pub fn key(schema: &Schema) -> Result<&Schema, ConnectError> {
-    schema.key.as_deref().ok_or_else(|| ConnectError::data("the schema has no keys for its map"))
+    schema.key.as_deref().ok_or_else(|| ConnectError::data("the map schema has no key schema"))
 }

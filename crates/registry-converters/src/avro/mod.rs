@@ -1,8 +1,8 @@
-//! Avro, as Confluent's `AvroData` maps it.
+//! The Avro mapping, compatible with Confluent's `AvroData`.
 //!
 //! # Layout
-//! - `describe`: Connect's schemas as Avro's; `write`: values for them
-//! - `understand`: Avro's schemas as Connect's; `read`: values with them
+//! - `describe`, `write`: convert Connect schemas and values to Avro
+//! - `understand`, `read`: convert Avro schemas and data to Connect
 
 mod describe;
 mod read;
@@ -22,11 +22,12 @@ use crate::converter::Format;
 use crate::options::{is_set, keeps_nulls};
 
 const NAMESPACE: &str = "io.confluent.connect.avro";
-/// Name of the struct that stands for a union; each branch is a field.
+/// Name of the struct that represents a union, with one field per branch.
 const UNION: &str = "io.confluent.connect.avro.Union";
-/// Name of the record around values without a schema.
+/// Name of the record that wraps schemaless values.
 const ANYTHING: &str = "io.confluent.connect.avro.Anything";
-/// Parameter with the name of an enum; its symbols follow behind a dot.
+/// Parameter that holds an enum's name. Each symbol is a further parameter with this prefix and a
+/// dot.
 const ENUM: &str = "io.confluent.connect.avro.Enum";
 const DEFAULT_NAME: &str = "ConnectDefault";
 const FIXED_SIZE: &str = "connect.fixed.size";
@@ -36,9 +37,9 @@ const MAP_ENTRY: &str = "MapEntry";
 
 /// The mapping and its settings.
 pub struct Avro {
-    /// Keeps names, versions and parameters of Connect's schemas.
+    /// Whether to preserve the names, versions and parameters of Connect schemas.
     has_meta: bool,
-    /// Keeps enums and the packages of names.
+    /// Whether to preserve enums and package names.
     is_enhanced: bool,
     keeps_nulls: bool,
 }
@@ -52,7 +53,7 @@ fn avro_of(writer: &ParsedSchema) -> Result<&AvroSchema, ConnectError> {
     }
 }
 
-/// Name of a union's type in Avro's JSON.
+/// Returns the tag of a union branch in Avro's JSON encoding.
 fn tag(kind: &Kind) -> String {
     kind.named().map_or_else(|| kind.word().to_owned(), |named| named.name.full())
 }
@@ -77,7 +78,7 @@ impl Format for Avro {
         let parsed = AvroSchema::parse(&text, &[], false);
         parsed
             .map(|parsed| parsed.canonical_text())
-            .map_err(|error| ConnectError::data(format!("no Avro schema for this data: {error}")))
+            .map_err(|error| ConnectError::data(format!("cannot derive an Avro schema for this data: {error}")))
     }
 
     fn write(
@@ -138,7 +139,7 @@ mod tests {
         Avro::new(&pairs.collect())
     }
 
-    /// Writes a value and reads it again. Returns the text of the schema.
+    /// Round-trips a value and returns the schema text.
     fn round(format: &Avro, given: &SchemaAndValue) -> String {
         let text = format.describe(given.schema.as_ref()).expect("a schema");
         let parsed = ParsedSchema::parse(SchemaType::Avro, &text, &[], true).expect("valid");

@@ -1,4 +1,4 @@
-//! Avro's data as Connect's values.
+//! Converts Avro data to Connect values.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use super::{Avro, tag};
 
 const DAY_MS: i64 = 86_400_000;
 
-/// Reads what was decoded, by both schemas.
+/// Converts decoded data using both the Avro schema and the Connect schema.
 pub struct Reader<'a> {
     pub format: &'a Avro,
     pub avro: &'a AvroSchema,
@@ -41,7 +41,8 @@ fn bytes(json: &Json) -> Option<Vec<u8>> {
 }
 
 impl Reader<'_> {
-    /// A value of one type, as Avro's JSON encoding shows it. Its schema is within the structs in `around`.
+    /// Converts a value of type `id` from Avro's JSON encoding. `around` holds the structs that
+    /// enclose its schema.
     pub fn value(
         &self,
         id: TypeId,
@@ -134,14 +135,14 @@ impl Reader<'_> {
     }
 }
 
-/// A value without a schema, which stands under the name of its type.
+/// Converts a schemaless value, which is stored in the field named after its type.
 pub fn anything(json: Json) -> Result<Value, ConnectError> {
     let failed = || ConnectError::data("Invalid form of data without a schema");
     let Json::Object(members) = json else { return Err(failed()) };
     let Some((name, value)) = members.into_iter().find(|(_, value)| *value != Json::Null) else {
         return Ok(Value::Null);
     };
-    // The field is a union: its value stands under the name of the type once more.
+    // The field is a union, so its value is tagged with the type name again.
     let Json::Object(tagged) = value else { return Err(failed()) };
     let value = tagged.into_iter().next().map(|(_, value)| value).ok_or_else(failed)?;
     let kind = match name.as_str() {
@@ -170,7 +171,7 @@ pub fn anything(json: Json) -> Result<Value, ConnectError> {
     plain(&Schema::new(kind), &value).ok_or_else(failed)
 }
 
-/// A value without others inside it.
+/// Converts a scalar value.
 fn plain(schema: &Schema, json: &Json) -> Option<Value> {
     let integer = || match json {
         Json::Number(number) => number.as_i64(),

@@ -1,4 +1,4 @@
-//! Avro's schemas as Connect's.
+//! Converts Avro schemas to Connect schemas.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use super::{
 use crate::converter::STRUCTS_MAX;
 use crate::known::Known;
 
-/// Connect's schema for one of Avro's. `version` is that of its subject.
+/// Converts an Avro schema. `version` is its version in the subject.
 pub fn schema(
     format: &Avro,
     avro: &AvroSchema,
@@ -29,16 +29,16 @@ pub fn schema(
 struct Understander<'a> {
     format: &'a Avro,
     avro: &'a AvroSchema,
-    /// Records around the present type.
+    /// The records that enclose the current type.
     open: Vec<TypeId>,
-    /// Records that hold themselves.
+    /// Recursive records.
     repeated: BTreeSet<TypeId>,
     known: Known<TypeId>,
-    /// Records that were written out.
+    /// Number of records expanded so far.
     records: usize,
 }
 
-/// Settings that a schema gets from the place where it stands.
+/// Properties that a schema inherits from the context in which it is used.
 #[derive(Default)]
 struct Surroundings<'a> {
     is_optional: bool,
@@ -57,7 +57,7 @@ fn whole(attributes: &Members, name: &str) -> Option<i64> {
     }
 }
 
-/// Name of the field that stands for a branch of a union.
+/// Returns the name of the field that represents a union branch.
 pub fn branch_name(format: &Avro, kind: &Kind) -> String {
     match kind.named() {
         Some(named) if format.is_enhanced => named.name.full(),
@@ -65,7 +65,7 @@ pub fn branch_name(format: &Avro, kind: &Kind) -> String {
     }
 }
 
-/// True for the entries of a map that Avro has as a list.
+/// Returns true if the type is the entry record of a map that is encoded as an array.
 pub fn is_map_entry(avro: &AvroSchema, id: TypeId) -> bool {
     let Kind::Record(named, record) = avro.kind(id) else { return false };
     let is_named = named.name.full() == format!("{NAMESPACE}.{MAP_ENTRY}");
@@ -120,7 +120,7 @@ impl Understander<'_> {
         Ok(Schema { optional, ..Schema::structure(fields).named(UNION) })
     }
 
-    /// The schema without what Connect has added to it.
+    /// Converts a type without its `connect.*` metadata.
     fn bare(
         &mut self,
         id: TypeId,
@@ -179,7 +179,7 @@ impl Understander<'_> {
             Kind::Array(items) if is_map_entry(self.avro, *items) => {
                 let avro = self.avro;
                 let Kind::Record(_, entry) = avro.kind(*items) else {
-                    return Err(ConnectError::data("the entries of a map are no records"));
+                    return Err(ConnectError::data("map entries must be records"));
                 };
                 let [key, value] = [0, 1].map(|index| entry.fields[index].schema);
                 let key = self.schema(key, Surroundings::default())?;
@@ -205,7 +205,7 @@ impl Understander<'_> {
                 self.records += 1;
                 if self.records > STRUCTS_MAX && !self.repeated.is_empty() {
                     let message = format!(
-                        "Unsupported schema: too many records hold each other around {name}"
+                        "Unsupported schema: too many mutually recursive records at {name}"
                     );
                     return Err(ConnectError::data(message));
                 }
@@ -233,7 +233,7 @@ impl Understander<'_> {
             let default = field.default.as_ref().filter(|default| **default != Json::Null);
             let around = Surroundings { default, ..Surroundings::default() };
             let mut schema = self.schema(field.schema, around)?;
-            // A named type that comes again leaves its parameters to the field.
+            // When a named type is reused, its parameters are stored on the field.
             let own = field.attributes.get("connect.parameters").and_then(Json::as_object);
             for (name, value) in own.into_iter().flatten().filter(|_| self.format.has_meta) {
                 let Some(value) = value.as_text() else { continue };
@@ -285,7 +285,8 @@ fn docs(of_record: Option<&str>, record: &Record) -> Vec<(String, String)> {
     of_record.into_iter().chain(of_fields).collect()
 }
 
-/// A default value; `None` for one that does not fit, as Confluent's converter ignores it.
+/// Converts a default value. Returns `None` if it does not match the schema, because Confluent's
+/// converter ignores such defaults.
 fn value_of(schema: &Schema, json: &Json) -> Option<Value> {
     let number = match json {
         Json::Number(number) => Some(number),

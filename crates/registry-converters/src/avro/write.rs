@@ -1,4 +1,4 @@
-//! Connect's values as the JSON that Avro's encoder takes.
+//! Converts Connect values to the JSON that the Avro encoder accepts.
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::{Schema, SchemaType, Value, logical};
@@ -12,12 +12,12 @@ use super::{FIXED_SIZE, UNION};
 
 const DAY_MS: i64 = 86_400_000;
 
-/// True if a map is one of Avro's, whose keys are texts.
+/// Returns true if the map can be an Avro map, which requires non-null string keys.
 pub fn has_text_keys(schema: &Schema) -> bool {
     schema.key.as_ref().is_some_and(|key| key.kind == SchemaType::String && !key.optional)
 }
 
-/// Bytes as a text with one character for each.
+/// Encodes bytes as a string with one character per byte.
 fn latin(bytes: &[u8]) -> Json {
     Json::Text(bytes.iter().map(|byte| char::from(*byte)).collect())
 }
@@ -26,7 +26,8 @@ fn object(name: &str, value: Json) -> Json {
     Json::Object([(name.to_owned(), value)].into_iter().collect())
 }
 
-/// A value for a field that may be a union: its branch is named where the value alone does not tell it.
+/// Tags a value with its union branch if the schema is optional. Needed when the branch cannot be
+/// inferred from the value.
 fn named(schema: &Schema, branch: &str, value: Json) -> Json {
     if schema.optional { object(branch, value) } else { value }
 }
@@ -39,7 +40,7 @@ fn float(schema: &Schema, branch: &str, value: f64) -> Json {
     }
 }
 
-/// Bytes, or a decimal's integer, which fills a type with a fixed number of bytes.
+/// Encodes bytes or an unscaled decimal. A decimal is sign-extended to the size of a `fixed` type.
 fn bytes_of(schema: &Schema, bytes: &[u8]) -> Json {
     if !is_fixed(schema) {
         return named(schema, "bytes", latin(bytes));
@@ -55,7 +56,8 @@ fn mismatch(schema: &Schema, value: &Value) -> ConnectError {
     ConnectError::data(format!("Invalid type for {}: {}", schema.kind.name(), value.java_class()))
 }
 
-/// A value that has this schema. Null becomes the default where there is one, unless `keeps_nulls`.
+/// Converts a value with this schema. Null is replaced with the default, if there is one, unless
+/// `keeps_nulls` is set.
 pub fn value(schema: &Schema, given: &Value, keeps_nulls: bool) -> Result<Json, ConnectError> {
     let integer = |number: i64| Ok(Json::Number(number.into()));
     Ok(match (schema.kind, given) {
@@ -136,9 +138,9 @@ fn map(
     Ok(Json::Array(entries.iter().map(entry).collect::<Result<_, ConnectError>>()?))
 }
 
-/// A value as a schema has it in `default`, with members in the order of a hash map.
+/// Converts a value for a schema's `default` attribute, with map entries in Java `HashMap` order.
 pub fn default_value(schema: &Schema, default: &Value) -> Result<Json, ConnectError> {
-    // A float has fewer digits than the double next to it.
+    // Use the float's own digits, because widening it to a double would add more.
     if let Value::Float32(number) = default
         && let Some(number) = float_text(*number).parse().ok().and_then(Number::from_f64)
     {
@@ -155,7 +157,7 @@ pub fn default_value(schema: &Schema, default: &Value) -> Result<Json, ConnectEr
     })
 }
 
-/// A value without a schema, under the name of its type.
+/// Converts a schemaless value, storing it in the field named after its type.
 pub fn anything(given: &Value) -> Result<Json, ConnectError> {
     let integer = |name, number: i64| (name, Json::Number(number.into()));
     let plain = |kind| Schema::new(kind);

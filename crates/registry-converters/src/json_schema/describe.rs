@@ -1,5 +1,5 @@
-//! Connect's schemas as JSON Schemas. Members have the order that Confluent's converter gives them, so that a source which
-//! moves here finds the schema that it has registered.
+//! Converts Connect schemas to JSON Schemas. Keywords are ordered as in Confluent's converter, so
+//! that a migrated source finds the schema that it has already registered.
 
 use std::collections::BTreeSet;
 
@@ -13,12 +13,12 @@ use ottla_java::order::{sort_as_hash_map, sort_as_sized_hash_map};
 use super::write::has_text_keys;
 use super::{ENUM, JsonSchema, KEY, NAMESPACE, NULL_SYMBOL, ONE_OF, TYPES, VALUE};
 
-/// The JSON Schema for one of Connect's.
+/// Converts a Connect schema to a JSON Schema.
 pub fn schema(format: &JsonSchema, schema: &Schema) -> Result<Json, ConnectError> {
     Describer { format, declared: BTreeSet::new(), is_earlier: false }.described(schema, None)
 }
 
-/// The JSON Schema that Ottla's first release wrote.
+/// Returns the JSON Schema that Ottla's first release generated.
 pub fn earlier(format: &JsonSchema, schema: &Schema) -> Result<Json, ConnectError> {
     let mut describer = Describer { format, declared: BTreeSet::new(), is_earlier: true };
     Ok(in_earlier_order(describer.described(schema, None)?))
@@ -26,25 +26,25 @@ pub fn earlier(format: &JsonSchema, schema: &Schema) -> Result<Json, ConnectErro
 
 type Member = (String, Json);
 
-/// Members of a schema that describe its type.
+/// The keywords that describe a schema's type.
 struct Shape {
-    /// Members in front of the title.
+    /// Keywords that precede the title.
     head: Vec<Member>,
-    /// Type that JSON has no word for.
+    /// The `connect.type`, for types that JSON Schema cannot express.
     own: Option<&'static str>,
-    /// The schemas inside, which stand at the end.
+    /// Nested schemas, which come last.
     inner: Option<Member>,
 }
 
 struct Describer<'a> {
     format: &'a JsonSchema,
-    /// Ids of the structs that were written out and may be referred to.
+    /// IDs of the structs that have been defined and can be referenced.
     declared: BTreeSet<String>,
-    /// Leaves parameters and defaults as they are.
+    /// Whether to skip normalizing parameters and defaults, as the first release did.
     is_earlier: bool,
 }
 
-/// The name by which a schema can be referred to within its document.
+/// Returns the anchor that references a schema within its document.
 fn anchor(id: &str) -> String {
     format!("#{}", id.trim_start_matches('#'))
 }
@@ -54,7 +54,7 @@ fn member(name: &str, value: impl Into<Json>) -> Member {
 }
 
 impl Describer<'_> {
-    /// A schema; `index` is its place among the fields of a struct or the branches of a union.
+    /// Describes a schema. `index` is its position among a struct's fields or a union's branches.
     fn described(&mut self, schema: &Schema, index: Option<usize>) -> Result<Json, ConnectError> {
         let index = index.map(|index| member("connect.index", index as i64));
         let others = match schema.is(ONE_OF) {
@@ -76,7 +76,7 @@ impl Describer<'_> {
         Ok(branches)
     }
 
-    /// The schema without null.
+    /// Describes the non-null part of a schema.
     fn required(&mut self, schema: &Schema, index: Option<Member>) -> Result<Json, ConnectError> {
         if let Some(id) = schema.struct_id() {
             if self.declared.contains(id) {
@@ -85,7 +85,7 @@ impl Describer<'_> {
             }
             if schema.repeats().is_some() {
                 let message =
-                    format!("the schema stands for the struct {id}, which is not around it");
+                    format!("the schema refers to the struct {id}, which does not enclose it");
                 return Err(ConnectError::data(message));
             }
             self.declared.insert(id.to_owned());
@@ -110,7 +110,7 @@ impl Describer<'_> {
     }
 
     fn shape(&mut self, schema: &Schema) -> Result<Shape, ConnectError> {
-        let missing = || ConnectError::data("the schema does not say what the array or map holds");
+        let missing = || ConnectError::data("the array or map schema is missing its key or value schema");
         let element = || schema.element.as_deref().ok_or_else(missing);
         let typed = |name: &str| vec![member("type", name)];
         let own = TYPES.iter().find(|(kind, ..)| *kind == schema.kind);
@@ -146,7 +146,7 @@ impl Describer<'_> {
                 Shape { head, own: None, inner }
             }
             Kind::String => Shape { head: text(schema), own: None, inner: None },
-            // The only type that stands at the end.
+            // Only for booleans does the `type` keyword come last.
             Kind::Boolean => {
                 Shape { head: Vec::new(), own: None, inner: Some(member("type", "boolean")) }
             }
@@ -167,13 +167,13 @@ fn required(schema: &Schema) -> Schema {
     Schema { optional: false, default: None, ..schema.clone() }
 }
 
-/// Schemas of an object's members. Confluent's library keeps them in a hash map.
+/// Builds the `properties` keyword in Java `HashMap` order, as Confluent's library does.
 fn properties(mut fields: Vec<Member>) -> Member {
     sort_as_hash_map(&mut fields, |(name, _)| name);
     member("properties", Json::Object(fields))
 }
 
-/// The type of a text: any, or one of the symbols that the schema's parameters name.
+/// Describes a string, or an enum if the schema's parameters list symbols.
 fn text(schema: &Schema) -> Vec<Member> {
     if !schema.parameters.iter().any(|(name, _)| name == ENUM) {
         return vec![member("type", "string")];
@@ -182,12 +182,12 @@ fn text(schema: &Schema) -> Vec<Member> {
     let symbols = schema.parameters.iter().filter_map(|(name, _)| name.strip_prefix(&prefix));
     let mut symbols: Vec<Option<&str>> =
         symbols.map(|symbol| (symbol != NULL_SYMBOL).then_some(symbol)).collect();
-    // Null has the hash of an empty text.
+    // Null has the same hash as the empty string.
     sort_as_hash_map(&mut symbols, |symbol| symbol.unwrap_or_default());
     vec![member("enum", Json::Array(symbols.into_iter().map(Json::text_or_null).collect()))]
 }
 
-/// The parameters that the JSON Schema has no words for.
+/// Returns the parameters that have no JSON Schema keyword.
 fn parameters(schema: &Schema, is_earlier: bool) -> Option<Json> {
     let is_own = |(name, _): &&(String, String)| !name.starts_with(NAMESPACE) && name != STRUCT_ID;
     let mut own: Vec<_> = schema.parameters.iter().filter(is_own).collect();
@@ -200,7 +200,7 @@ fn parameters(schema: &Schema, is_earlier: bool) -> Option<Json> {
     (count > 0).then(|| Json::object(own))
 }
 
-/// The same schema with its members as Ottla's first release had them: fields in their own order, for one.
+/// Reorders a schema as Ottla's first release did. For example, fields are in declaration order.
 fn in_earlier_order(json: Json) -> Json {
     const ORDER: [&str; 15] = [
         "type",
@@ -241,7 +241,8 @@ fn in_earlier_order(json: Json) -> Json {
     }
 }
 
-/// A default as the library leaves it: members in the order of a hash map, numbers without zeros at their end.
+/// Normalizes a default as Confluent's library does: properties in Java `HashMap` order, and
+/// numbers without trailing zeros.
 fn as_default(json: Json) -> Json {
     match json {
         Json::Object(mut members) => {

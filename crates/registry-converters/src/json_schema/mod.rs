@@ -1,9 +1,9 @@
-//! JSON Schema, as Confluent's `JsonSchemaData` maps it. The data are JSON as Kafka's own converter writes it.
+//! The JSON Schema mapping, compatible with Confluent's `JsonSchemaData`. The data is JSON as
+//! written by Kafka's JSON converter.
 //!
 //! # Layout
-//! - `describe`: Connect's schemas as JSON Schemas
-//! - `write`: values for them
-//! - `understand`: the models of JSON Schemas as Connect's; `read`: values with them
+//! - `describe`, `write`: convert Connect schemas and values to JSON Schema and JSON
+//! - `understand`, `read`: convert JSON Schema models and JSON data to Connect
 
 mod describe;
 mod read;
@@ -24,14 +24,14 @@ use ottla_registry::schema::{ParsedSchema, SchemaType};
 use crate::converter::Format;
 use crate::options::{is_set, keeps_nulls};
 
-/// Beginning of the parameters that a JSON Schema has words for.
+/// Prefix of the parameters that map to JSON Schema keywords.
 const NAMESPACE: &str = "io.confluent.connect.json";
 const ENUM: &str = "io.confluent.connect.json.Enum";
-/// Symbol that stands for null.
+/// Enum symbol that represents null.
 const NULL_SYMBOL: &str = "<NULL>";
 const ONE_OF: &str = "io.confluent.connect.json.OneOf";
 
-/// Members of a map's entry, where its keys are no texts.
+/// Property names of a map entry, used when the keys are not strings.
 const KEY: &str = "key";
 const VALUE: &str = "value";
 
@@ -70,7 +70,7 @@ impl Format for JsonSchema {
     }
 
     fn describe(&self, schema: Option<&Arc<Schema>>) -> Result<String, ConnectError> {
-        // Data without a schema fit one that allows everything.
+        // Schemaless data gets the schema that allows everything.
         let Some(schema) = schema else { return Ok("{}".to_owned()) };
         Ok(describe::schema(self, schema)?.to_string())
     }
@@ -286,7 +286,8 @@ mod tests {
             (parts, r#"{"a":1,"b":"x"}"#, "Struct{a=1,b=x}"),
             (conditions, r#"{"a":1}"#, "Struct{a=1}"),
             (optional, r#"{"id":1}"#, "Struct{id=1}"),
-            // Confluent's converter drops the members of such an object, and takes 0 for a default that is no number.
+            // Confluent's converter drops the properties of such an object, and uses 0 for a
+            // non-numeric default.
             (others, r#"{"a":{"x":"y"}}"#, "Struct{a={x=y}}"),
             (default, "{}", "Struct{}"),
             (numbers, r#"{"a":2}"#, "Struct{a=2}"),

@@ -1,4 +1,5 @@
-//! JSON data as Connect values, by the model of its schema and the Connect schema that was mapped from it.
+//! Converts JSON data to Connect values, using the JSON Schema's model and the Connect schema
+//! derived from it.
 
 use std::sync::Arc;
 
@@ -25,7 +26,8 @@ pub fn too_large(error: TooLarge) -> ConnectError {
 }
 
 impl Reader<'_> {
-    /// Reads a value whose schema is within the structs in `around`. A missing member is not an error, whatever its schema.
+    /// Reads a value. `around` holds the structs that enclose its schema. A missing property is
+    /// never an error, regardless of its schema.
     pub fn value(
         &mut self,
         id: TypeId,
@@ -54,7 +56,7 @@ impl Reader<'_> {
         around: Option<&Around<'_>>,
     ) -> Result<Value, ConnectError> {
         let model = self.model;
-        let unknown = || ConnectError::data("the schema stands for a struct that is not around it");
+        let unknown = || ConnectError::data("the schema refers to a struct that does not enclose it");
         let (schema, around) = Around::resolve(schema, around).ok_or_else(unknown)?;
         let inside = Around::fields_of(schema, around);
         match (model.kind(id), json, &schema.element) {

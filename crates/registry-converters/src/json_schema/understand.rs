@@ -1,4 +1,4 @@
-//! The model of a JSON Schema as a Connect schema.
+//! Converts the model of a JSON Schema to a Connect schema.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,13 +14,13 @@ use super::{ENUM, KEY, NULL_SYMBOL, ONE_OF, VALUE};
 use crate::converter::STRUCTS_MAX;
 use crate::known::Known;
 
-/// The limit on schemas inside each other.
+/// Maximum nesting depth of schemas.
 const DEPTH_MAX: usize = 64;
 
 /// The name of a string that holds a JSON value of any type.
 const JSON_TEXT: &str = "io.debezium.data.Json";
 
-/// Returns the Connect schema for the values of a model. Its fields and branches have the order of the model's.
+/// Returns the Connect schema for a model. Fields and branches keep the model's order.
 pub fn schema(model: &Model, is_optional_unless_required: bool) -> Result<Schema, ConnectError> {
     let mut mapper = Mapper {
         model,
@@ -37,13 +37,13 @@ pub fn schema(model: &Model, is_optional_unless_required: bool) -> Result<Schema
 struct Mapper<'a> {
     model: &'a Model,
     is_optional_unless_required: bool,
-    /// The structs that the current schema is inside of.
+    /// The structs that enclose the current schema.
     open: Vec<TypeId>,
     /// The structs that contain themselves.
     repeated: BTreeSet<TypeId>,
     known: Known<(TypeId, bool)>,
     depth: usize,
-    /// The number of structs that were written out.
+    /// Number of structs expanded so far.
     structs: usize,
 }
 
@@ -54,7 +54,7 @@ fn unsupported(reason: &str) -> ConnectError {
 impl Mapper<'_> {
     fn schema(&mut self, id: TypeId, is_optional: bool) -> Result<Schema, ConnectError> {
         if self.depth == DEPTH_MAX {
-            return Err(unsupported("it is nested too deeply, or holds itself outside an object"));
+            return Err(unsupported("it is nested too deeply, or is recursive outside an object"));
         }
         let (id, is_nullable) = self.model.unwrap_nullable(id);
         let is_optional = is_optional || is_nullable;
@@ -80,7 +80,7 @@ impl Mapper<'_> {
         }
         self.structs += 1;
         if self.structs > STRUCTS_MAX && !self.repeated.is_empty() {
-            return Err(unsupported("too many of its objects hold each other"));
+            return Err(unsupported("it has too many mutually recursive objects"));
         }
         let outer = self.known.enter();
         self.open.push(id);
@@ -157,13 +157,13 @@ pub fn entry_types(model: &Model, entry: TypeId) -> Result<[TypeId; 2], ConnectE
     };
     match (field(KEY), field(VALUE)) {
         (Some(key), Some(value)) => Ok([key.id, value.id]),
-        _ => Err(unsupported("the entries of a map need the members key and value")),
+        _ => Err(unsupported("map entries must have the properties key and value")),
     }
 }
 
 fn annotate(schema: &mut Schema, declared: &Type) {
     let annotations = &declared.annotations;
-    // The name of a union, and that of JSON text, tells how to read their values.
+    // Keep the name of a union or of JSON text, because it determines how values are read.
     if schema.name.is_none() {
         schema.name.clone_from(&declared.name);
     }
@@ -174,7 +174,7 @@ fn annotate(schema: &mut Schema, declared: &Type) {
     let text = matches!(declared.kind, Kind::Any).then(|| Json::String(format!("{default:#}")));
     match value_of_json(Some(&Arc::new(schema.clone())), text.as_ref().unwrap_or(default)) {
         Ok(default) => schema.default = Some(default),
-        Err(error) => tracing::warn!(%error, %default, "default of a JSON Schema left out"),
+        Err(error) => tracing::warn!(%error, %default, "ignoring an invalid default in a JSON Schema"),
     }
 }
 

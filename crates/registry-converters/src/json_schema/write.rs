@@ -1,4 +1,4 @@
-//! Connect's values as the JSON that their JSON Schema describes.
+//! Converts Connect values to JSON that matches their JSON Schema.
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::convert::JsonConverter;
@@ -8,21 +8,21 @@ use ottla_registry::model::merge_branch;
 
 use super::{KEY, ONE_OF, VALUE};
 
-/// True for a map that is an object; others are lists of their entries.
+/// Returns true if the map is written as an object. Other maps are written as arrays of entries.
 pub fn has_text_keys(schema: &Schema) -> bool {
     schema.key.as_ref().is_some_and(|key| key.kind == Kind::String && !key.optional)
 }
 
-/// Writes values by their schemas.
+/// Writes values according to their schemas.
 pub struct Writer {
     pub decimals_as_numbers: bool,
     pub keeps_nulls: bool,
-    /// Writes values that hold no others.
+    /// Writes scalar values.
     pub plain: JsonConverter,
 }
 
 impl Writer {
-    /// A value by its schema; `None` for a required one that is missing.
+    /// Converts a value. Returns `None` if a required value is missing.
     pub fn value(
         &self,
         schema: Option<&Schema>,
@@ -75,7 +75,7 @@ impl Writer {
         }))
     }
 
-    /// An object, or the value of the branch that a union has.
+    /// Converts a struct to an object, or a union to the value of its branch.
     fn structure(&self, schema: &Schema, record: &Struct) -> Result<Option<Json>, ConnectError> {
         if record.schema.is(ONE_OF) {
             let mut merged = Json::Null;

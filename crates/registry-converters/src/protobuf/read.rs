@@ -1,4 +1,4 @@
-//! Messages as Connect's values.
+//! Converts Protobuf messages to Connect values.
 
 use std::sync::Arc;
 
@@ -12,13 +12,13 @@ use prost_reflect::{
 
 use super::{NANOS_PER_MS, UNION, entry_of, wrapped};
 
-/// A struct for a message. Its schema is within the structs in `around`.
+/// Converts a message to a struct. `around` holds the structs that enclose its schema.
 pub(super) fn read_message(
     message: &DynamicMessage,
     schema: &Arc<Schema>,
     around: Option<&Around<'_>>,
 ) -> Result<Value, ConnectError> {
-    let unknown = || ConnectError::data("the schema stands for a struct that is not around it");
+    let unknown = || ConnectError::data("the schema refers to a struct that does not enclose it");
     let (schema, around) = Around::resolve(schema, around).ok_or_else(unknown)?;
     let inside = Around::fields_of(schema, around);
     let inside = Some(&inside);

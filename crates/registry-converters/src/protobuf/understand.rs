@@ -1,4 +1,4 @@
-//! Connect's schemas of files that others have written.
+//! Converts Protobuf schemas to Connect schemas.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use super::{ENUM, KIND, PRECISION, Protobuf, TAG, UNION, WRAPPER, entry_of, wrap
 use crate::converter::STRUCTS_MAX;
 use crate::known::Known;
 
-/// Name of a map whose entries have this one: `stock` for `StockEntry`.
+/// Derives a map's name from the name of its entry message: `stock` for `StockEntry`.
 fn map_name(entry: &str) -> String {
     let (scope, name) = match entry.rsplit_once('.') {
         Some((scope, name)) => (format!("{scope}."), name),
@@ -30,19 +30,20 @@ fn map_name(entry: &str) -> String {
     scope + &words
 }
 
-/// Messages around the present field, by their whole names.
+/// Conversion state, including the full names of the messages that enclose the current field.
 struct Open<'a> {
     schema: &'a ProtobufSchema,
     messages: Vec<String>,
-    /// Messages that hold themselves.
+    /// Recursive messages.
     repeated: BTreeSet<String>,
     known: Known<String>,
-    /// Messages that were written out.
+    /// Number of messages expanded so far.
     count: usize,
 }
 
 impl Protobuf {
-    /// Connect's schema for a message, or for the value in a wrapper.
+    /// Returns the Connect schema for a message, or for the wrapped value if the message is a
+    /// wrapper.
     pub(super) fn message(
         &self,
         schema: &ProtobufSchema,
@@ -79,7 +80,7 @@ impl Protobuf {
         open.count += 1;
         if open.count > STRUCTS_MAX && !open.repeated.is_empty() {
             let message =
-                format!("Unsupported schema: too many messages hold each other around {full}");
+                format!("Unsupported schema: too many mutually recursive messages at {full}");
             return Err(ConnectError::data(message));
         }
         let outer = open.known.enter();
@@ -128,7 +129,7 @@ impl Protobuf {
         }
         let is_message = matches!(field.kind(), Kind::Message(_) | Kind::Enum(_));
         let is_marked = match (self.marks_optional, self.wraps_optional) {
-            // In proto2 as well, where a field is required or optional.
+            // This also covers proto2, where a field is either required or optional.
             (true, _) => !field.is_list() && field.supports_presence() && !is_required(field),
             (false, wraps) => !wraps,
         };
@@ -150,7 +151,7 @@ impl Protobuf {
         kind: Kind,
         open: &mut Open<'_>,
     ) -> Result<Schema, ConnectError> {
-        // Types that Connect lacks stand in a parameter.
+        // Types that Connect lacks are recorded in a parameter.
         let own_kind = match kind {
             Kind::Sint32 => Some("sint32"),
             Kind::Sfixed32 => Some("sfixed32"),

@@ -1,4 +1,4 @@
-//! Connect's values as messages.
+//! Converts Connect values to Protobuf messages.
 
 use bytes::Bytes;
 use ottla_connect_api::ConnectError;
@@ -15,7 +15,7 @@ fn set(message: &mut DynamicMessage, name: &str, value: ProtobufValue) -> Result
     message.try_set_field_by_name(name, value).map_err(failed)
 }
 
-/// A message for a struct.
+/// Converts a struct to a message.
 pub(super) fn message_of(
     descriptor: &MessageDescriptor,
     record: &Struct,
@@ -46,7 +46,7 @@ pub(super) fn message_of(
     Ok(message)
 }
 
-/// Sets a decimal whose bytes do not know its scale.
+/// Sets a decimal given as unscaled bytes, taking the scale from the field's schema.
 fn set_long_decimal(
     message: &mut DynamicMessage,
     field: &Field,
@@ -54,7 +54,7 @@ fn set_long_decimal(
 ) -> Result<(), ConnectError> {
     let kind = message.descriptor().get_field_by_name(&field.name).map(|field| field.kind());
     let Some(Kind::Message(descriptor)) = kind else {
-        return Err(ConnectError::data(format!("{} is no decimal", field.name)));
+        return Err(ConnectError::data(format!("{} is not a decimal", field.name)));
     };
     let mut decimal = DynamicMessage::new(descriptor);
     for (name, value) in decimal_fields(bytes.clone(), field.schema.scale().unwrap_or(0)) {
@@ -110,7 +110,7 @@ fn map_for(
         return Ok(ProtobufValue::List(entries));
     }
     let (Kind::Message(entry), true) = (field.kind(), field.is_map()) else {
-        return Err(ConnectError::data(format!("{} is no map", field.name())));
+        return Err(ConnectError::data(format!("{} is not a map", field.name())));
     };
     let kinds = [entry.map_entry_key_field(), entry.map_entry_value_field()].map(|one| one.kind());
     let pair = |(key, value): &(Value, Value)| {
@@ -121,7 +121,7 @@ fn map_for(
             ProtobufValue::U32(key) => MapKey::U32(key),
             ProtobufValue::U64(key) => MapKey::U64(key),
             ProtobufValue::String(key) => MapKey::String(key),
-            _ => return Err(ConnectError::data("Protobuf has no such keys in maps")),
+            _ => return Err(ConnectError::data("Protobuf does not support map keys of this type")),
         };
         Ok((key, value_for(&kinds[1], value, keeps_nulls)?))
     };
@@ -171,7 +171,7 @@ fn value_for(kind: &Kind, value: &Value, keeps_nulls: bool) -> Result<ProtobufVa
     })
 }
 
-/// Times and decimals have messages of their own.
+/// Converts a date, time or decimal to its dedicated message type.
 fn logical_message(
     descriptor: &MessageDescriptor,
     value: &Value,

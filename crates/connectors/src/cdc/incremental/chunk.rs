@@ -1,4 +1,5 @@
-//! Rows that were read and wait for their window to close, and the changes that pass meanwhile. Pure.
+//! Buffers the rows of a chunk until its window closes, and reconciles them with the changes
+//! streamed in the meantime. Pure.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
@@ -7,38 +8,38 @@ use std::sync::Arc;
 use super::progress::{Key, Range};
 use super::statements::Layout;
 
-/// Value of a column, in the form that queries and the stream of changes share.
+/// A column value, in a representation shared by queries and the change stream.
 pub trait Cell: Clone + Send + Sync {
-    /// Text that tells keys apart; `None` for null and for a value that was not sent.
+    /// Returns the string used to compare keys, or `None` if the value is null or was not sent.
     fn identity(&self) -> Option<Cow<'_, str>>;
 
-    /// False for a value that a change has left as it was, and the server has left out.
+    /// Returns false if the server omitted the value because it did not change.
     fn is_sent(&self) -> bool;
 }
 
-/// Change in the stream. One with neither row has emptied its table.
+/// A change from the stream. A change with neither an old nor a new row is a truncation.
 pub struct Change<'a, C> {
     pub schema: &'a str,
     pub table: &'a str,
-    /// Columns of the cells.
+    /// Column names, in cell order.
     pub names: &'a [String],
-    /// Left out by an update that has kept the row's key.
+    /// The old row. An update that keeps the row's key may omit it.
     pub old: Option<&'a [C]>,
     pub new: Option<&'a [C]>,
-    /// False if the settings give it no event.
+    /// False if the settings suppress the event for this change.
     pub has_event: bool,
 }
 
-/// Sign in the stream that closes a window.
+/// The point in the stream at which a window closes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Closing {
-    /// Row of the signalling table, by the window's identifier.
+    /// A watermark row in the signaling table, identified by the window ID.
     Mark(String),
-    /// Place in the log.
+    /// A position in the database's log.
     Place(u64),
 }
 
-/// A row whose event is due, with its table as it was read.
+/// A row that is ready to be emitted, with the table layout at the time it was read.
 pub struct Row<C, E> {
     pub layout: Arc<Layout<E>>,
     pub cells: Vec<C>,
@@ -47,29 +48,29 @@ pub struct Row<C, E> {
 struct Held<C> {
     key: Key,
     cells: Vec<C>,
-    /// False once the row is gone, or an event has all of it.
+    /// False once the row has been deleted or a change event has carried all of its values.
     is_due: bool,
 }
 
-/// Rows that follow each other in the order of their keys. `E` makes their events.
+/// Consecutive rows in key order. `E` builds their events.
 pub struct Chunk<C, E> {
     layout: Arc<Layout<E>>,
-    /// The table's range before these rows.
+    /// The key range that remained before this chunk was read.
     pub(super) range: Range,
-    /// No row of the range follows.
+    /// Whether this is the last chunk of the range.
     pub(super) is_last: bool,
     rows: VecDeque<Held<C>>,
-    /// Columns by which changes name their rows.
+    /// Columns that identify the row of a change.
     identity: Vec<String>,
-    /// Indexes of the rows by the values of those columns.
+    /// Row indexes, keyed by the values of the `identity` columns.
     indexes: BTreeMap<Vec<String>, usize>,
 }
 
 impl<C: Cell, E> Chunk<C, E> {
-    /// A chunk of the first `size` rows. One more than that shows that the table goes on.
+    /// Creates a chunk from the first `size` rows. An extra row indicates that more chunks follow.
     ///
     /// # Errors
-    /// The reason why the rows cannot be told apart.
+    /// Fails if a row's key is null or not unique.
     pub fn new(
         layout: Layout<E>,
         range: Range,
@@ -82,7 +83,7 @@ impl<C: Cell, E> Chunk<C, E> {
             let values = identify(&identity, &layout.names, cells);
             if values.is_none_or(|values| indexes.insert(values, index).is_some()) {
                 let columns = identity.join(", ");
-                return Err(format!("its key ({columns}) is null in a row, or the same in two"));
+                return Err(format!("its key ({columns}) is null in a row or is not unique"));
             }
         }
         let is_last = rows.len() <= size;
@@ -91,9 +92,10 @@ impl<C: Cell, E> Chunk<C, E> {
         Ok(Chunk { layout: Arc::new(layout), range, is_last, rows, identity, indexes })
     }
 
-    /// Brings the rows up to a change of their table. Returns false if the chunk has to be read again.
+    /// Applies a change to the buffered rows. Returns false if the chunk must be read again.
     ///
-    /// The change may be older than the chunk: all later ones follow before the window closes.
+    /// The change may predate the chunk. That is safe because all later changes also arrive before
+    /// the window closes.
     pub(super) fn follow(&mut self, change: &Change<'_, C>) -> bool {
         let Some(before) = change.old.or(change.new) else { return false };
         let Some(old) = identify(&self.identity, change.names, before) else { return false };
@@ -114,12 +116,13 @@ impl<C: Cell, E> Chunk<C, E> {
         }
         let is_whole = sent == layout.names.len();
         row.is_due = !(is_whole && change.has_event);
-        // The values that are held may lack a new column, or be those of another row that had this key.
+        // The buffered values may lack a new column, or belong to another row that had this key.
         let has_all_columns = || change.names.iter().all(|name| layout.names.contains(name));
         !row.is_due || (has_all_columns() && (is_whole || new == old))
     }
 
-    /// Takes the next row: its key, and the row itself unless a change stands for it. No change may follow.
+    /// Removes the next row and returns its key, along with the row unless a change has superseded
+    /// it. No change may be applied after the first call.
     pub(super) fn take(&mut self) -> Option<(Key, Option<Row<C, E>>)> {
         let Held { key, cells, is_due } = self.rows.pop_front()?;
         Some((key, is_due.then(|| Row { layout: Arc::clone(&self.layout), cells })))
@@ -130,7 +133,7 @@ impl<C: Cell, E> Chunk<C, E> {
     }
 }
 
-/// Values of some columns in a row.
+/// Returns the values of `columns` in a row, or `None` if any is missing or null.
 fn identify<C: Cell>(columns: &[String], names: &[String], cells: &[C]) -> Option<Vec<String>> {
     let value = |column: &String| {
         let place = names.iter().position(|name| name == column)?;

@@ -1,13 +1,21 @@
-//! Incremental snapshots: tables read chunk by chunk while their changes go on. Pure.
+//! Incremental snapshots, which read tables in chunks while change streaming continues. Pure.
 //!
-//! A chunk is read between two marks in the database's log, which make its window. It is held back until the stream of changes
-//! has reached the second mark, and follows the changes that pass meanwhile. So a row is written as it is at that place in the
-//! stream, and never after a newer event.
+//! Each chunk is read between two watermarks in the database's log, which delimit its window. The
+//! rows are buffered until the change stream reaches the second watermark. In the meantime, every
+//! streamed change is applied to the buffer: a row is dropped if it was deleted or if a change
+//! event carried all of its values, and is otherwise updated with the values that were sent. If a
+//! change cannot be applied, as with a truncation, the chunk is read again.
+//!
+//! When the window closes, all remaining rows are emitted before the stream continues. Each row
+//! therefore has the state it had at that position in the stream, and never follows a newer event
+//! for the same key. The last emitted key is stored in the source offset, so a restart resumes
+//! after it.
 //!
 //! # Layout
-//! - `snapshots`: the state machine; `progress`: its part of an offset
-//! - `chunk`: rows that wait for their window to close
-//! - `statements`: keys that order a table, and the SQL of a chunk
+//! - `snapshots`: the state machine
+//! - `progress`: the state that is stored in the source offset
+//! - `chunk`: rows buffered until their window closes
+//! - `statements`: the columns that order a table, and the SQL that reads a chunk
 
 mod chunk;
 mod progress;

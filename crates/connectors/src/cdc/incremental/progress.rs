@@ -1,13 +1,13 @@
-//! Progress of incremental snapshots, as members of a source's offset. Pure.
+//! Progress of incremental snapshots, stored as fields of the source offset. Pure.
 //!
-//! Names are Debezium's. Its keys are serialized Java objects, ours are JSON: a table that Debezium has begun is read from its
-//! first row.
+//! The field names match Debezium's. Debezium stores row keys as serialized Java objects, whereas
+//! Ottla uses JSON, so a table that Debezium had started is read again from its first row.
 
 use std::collections::VecDeque;
 
 use ottla_connect_api::json::Json;
 
-/// Member with the list of tables, as a text of JSON.
+/// Offset field that holds the list of tables, as JSON encoded in a string.
 pub const TABLES: &str = "incremental_snapshot_collections";
 const TABLE: &str = "incremental_snapshot_collections_id";
 const FILTER: &str = "incremental_snapshot_collections_additional_condition";
@@ -18,38 +18,38 @@ const LARGEST_KEY: &str = "incremental_snapshot_maximum_key";
 const TOPIC_OFFSET: &str = "incremental_snapshot_signal_offset";
 const PAUSED: &str = "incremental_snapshot_paused";
 
-/// Values of the columns that order a table, as the database writes them.
+/// Values of a table's ordering columns, in the database's text format.
 pub type Key = Vec<String>;
 
-/// A table that a signal has asked for.
+/// A table whose snapshot was requested by a signal.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Request {
-    /// Schema or database, a dot, and name.
+    /// Qualified name: `schema.table` or `database.table`.
     pub table: String,
-    /// Condition in SQL.
+    /// SQL condition that selects the rows.
     pub filter: Option<String>,
-    /// Column that orders the rows before the table's own key does.
+    /// Column to order by ahead of the table's key.
     pub surrogate_key: Option<String>,
     /// Identifier of the signal.
     pub signal: Option<String>,
 }
 
-/// Keys of a table that are still to be read.
+/// The key range of a table that remains to be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Range {
     pub columns: Vec<String>,
-    /// Rows up to this key are done.
+    /// Rows up to and including this key have been processed.
     pub last: Option<Key>,
-    /// Largest key when the table was begun. Rows behind it come as changes.
+    /// Largest key when the table's snapshot started. Rows beyond it arrive as change events.
     pub largest: Key,
 }
 
-/// Everything that a restart needs.
+/// The state needed to resume after a restart.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
-    /// The first one is being read.
+    /// Pending tables. The first table is the one being read.
     pub tables: VecDeque<Request>,
-    /// Of the first table, once it is begun.
+    /// Remaining range of the first table, once its snapshot has started.
     pub range: Option<Range>,
     pub is_paused: bool,
     /// Offset of the last signal from the topic.
@@ -57,7 +57,7 @@ pub struct Progress {
 }
 
 impl Request {
-    /// The request as an item of the list.
+    /// Serializes the request as an element of the table list.
     pub fn to_json(&self) -> Json {
         let optional =
             [(FILTER, &self.filter), (SURROGATE_KEY, &self.surrogate_key), (SIGNAL, &self.signal)];
@@ -80,7 +80,7 @@ impl Request {
 }
 
 impl Progress {
-    /// Reads the members of a stored offset.
+    /// Reads the progress from a stored offset.
     pub fn from_offset(offset: &Json) -> Progress {
         let nested = |name: &str| Json::parse(offset.get(name)?.as_str()?.as_bytes()).ok();
         let key = |name: &str| -> Option<(Vec<String>, Key)> {
@@ -104,12 +104,12 @@ impl Progress {
         }
     }
 
-    /// Text of the member [`TABLES`].
+    /// Returns the value of the [`TABLES`] field.
     pub fn list(&self) -> String {
         Json::Array(self.tables.iter().map(Request::to_json).collect()).to_string()
     }
 
-    /// Adds all members but [`TABLES`] to those of an offset.
+    /// Appends all fields except [`TABLES`] to an offset.
     pub fn write(&self, members: &mut Vec<(String, Json)>) {
         if let Some(Range { columns, last, largest }) = &self.range {
             let text = |key: &Key| {

@@ -1,5 +1,6 @@
-//! A table, its log and a connector that crashes, by seed: each row is written as it is at its place in the stream, and the
-//! events of each key add up to the table.
+//! Seeded simulation of a table, its log and a connector that crashes. Checks that each row is
+//! emitted with its state at that position in the stream, and that replaying the events reproduces
+//! the table.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -13,11 +14,11 @@ use crate::cdc::signals::Signal;
 const SEEDS: u64 = 150;
 const STEPS: usize = 400;
 const CHUNK_SIZE: usize = 3;
-/// Two columns of the key, a small value, and a large one that updates leave out.
+/// Two key columns, a small value, and a large value that updates omit.
 const NAMES: [&str; 4] = ["a", "b", "small", "large"];
 const DATA: &str = r#"{"data-collections": ["s\\..*"]}"#;
 
-/// `None` was not sent.
+/// `None` represents a value that was not sent.
 type Cells = Vec<Option<u64>>;
 type Table = BTreeMap<(u64, u64), Cells>;
 
@@ -42,7 +43,7 @@ fn key(cells: &Cells) -> (u64, u64) {
     (cells[0].expect("a key is sent"), cells[1].expect("a key is sent"))
 }
 
-/// Applies a change, as a sink does that leaves alone what was not sent.
+/// Applies a change like a sink that keeps the existing value of an unsent column.
 fn apply(table: &mut Table, old: Option<&Cells>, new: Option<&Cells>) {
     if let Some(old) = old {
         table.remove(&key(old));
@@ -56,18 +57,18 @@ fn apply(table: &mut Table, old: Option<&Cells>, new: Option<&Cells>) {
 struct World {
     seed: u64,
     draws: u64,
-    /// The table before its log begins; no event has these rows.
+    /// The table's contents before the log starts. No change event covers these rows.
     first: Table,
     table: Table,
     log: Vec<Entry>,
-    /// Entries that the connector has read.
+    /// Number of log entries that the connector has read.
     read: usize,
     snapshots: Snapshots<Option<u64>, ()>,
-    /// Sum of all events.
+    /// The result of applying all events.
     copy: Table,
-    /// Offsets that may be the committed one: it is the first.
+    /// Offsets that a restart may resume from. The first is known to be committed.
     offsets: Vec<Json>,
-    /// Restarts in the middle of the table.
+    /// Number of restarts in the middle of the table.
     resumed: u64,
 }
 
@@ -96,7 +97,7 @@ impl World {
         hasher.finish() % bound
     }
 
-    /// Inserts, updates, deletes, or gives a row another key.
+    /// Inserts, updates or deletes a row, or changes its key.
     fn write(&mut self) {
         let mut row =
             || vec![Some(self.below(6)), Some(self.below(6)), Some(self.draws), Some(self.draws)];
@@ -112,10 +113,10 @@ impl World {
         self.log.push(Entry::Change { old, new });
     }
 
-    /// Reads a chunk, with up to so many changes between that and its mark.
+    /// Reads a chunk, then makes up to `changes_max` changes before the closing watermark.
     fn read_chunk(&mut self, changes_max: u64) {
         let Some((_, range)) = self.snapshots.wanted() else { return };
-        // Single digits have the order of their texts.
+        // Single digits sort the same way as numbers and as strings.
         let texts = |(a, b): &(u64, u64)| vec![a.to_string(), b.to_string()];
         let names = Vec::from(NAMES.map(str::to_owned));
         let columns = names[..2].to_vec();
@@ -142,7 +143,7 @@ impl World {
         self.snapshots.hold(chunk, closing);
     }
 
-    /// Reads an entry of the log, if there is one, and takes the rows that are due.
+    /// Reads the next log entry, if any, and emits the rows that are ready.
     fn stream(&mut self) {
         if let Some(entry) = self.log.get(self.read).cloned() {
             self.read += 1;
@@ -196,7 +197,7 @@ impl World {
         self.offsets.push(Json::Object(members));
     }
 
-    /// Starts again from an offset that may lie before events which the topic has.
+    /// Restarts from an offset that may precede events already in the topic.
     fn crash(&mut self) {
         let lost = self.below(self.offsets.len().min(12) as u64) as usize;
         let offset = self.offsets.swap_remove(self.offsets.len() - 1 - lost);
@@ -233,7 +234,7 @@ fn events_add_up_to_the_table_over_changes_and_crashes() {
                 _ => world.stream(),
             }
         }
-        // The database is quiet from here on: the last window has to close all the same.
+        // The database is idle from here on, but the last window must still close.
         world.log.push(Entry::Signal("resume-snapshot"));
         for _ in 0..world.log.len() + STEPS {
             world.read_chunk(0);

@@ -1,4 +1,5 @@
-//! The state machine of incremental snapshots: signals, chunks and changes go in, rows and progress come out. Pure.
+//! The incremental snapshot state machine. Its inputs are signals, chunks and changes; its outputs
+//! are rows and progress. Pure.
 
 use std::sync::Arc;
 
@@ -6,32 +7,34 @@ use super::chunk::{Cell, Change, Chunk, Closing, Row};
 use super::progress::{Progress, Range, Request};
 use crate::cdc::signals::{Action, Execute, Pattern, Signal};
 
-/// Size of the list of tables, which has to fit into the record of an offset.
+/// Maximum size of the table list, which must fit in an offset record.
 const LIST_BYTES_MAX: usize = 512 * 1024;
 
 /// Incremental snapshots of one connector.
 pub struct Snapshots<C, E> {
-    /// Name in the log.
+    /// Connector name for log messages.
     connector: String,
     progress: Progress,
-    /// Text of the list of tables, once it was asked for.
+    /// Cached serialization of the table list.
     list: Option<Arc<str>>,
-    /// Chunk of the first table, and what closes its window; `None` once it is closed.
+    /// The current chunk of the first table and the point that closes its window. The inner option
+    /// is `None` once the window has closed.
     window: Option<(Chunk<C, E>, Option<Closing>)>,
 }
 
 impl<C: Cell, E> Snapshots<C, E> {
-    /// Snapshots that go on where an offset has left them.
+    /// Resumes from the progress stored in an offset.
     pub fn new(connector: &str, progress: Progress) -> Self {
         Snapshots { connector: connector.to_owned(), progress, list: None, window: None }
     }
 
-    /// Progress behind the last signal or row.
+    /// Returns the progress after the latest signal or row.
     pub fn progress(&self) -> &Progress {
         &self.progress
     }
 
-    /// Text of the list of tables, the same value until that changes; `None` while there are none.
+    /// Returns the serialized table list, or `None` if it is empty. The same `Arc` is returned
+    /// until the list changes.
     pub fn list(&mut self) -> Option<&Arc<str>> {
         if self.progress.tables.is_empty() {
             return None;
@@ -39,7 +42,7 @@ impl<C: Cell, E> Snapshots<C, E> {
         Some(self.list.get_or_insert_with(|| self.progress.list().into()))
     }
 
-    /// Carries out a signal, or says in the log why not. `tables` are those that the connector reads.
+    /// Executes a signal, or logs why it was skipped. `tables` lists the captured tables.
     pub fn apply(&mut self, signal: Signal, tables: &[String]) {
         let Signal { id, action, topic_offset } = signal;
         self.progress.topic_offset = topic_offset.or(self.progress.topic_offset);
@@ -53,23 +56,25 @@ impl<C: Cell, E> Snapshots<C, E> {
         let (connector, signal) = (self.connector.as_str(), id.as_str());
         match outcome {
             Ok(message) => tracing::info!(connector, signal, "{message}"),
-            Err(reason) => tracing::warn!(connector, signal, "signal passed over: {reason}"),
+            Err(reason) => tracing::warn!(connector, signal, "signal skipped: {reason}"),
         }
     }
 
-    /// Table whose next chunk is to be read now, with its range if it is begun.
+    /// Returns the table whose next chunk should be read now, with its remaining range if its
+    /// snapshot has started.
     pub fn wanted(&self) -> Option<(&Request, Option<&Range>)> {
         let is_due = self.window.is_none() && !self.progress.is_paused;
         let request = self.progress.tables.front().filter(|_| is_due)?;
         Some((request, self.progress.range.as_ref()))
     }
 
-    /// Takes the chunk that was [wanted](Self::wanted). The stream must not have moved since it was read.
+    /// Buffers the chunk requested by [`wanted`](Self::wanted). The stream must not have advanced
+    /// since the chunk was read.
     pub fn hold(&mut self, chunk: Chunk<C, E>, closing: Closing) {
         self.window = Some((chunk, Some(closing)));
     }
 
-    /// Ends the first table: all of it was read, or the rest cannot be for this reason.
+    /// Finishes the first table. `failure` is the reason if the table could not be read completely.
     pub fn end_table(&mut self, failure: Option<&str>) {
         let Some(request) = self.progress.tables.pop_front() else { return };
         self.begin_first_table();
@@ -82,19 +87,19 @@ impl<C: Cell, E> Snapshots<C, E> {
                     connector,
                     signal,
                     table,
-                    "incremental snapshot given up: {reason}"
+                    "incremental snapshot aborted: {reason}"
                 );
             }
         }
     }
 
-    /// True while there is a chunk of this table.
+    /// Returns true if a chunk of this table is buffered.
     pub fn holds(&self, schema: &str, table: &str) -> bool {
         let first = self.progress.tables.front().filter(|_| self.window.is_some());
         first.and_then(|first| first.table.strip_prefix(schema)?.strip_prefix('.')) == Some(table)
     }
 
-    /// Takes note of a change in the stream.
+    /// Applies a streamed change to the buffered chunk.
     pub fn follow(&mut self, change: &Change<'_, C>) {
         if self.holds(change.schema, change.table)
             && let Some((chunk, _)) = &mut self.window
@@ -104,7 +109,7 @@ impl<C: Cell, E> Snapshots<C, E> {
         }
     }
 
-    /// Takes note of a mark or place that the stream has reached.
+    /// Records that the stream has reached a watermark or log position.
     pub fn reach(&mut self, reached: &Closing) {
         let Some((_, closing)) = &mut self.window else { return };
         closing.take_if(|closing| match (&*closing, reached) {
@@ -113,17 +118,18 @@ impl<C: Cell, E> Snapshots<C, E> {
         });
     }
 
-    /// True while a chunk waits for the stream.
+    /// Returns true while a chunk is waiting for its window to close.
     pub fn is_waiting(&self) -> bool {
         matches!(self.window, Some((_, Some(_))))
     }
 
-    /// True if the window is closed, and its rows are to be taken.
+    /// Returns true if the window has closed and its rows are ready to be emitted.
     pub fn is_closed(&self) -> bool {
         matches!(self.window, Some((_, None)))
     }
 
-    /// Takes a row of a closed window; the progress is behind it then. All rows are taken before the stream goes on.
+    /// Takes the next row of a closed window and advances the progress past it. All rows must be
+    /// taken before the stream continues.
     pub fn next_row(&mut self) -> Option<Row<C, E>> {
         let Some((chunk, None)) = &mut self.window else { return None };
         while let Some((key, row)) = chunk.take() {
@@ -139,7 +145,7 @@ impl<C: Cell, E> Snapshots<C, E> {
         None
     }
 
-    /// Forgets the chunk, which is read again.
+    /// Discards the buffered chunk so that it is read again.
     pub fn interrupt(&mut self) {
         self.window = None;
     }
@@ -148,13 +154,14 @@ impl<C: Cell, E> Snapshots<C, E> {
         let mut bytes = self.list().map_or(0, |list| list.len());
         let mut requests = execute.requests(id, all)?;
         let names: Vec<&str> = requests.iter().map(|request| request.table.as_str()).collect();
-        let mut message = format!("incremental snapshot requested of {}", names.join(", "));
+        let mut message = format!("incremental snapshot requested for {}", names.join(", "));
         let idle =
             execute.tables.iter().filter(|pattern| !all.iter().any(|name| pattern.has(name)));
         for pattern in idle {
             message.push_str(&format!("; no table that the connector reads matches {pattern}"));
         }
-        // A table that is begun has rows behind it, which the signal asks for again.
+        // A table in progress is queued again, because the signal also covers the rows already
+        // read.
         let begun = usize::from(self.progress.range.is_some() || self.window.is_some());
         requests.retain(|new| {
             !self.progress.tables.iter().skip(begun).any(|known| {
@@ -166,8 +173,8 @@ impl<C: Cell, E> Snapshots<C, E> {
             bytes += request.to_json().to_string().len() + 1;
             if bytes > LIST_BYTES_MAX {
                 return Err(format!(
-                    "the list of tables that wait would take more than {LIST_BYTES_MAX} bytes of the offset; \
-                     ask for fewer at once"
+                    "the list of pending tables would take more than {LIST_BYTES_MAX} bytes in \
+                     the offset; request fewer tables at a time"
                 ));
             }
         }
@@ -184,7 +191,7 @@ impl<C: Cell, E> Snapshots<C, E> {
         let stopped = tables.iter().filter(|request| is_stopped(request));
         let names: Vec<String> = stopped.map(|request| request.table.clone()).collect();
         if names.is_empty() {
-            return Err("no incremental snapshot that it would stop is running".to_owned());
+            return Err("no matching incremental snapshot is running".to_owned());
         }
         let has_first = tables.front().is_some_and(is_stopped);
         tables.retain(|request| !is_stopped(request));
@@ -192,7 +199,7 @@ impl<C: Cell, E> Snapshots<C, E> {
         if has_first {
             self.begin_first_table();
         }
-        Ok(format!("incremental snapshot stopped of {}", names.join(", ")))
+        Ok(format!("incremental snapshot stopped for {}", names.join(", ")))
     }
 
     fn pause(&mut self, is_paused: bool) -> Result<String, String> {
@@ -206,7 +213,7 @@ impl<C: Cell, E> Snapshots<C, E> {
         Ok(format!("incremental snapshot {}", if is_paused { "paused" } else { "resumed" }))
     }
 
-    /// Forgets the table that was the first one.
+    /// Resets the per-table state after the first table has been removed.
     fn begin_first_table(&mut self) {
         (self.list, self.window, self.progress.range) = (None, None, None);
         self.progress.is_paused &= !self.progress.tables.is_empty();

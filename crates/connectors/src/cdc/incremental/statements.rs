@@ -1,38 +1,39 @@
-//! The columns that order a table, and the SQL that reads it chunk by chunk. Pure.
+//! Chooses a table's ordering columns and builds the SQL that reads it in chunks. Pure.
 
 use super::progress::{Key, Range, Request};
 
-/// A table as it is while a chunk is read. `E` makes its events.
+/// A table's structure at the time a chunk is read. `E` builds its events.
 pub struct Layout<E> {
-    /// The table in SQL.
+    /// The table reference for the `FROM` clause.
     pub from: String,
-    /// Names of the cells of a row.
+    /// Column names, in cell order.
     pub names: Vec<String>,
-    /// The same columns in SQL.
+    /// SQL expressions for the columns in `names`.
     pub columns: Vec<Column>,
-    /// Columns that tell rows apart, in the stream too; none for a table without a key.
+    /// Columns that identify a row both in queries and in the stream; empty if the table has no
+    /// key.
     pub key: Vec<String>,
-    /// The database uses an index for `(a, b) > (1, 2)`.
+    /// Whether the database can use an index for `(a, b) > (1, 2)`.
     pub compares_rows: bool,
     pub events: E,
 }
 
-/// A column in SQL.
+/// The SQL expressions for a column.
 pub struct Column {
-    /// Expression of its cell.
+    /// Expression that selects the value.
     pub cell: String,
     pub is_required: bool,
-    /// `None` for a type whose values cannot be bounds of chunks.
+    /// `None` if values of this type cannot be used as chunk boundaries.
     pub order: Option<Order>,
 }
 
-/// A column as part of a key.
+/// The SQL needed to use a column as part of a key.
 pub struct Order {
-    /// The column in comparisons.
+    /// Expression used in comparisons.
     pub name: String,
-    /// Expression of its value as text.
+    /// Expression that selects the value as text.
     pub text: String,
-    /// Writes that text as a value in SQL.
+    /// Converts that text to a SQL literal.
     pub literal: fn(&str) -> String,
 }
 
@@ -43,15 +44,15 @@ pub struct Statements<'a, E> {
     /// Names of the columns that order the rows.
     pub columns: Vec<String>,
     orders: Vec<&'a Order>,
-    /// Columns among them that may be null, in SQL.
+    /// SQL names of the nullable ordering columns.
     optional: Vec<&'a str>,
 }
 
 impl<'a, E> Statements<'a, E> {
-    /// Orders rows by the surrogate key, and by the table's key where that is the same.
+    /// Orders rows by the surrogate key, if any, and then by the table's key.
     ///
     /// # Errors
-    /// The reason why they have no order.
+    /// Returns the reason why the rows cannot be ordered.
     pub fn new(layout: &'a Layout<E>, request: &'a Request) -> Result<Self, String> {
         let filter = request.filter.as_deref();
         let (columns, orders, optional) = (Vec::new(), Vec::new(), Vec::new());
@@ -62,7 +63,7 @@ impl<'a, E> Statements<'a, E> {
             let found = found.or_else(|| all().find(|(name, _)| name.eq_ignore_ascii_case(wanted)));
             let (name, column) = found.ok_or_else(|| format!("it has no column {wanted}"))?;
             let order = column.order.as_ref().ok_or_else(|| {
-                format!("values of the type of its column {name} cannot be bounds of chunks")
+                format!("the type of its column {name} cannot be used for chunk boundaries")
             })?;
             if !statements.columns.contains(name) {
                 statements.columns.push(name.clone());
@@ -71,12 +72,13 @@ impl<'a, E> Statements<'a, E> {
             }
         }
         if statements.columns.is_empty() {
-            return Err("it has no key; name a unique column as surrogate-key".to_owned());
+            return Err("it has no key; specify a unique column as surrogate-key".to_owned());
         }
         Ok(statements)
     }
 
-    /// Finds a row with null in its key, which no chunk would have; `None` where there can be none.
+    /// Returns a query for a row with a null key, which no chunk would include, or `None` if no key
+    /// column is nullable.
     pub fn null_key(&self) -> Option<String> {
         let tests: Vec<String> =
             self.optional.iter().map(|name| format!("{name} IS NULL")).collect();
@@ -85,20 +87,21 @@ impl<'a, E> Statements<'a, E> {
             .then(|| format!("SELECT 1 FROM {from} WHERE {} LIMIT 1", tests.join(" OR ")))
     }
 
-    /// Reads the largest key.
+    /// Returns a query for the largest key.
     pub fn largest_key(&self) -> String {
         let texts = self.each(|order| order.text.clone());
         let order = self.each(|order| format!("{} DESC", order.name));
         format!("SELECT {texts} FROM {} ORDER BY {order} LIMIT 1", self.layout.from)
     }
 
-    /// Reads the first rows of a range: their cells, then their keys.
+    /// Returns a query for the first `count` rows of a range. It selects the cells followed by the
+    /// key.
     pub fn rows(&self, range: &Range, count: usize) -> String {
         let cells: Vec<&str> =
             self.layout.columns.iter().map(|column| column.cell.as_str()).collect();
         let mut conditions = vec![self.bound(&range.largest, "<", "<=")];
         conditions.extend(range.last.as_ref().map(|last| self.bound(last, ">", ">")));
-        // The line ends a comment in the filter.
+        // The newline terminates any trailing comment in the filter.
         conditions.extend(self.filter.map(|filter| format!("({filter}\n)")));
         format!(
             "SELECT {}, {} FROM {} WHERE {} ORDER BY {} LIMIT {count}",
@@ -110,7 +113,8 @@ impl<'a, E> Statements<'a, E> {
         )
     }
 
-    /// Compares keys with one: by `before` in the first column that differs, by `last` in the last column.
+    /// Builds a lexicographic comparison with `key`, using the operator `last` for the last column
+    /// and `before` for the preceding columns.
     fn bound(&self, key: &Key, before: &str, last: &str) -> String {
         let parts = self.orders.iter().zip(key);
         let parts = parts.map(|(order, text)| (&order.name, (order.literal)(text)));

@@ -1,6 +1,7 @@
-//! Settings of signals and incremental snapshots, with Debezium's names and defaults. Pure.
+//! Settings for signals and incremental snapshots, with Debezium's names and defaults. Pure.
 //!
-//! A way of signals that cannot be used costs a warning: the connector copies the same without it.
+//! An unusable signal channel only causes a warning, because the connector captures the same
+//! changes without it.
 
 use ottla_connect_api::config::{ConfigKey, ConfigType, Properties, Settings, checks};
 
@@ -15,45 +16,48 @@ const CONSUMER: &str = "signal.consumer.";
 const CHUNK_SIZE: &str = "incremental.snapshot.chunk.size";
 const MARKS: &str = "incremental.snapshot.watermarking.strategy";
 
-/// Keys that both sources have. Each has its own `read.only`.
+/// Returns the settings shared by both sources. Each source defines `read.only` itself.
 pub fn keys() -> Vec<ConfigKey> {
     vec![
-        text(TABLE, "Table whose new rows are signals, as SCHEMA.TABLE.").or(""),
-        low(CHANNELS, ConfigType::List, "Ways of signals: source for the table, kafka for a topic.")
+        text(TABLE, "Signaling table, as SCHEMA.TABLE. Each inserted row is a signal.").or(""),
+        low(CHANNELS, ConfigType::List, "Enabled signal channels: source for the signaling table, kafka for a topic.")
             .or("source"),
-        low(TOPIC, ConfigType::String, "Topic of signals; empty for PREFIX-signal.").or(""),
+        low(TOPIC, ConfigType::String, "Signal topic; empty for PREFIX-signal.").or(""),
         low(
             SERVERS,
             ConfigType::String,
-            "Brokers that have the topic of signals; keys behind signal.consumer. are further settings of its consumer.",
+            "Bootstrap servers for the signal topic. Settings with the prefix signal.consumer. \
+             are passed to its consumer.",
         )
         .or(""),
         low(
             GROUP,
             ConfigType::String,
-            "Group whose committed offset in the topic of signals counts until the connector has one of its own.",
+            "Consumer group whose committed offset in the signal topic applies until the \
+             connector has stored its own.",
         )
         .or("kafka-signal"),
-        low(CHUNK_SIZE, ConfigType::Int, "Rows that an incremental snapshot reads at once.")
+        low(CHUNK_SIZE, ConfigType::Int, "Number of rows per incremental snapshot chunk.")
             .or("1024")
             .check(checks::at_least_one),
         low(
             MARKS,
             ConfigType::String,
-            "With insert_insert each chunk leaves two rows in the signalling table, with insert_delete none.",
+            "With insert_insert, each chunk leaves two rows in the signaling table; with \
+             insert_delete, it leaves none.",
         )
         .or("insert_insert")
         .check(|name, value| checks::one_of_any_case(name, value, &["insert_insert", "insert_delete"])),
         low(
             "incremental.snapshot.allow.schema.changes",
             ConfigType::Boolean,
-            "Columns may change during an incremental snapshot, whatever this says.",
+            "Has no effect: schema changes are always allowed during an incremental snapshot.",
         )
         .or("false"),
     ]
 }
 
-/// True for a setting of the consumer of signals.
+/// Returns true if `name` is a setting for the signal consumer.
 pub fn is_consumer_key(name: &str) -> bool {
     name.starts_with(CONSUMER)
 }
@@ -61,10 +65,10 @@ pub fn is_consumer_key(name: &str) -> bool {
 fn unserved_channels(settings: &Settings) -> Vec<String> {
     let channels = settings.list(CHANNELS);
     let others = channels.iter().filter(|item| !["source", "kafka", ""].contains(&item.as_str()));
-    others.map(|other| format!("no signals come by {other}: only by source and kafka")).collect()
+    others.map(|other| format!("the signal channel {other} is not supported: use source or kafka")).collect()
 }
 
-/// Schema and name of a table.
+/// Splits a qualified table name into schema and name.
 fn parts(text: &str) -> Option<(String, String)> {
     let text = text.replace(['"', '`'], "");
     let (schema, name) = text.split_once('.')?;
@@ -72,26 +76,26 @@ fn parts(text: &str) -> Option<(String, String)> {
     is_valid.then(|| (schema.to_owned(), name.to_owned()))
 }
 
-/// Values of the keys.
+/// Values of the signal settings.
 #[derive(Clone)]
 pub struct SignalConfig {
-    /// Schema and name of the signalling table.
+    /// Schema and name of the signaling table.
     pub table: Option<(String, String)>,
-    /// Rows of the table are signals, and not only marks of windows.
+    /// Whether the table is used for signals as well as for watermarks.
     pub(super) reads_table: bool,
-    /// Windows end at places in the log, and nothing is written.
+    /// Whether windows close at log positions, so that nothing is written to the database.
     pub(super) is_read_only: bool,
     pub(super) deletes_marks: bool,
     pub(super) chunk_size: usize,
     pub(super) topic: String,
-    /// Settings of the topic's consumer, if it is read.
+    /// Settings of the signal consumer, if the `kafka` channel is in use.
     pub(super) consumer: Option<Properties>,
-    /// Warnings about ways of signals that are asked for in vain.
+    /// Warnings about signal channels that are configured but unusable.
     pub(super) unused: Vec<String>,
 }
 
 impl SignalConfig {
-    /// Reads valid settings.
+    /// Reads validated settings.
     pub fn new(settings: &Settings, properties: &Properties) -> Self {
         let has = |channel: &str| settings.list(CHANNELS).iter().any(|item| item == channel);
         let prefix = settings.string("topic.prefix");
@@ -99,10 +103,10 @@ impl SignalConfig {
         let table = parts(&settings.string(TABLE));
         let mut unused = unserved_channels(settings);
         if has("kafka") && consumer.is_none() {
-            unused.push(format!("no signals come by kafka: {SERVERS} is missing"));
+            unused.push(format!("the signal channel kafka is disabled: {SERVERS} is missing"));
         }
         if table.is_none() && !settings.string(TABLE).is_empty() {
-            unused.push(format!("no signals come from a table: {TABLE} is one, as SCHEMA.TABLE"));
+            unused.push(format!("the signaling table is ignored: {TABLE} must name a single table, as SCHEMA.TABLE"));
         }
         SignalConfig {
             unused,
@@ -119,18 +123,19 @@ impl SignalConfig {
         }
     }
 
-    /// True for the signalling table.
+    /// Returns true if this is the signaling table.
     pub fn is_table(&self, schema: &str, name: &str) -> bool {
         self.table.as_ref().is_some_and(|table| table.0 == schema && table.1 == name)
     }
 
-    /// True if signals can arrive.
+    /// Returns true if signals can be received.
     pub fn is_enabled(&self) -> bool {
         self.table.is_some() || self.consumer.is_some()
     }
 }
 
-/// Settings of the topic's consumer; `None` if they name no brokers.
+/// Builds the settings of the signal consumer. Returns `None` if no bootstrap servers are
+/// configured.
 fn consumer(settings: &Settings, properties: &Properties, prefix: &str) -> Option<Properties> {
     let mut consumer = Properties::from([
         ("bootstrap.servers".to_owned(), settings.string(SERVERS)),
@@ -143,7 +148,7 @@ fn consumer(settings: &Settings, properties: &Properties, prefix: &str) -> Optio
             Some((key.strip_prefix(CONSUMER)?.to_owned(), value.clone()))
         }),
     );
-    // The place in the topic is committed with the progress that its signals have caused.
+    // The topic offset is stored in the source offset, together with the effects of its signals.
     consumer.insert("enable.auto.commit".to_owned(), "false".to_owned());
     consumer.retain(|_, value| !value.trim().is_empty());
     consumer.contains_key("bootstrap.servers").then_some(consumer)

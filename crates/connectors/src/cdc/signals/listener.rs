@@ -1,6 +1,8 @@
-//! The part of a reader that takes signals, has chunks read, and adds the progress to offsets.
+//! The part of a reader that handles signals, schedules chunk reads, and adds snapshot progress to
+//! offsets.
 //!
-//! A reader tells it of each change. Between two transactions it calls `work` if that is due, and takes the rows that are ready.
+//! The reader reports every change to it. Between transactions, the reader calls `work` if work is
+//! due and then takes the rows that are ready.
 
 use std::future::pending;
 use std::time::Duration;
@@ -17,38 +19,38 @@ use super::topic::Topic;
 use crate::cdc::config::CdcConfig;
 use crate::cdc::incremental::{Cell, Change, Closing, Progress, Row, Snapshots, TABLES};
 
-/// Member of an offset with the topic that its place among the signals is in.
+/// Offset field that names the topic to which the stored signal offset refers.
 const TOPIC: &str = "incremental_snapshot_signal_topic";
-/// First pause before a chunk is tried again.
+/// Initial backoff before a chunk is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// First wait for a window to close.
+/// Initial timeout for a window to close.
 const WINDOW_PATIENCE: Duration = Duration::from_secs(30);
-/// Failures in a row that double both.
+/// Maximum number of times that consecutive failures double the backoff and the timeout.
 const DOUBLINGS_MAX: u32 = 8;
 
-/// Signals and incremental snapshots of a source with cells `C`, whose events `E` makes.
+/// Signals and incremental snapshots of a source. `C` is the cell type, and `E` builds events.
 pub struct Signals<C, E> {
     connector: String,
     config: SignalConfig,
     snapshots: Snapshots<C, E>,
     lists: Lists,
     topic: Option<Topic>,
-    /// Signal from the topic that is not carried out yet.
+    /// A signal from the topic that has not been executed yet.
     arrived: Option<Signal>,
-    /// No offset has the progress.
+    /// Whether there is progress that has not been added to an offset.
     is_unsaved: bool,
     failures: u32,
-    /// Earliest time of the next chunk.
+    /// Earliest time at which the next chunk may be read.
     retry_at: Instant,
-    /// Time at which an open window is given up.
+    /// Deadline for the open window to close.
     give_up_at: Instant,
 }
 
 impl<C: Cell, E: Send + Sync> Signals<C, E> {
-    /// Goes on where the connector's offset has left off.
+    /// Resumes from the connector's stored offset.
     ///
     /// # Errors
-    /// The settings of the topic's consumer are invalid.
+    /// The settings of the signal consumer are invalid.
     pub fn start(config: &CdcConfig, offset: Option<&Json>) -> Result<Self, ConnectError> {
         let (connector, config) = (config.name.clone(), config.signals.clone());
         config.unused.iter().for_each(|warning| tracing::warn!(connector, "{warning}"));
@@ -83,25 +85,27 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
         })
     }
 
-    /// Lists for the task, which writes offsets out.
+    /// Returns the table lists that the task needs to expand offsets.
     pub fn lists(&self) -> Lists {
         self.lists.clone()
     }
 
-    /// True while rows of this table wait for the stream.
+    /// Returns true while a chunk of this table is buffered.
     pub fn holds(&self, schema: &str, table: &str) -> bool {
         self.snapshots.holds(schema, table)
     }
 
-    /// Has those rows read again: their table was changed, or their mark may be lost with a connection.
+    /// Discards the buffered chunk so that it is read again. Called when its table was altered, or
+    /// when its watermark may have been lost with a connection.
     pub fn interrupt(&mut self) {
         self.snapshots.interrupt();
     }
 
-    /// Takes a new row of the signalling table, before any offset is behind it. Its first columns are identifier, type and data.
+    /// Handles a row inserted into the signaling table. Must be called before any offset advances
+    /// past the row. The first three columns are the ID, type and data.
     ///
     /// # Errors
-    /// The tables could not be listed, and the row has to come again.
+    /// The tables could not be listed. The row must then be delivered again.
     pub async fn inserted(
         &mut self,
         database: &mut dyn Database<C, E>,
@@ -119,24 +123,25 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
         Ok(())
     }
 
-    /// Takes a row that was deleted from the signalling table.
+    /// Handles a row deleted from the signaling table.
     pub fn deleted(&mut self, row: &[C]) {
         if self.config.deletes_marks {
             self.reach_mark(&text(row, 0), "-open");
         }
     }
 
-    /// Takes a change of any table.
+    /// Handles a change to any table.
     pub fn follow(&mut self, change: &Change<'_, C>) {
         self.snapshots.follow(change);
     }
 
-    /// Takes the place before which the stream has brought all transactions.
+    /// Records that the stream has delivered all transactions before this log position.
     pub fn reach(&mut self, place: u64) {
         self.snapshots.reach(&Closing::Place(place));
     }
 
-    /// True if there is [work](Self::work), or there are [rows](Self::next_row).
+    /// Returns true if there is [work](Self::work) to do or there are [rows](Self::next_row) to
+    /// take.
     pub fn is_due(&mut self) -> bool {
         if self.arrived.is_none() {
             self.arrived = self.topic.as_mut().and_then(|topic| topic.signals.try_recv().ok());
@@ -146,7 +151,8 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
             || self.next_time().is_some_and(|time| time <= Instant::now())
     }
 
-    /// Waits until something [is due](Self::is_due) without the stream. May be dropped while it waits.
+    /// Waits until a timer or a signal from the topic makes work [due](Self::is_due). Cancellation
+    /// safe.
     pub async fn due(&mut self) {
         if self.is_due() {
             return;
@@ -170,10 +176,10 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
         };
     }
 
-    /// Carries out a signal from the topic, or reads the next chunk.
+    /// Executes a signal from the topic, or reads the next chunk.
     ///
     /// # Errors
-    /// The connection is of no more use.
+    /// The connection is no longer usable.
     pub async fn work(&mut self, database: &mut dyn Database<C, E>) -> Result<(), ConnectError> {
         if let Some(needs_tables) = self.arrived.as_ref().map(Signal::needs_tables) {
             let tables = self.tables(database, needs_tables).await?;
@@ -189,8 +195,8 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
         let Some((request, range)) = self.snapshots.wanted() else {
             self.snapshots.interrupt();
             self.retry_later(
-                "its window has not closed: the connector is far behind the database, or changes of \
-                 signal.data.collection do not reach it",
+                "its window did not close: the connector is lagging far behind the database, \
+                 or is not receiving changes to signal.data.collection",
             );
             return Ok(());
         };
@@ -208,7 +214,8 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
         Ok(())
     }
 
-    /// Takes a row whose event is due; offsets are behind it from then on. All of them are taken before the stream goes on.
+    /// Takes the next row to emit; later offsets point past it. All rows must be taken before the
+    /// stream continues.
     pub fn next_row(&mut self) -> Option<Row<C, E>> {
         if self.snapshots.is_closed() {
             (self.is_unsaved, self.failures) = (true, 0);
@@ -216,17 +223,20 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
         self.snapshots.next_row()
     }
 
-    /// Says in the log that a row has no event. To fail the task would fail it again at each start.
+    /// Logs that a row was skipped. Failing the task instead would make it fail again on every
+    /// restart.
     pub fn leave_out(&self, error: &ConnectError) {
         tracing::error!(connector = self.connector, %error, "row left out of an incremental snapshot");
     }
 
-    /// True if there is progress that no offset has. In a quiet database no record would bring it.
+    /// Returns true if there is progress that no offset includes yet. In an idle database, no
+    /// record would carry it.
     pub fn is_unsaved(&self) -> bool {
         self.is_unsaved
     }
 
-    /// Adds the progress to an offset that is on its way to the task, in the short form of [`Lists`].
+    /// Adds the progress to an offset before it is sent to the task, using the compact form of
+    /// [`Lists`].
     pub fn stamp(&mut self, mut offset: Json) -> Json {
         self.is_unsaved = false;
         let Json::Object(members) = &mut offset else { return offset };
@@ -241,7 +251,7 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
         offset
     }
 
-    /// Names of the tables that a signal can ask for.
+    /// Returns the names of the tables that a signal can request.
     async fn tables(
         &mut self,
         database: &mut dyn Database<C, E>,
@@ -282,7 +292,7 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
     }
 }
 
-/// Text in a column of the signalling table, without the blanks that fill a `char`.
+/// Returns a column of the signaling table as a string, without `char` padding.
 fn text<C: Cell>(row: &[C], place: usize) -> String {
     row.get(place).and_then(Cell::identity).unwrap_or_default().trim().to_owned()
 }

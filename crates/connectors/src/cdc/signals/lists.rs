@@ -1,5 +1,6 @@
-//! Lists of tables, by number. A list may be long and thousands of records are on their way, so their offsets have its number,
-//! and only an offset that is committed has its text.
+//! Interned table lists. A list can be long and thousands of records can be in flight, so their
+//! offsets refer to it by number. The number is expanded to the full list only when an offset is
+//! committed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,12 +10,12 @@ use parking_lot::Mutex;
 
 use crate::cdc::incremental::TABLES;
 
-/// Lists in the offsets that are on their way, shared by a reader and its task.
+/// The table lists that in-flight offsets refer to, shared by a reader and its task.
 #[derive(Clone, Default)]
 pub struct Lists(Arc<Mutex<BTreeMap<i64, Arc<str>>>>);
 
 impl Lists {
-    /// Number of the list, which is the newest one.
+    /// Returns the number of `list`, which must be the latest list.
     pub(super) fn number(&self, list: &Arc<str>) -> i64 {
         let mut lists = self.0.lock();
         let number = match lists.last_key_value() {
@@ -26,7 +27,7 @@ impl Lists {
         number
     }
 
-    /// An offset as it is committed.
+    /// Expands the list number in an offset that is about to be committed.
     pub fn written_out(&self, mut offset: Json) -> Json {
         if let Json::Object(members) = &mut offset
             && let Some((_, value)) = members.iter_mut().find(|(name, _)| name == TABLES)
@@ -38,7 +39,7 @@ impl Lists {
         offset
     }
 
-    /// Forgets the lists before that of an offset whose record the brokers have.
+    /// Drops the lists older than the list in the offset of an acknowledged record.
     pub fn acknowledged(&self, offset: &Json) {
         if let Some(number) = offset.get(TABLES).and_then(Json::as_i64) {
             self.0.lock().retain(|known, _| *known >= number);

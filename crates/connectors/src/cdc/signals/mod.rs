@@ -1,11 +1,11 @@
-//! Debezium's signals: requests to a running source, by rows of a table or records of a topic.
+//! Debezium's signals: requests sent to a running source through a table or a topic.
 //!
 //! # Layout
-//! - `listener`: the part of a reader that takes signals and drives incremental snapshots
-//! - `reading`: one chunk from a database, between the marks of its window
-//! - `topic`: signals from Kafka
-//! - `lists`: short form of the list of tables in the offsets of records
-//! - `signal`, `config`: pure: the format of signals, and their settings
+//! - `listener`: the part of a reader that handles signals and drives incremental snapshots
+//! - `reading`: reads one chunk between the watermarks of its window
+//! - `topic`: consumes signals from Kafka
+//! - `lists`: compact form of the table list in record offsets
+//! - `signal`, `config` (pure): the signal format and settings
 
 mod config;
 mod listener;

@@ -1,4 +1,4 @@
-//! Reads one chunk from a database, between the two marks of its window.
+//! Reads one chunk from a database, between the two watermarks of its window.
 
 use std::hash::{BuildHasher as _, RandomState};
 
@@ -8,54 +8,55 @@ use super::config::SignalConfig;
 use crate::cdc::attempts::now_ns;
 use crate::cdc::incremental::{Cell, Chunk, Closing, Key, Layout, Range, Request, Statements};
 
-/// Types of the rows that mark a window in the signalling table.
+/// Types of the watermark rows in the signaling table.
 pub const OPEN: &str = "snapshot-window-open";
 pub const CLOSE: &str = "snapshot-window-close";
 
-/// Values of a row as text; `None` is null.
+/// A row's values as strings; `None` represents null.
 pub type Texts = Vec<Option<String>>;
 
-/// Reason why a chunk was not read.
+/// The reason why a chunk could not be read.
 pub enum Failure {
-    /// The connection is of no more use.
+    /// The connection is no longer usable.
     Lost(ConnectError),
-    /// The same may succeed soon, as when the table is locked.
+    /// A transient failure, such as a locked table.
     Later(String),
-    /// The table cannot be read as it was asked for.
+    /// The table cannot be read as requested.
     Refused(String),
 }
 
-/// A connection for queries, with cells `C` and events `E` of its source.
+/// A connection for queries. `C` is the source's cell type, and `E` builds its events.
 pub trait Database<C, E>: Send {
-    /// A name in SQL.
+    /// Quotes a SQL identifier.
     fn quoted(&self, name: &str) -> String;
 
-    /// Tables that the connector reads, by schema and name.
+    /// Lists the captured tables by schema and name.
     fn tables(&mut self) -> BoxFuture<'_, Result<Vec<(String, String)>, ConnectError>>;
 
     /// Runs a statement.
     fn query<'a>(&'a mut self, sql: &'a str) -> BoxFuture<'a, Result<Vec<Texts>, Failure>>;
 
-    /// Begins a transaction that only reads, sees all changes that the stream has brought, and keeps the table's columns as
-    /// they are.
+    /// Begins a read-only transaction that sees all changes streamed so far and prevents the
+    /// table's columns from being altered.
     fn begin<'a>(
         &'a mut self,
         schema: &'a str,
         table: &'a str,
     ) -> BoxFuture<'a, Result<Layout<E>, Failure>>;
 
-    /// Runs a statement whose rows have the cells of the table, and then a key. Returns keys and cells.
+    /// Runs a query that selects the table's cells followed by a key. Returns the key and cells of
+    /// each row.
     fn rows<'a>(
         &'a mut self,
         sql: &'a str,
         layout: &'a Layout<E>,
     ) -> BoxFuture<'a, Result<Vec<(Key, Vec<C>)>, Failure>>;
 
-    /// End of the log, for a window without marks.
+    /// Returns the end position of the log, which closes a window that has no watermark rows.
     fn place(&mut self) -> BoxFuture<'_, Result<u64, Failure>>;
 }
 
-/// Reads the next chunk of a table; `None` for an empty table.
+/// Reads the next chunk of a table. Returns `None` if the table is empty.
 pub async fn in_window<C: Cell, E: Send + Sync>(
     database: &mut dyn Database<C, E>,
     config: &SignalConfig,
@@ -64,7 +65,7 @@ pub async fn in_window<C: Cell, E: Send + Sync>(
     let marked = config.table.as_ref().filter(|_| !config.is_read_only);
     let marked = marked
         .map(|(schema, name)| format!("{}.{}", database.quoted(schema), database.quoted(name)));
-    // With `-close` behind it, it fits into Debezium's `varchar(42)`.
+    // With the `-close` suffix, the ID still fits in Debezium's `varchar(42)`.
     let id = format!("{:016x}-{:016x}", now_ns(), RandomState::new().hash_one(0));
     if let Some(table) = &marked {
         mark(database, format!("INSERT INTO {table} VALUES ('{id}-open', '{OPEN}', '{{}}')"))
@@ -108,7 +109,7 @@ async fn read<C: Cell, E: Send + Sync>(
     let (schema, table) = request.table.split_once('.').unwrap_or_default();
     let layout = database.begin(schema, table).await?;
     let statements = Statements::new(&layout, request).map_err(Failure::Refused)?;
-    // A table that has got another key is begun anew.
+    // If the table's key has changed, its snapshot starts over.
     let range = match range.filter(|range| range.columns == statements.columns) {
         Some(range) => range.clone(),
         None => {

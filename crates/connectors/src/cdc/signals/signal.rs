@@ -7,22 +7,22 @@ use ottla_connect_api::json::Json;
 
 use crate::cdc::incremental::Request;
 
-/// Size of a signal's data.
+/// Maximum size of a signal's data.
 const DATA_BYTES_MAX: usize = 64 * 1024;
 
-/// A signal as it has arrived.
+/// A received signal.
 pub struct Signal {
     pub id: String,
-    /// `Err` is the reason why it cannot be carried out.
+    /// `Err` holds the reason why the signal cannot be executed.
     pub action: Result<Action, String>,
-    /// Offset of one from the topic.
+    /// Record offset, if the signal came from the topic.
     pub topic_offset: Option<i64>,
 }
 
-/// Content of a signal.
+/// The action that a signal requests.
 pub enum Action {
     Execute(Execute),
-    /// Ends the snapshots of these tables; without any, all of them.
+    /// Stops the snapshots of these tables, or of all tables if the list is empty.
     Stop(Vec<Pattern>),
     Pause,
     Resume,
@@ -32,26 +32,27 @@ pub enum Action {
 /// Request for incremental snapshots.
 pub struct Execute {
     pub tables: Vec<Pattern>,
-    /// Filters in SQL; the first one for a table counts.
+    /// SQL filters. The first filter that matches a table applies.
     conditions: Vec<(Pattern, String)>,
     surrogate_key: Option<String>,
 }
 
-/// Name of a table, whose parts may stand in double quotes, or a regular expression for whole names in any case.
+/// A table name whose parts may be double-quoted, or a case-insensitive regular expression that
+/// matches whole names.
 pub struct Pattern {
     text: String,
     regex: Regex,
 }
 
 impl Signal {
-    /// Reads a row of the signalling table.
+    /// Parses a row of the signaling table.
     pub fn of_row(id: &str, kind: &str, data: &str) -> Signal {
         let data = if data.trim().is_empty() { Ok(Json::Null) } else { parse(data.as_bytes()) };
         let action = data.and_then(|data| Action::new(kind, &data));
         Signal { id: id.to_owned(), action, topic_offset: None }
     }
 
-    /// Reads the value of a record in the topic.
+    /// Parses the value of a record from the signal topic.
     pub fn of_record(value: &[u8], offset: i64) -> Signal {
         let json = parse(value);
         let id = json.as_ref().ok().and_then(|json| json.get("id")?.as_str());
@@ -63,7 +64,7 @@ impl Signal {
         Signal { id, action, topic_offset: Some(offset) }
     }
 
-    /// True if it takes the list of the connector's tables to carry it out.
+    /// Returns true if executing the signal requires the list of captured tables.
     pub fn needs_tables(&self) -> bool {
         matches!(self.action, Ok(Action::Execute(_)))
     }
@@ -72,7 +73,7 @@ impl Signal {
 impl Action {
     fn new(kind: &str, data: &Json) -> Result<Action, String> {
         if !matches!(data, Json::Null | Json::Object(_)) {
-            return Err("its data are no JSON object".to_owned());
+            return Err("its data is not a JSON object".to_owned());
         }
         match kind.trim() {
             "execute-snapshot" => Execute::new(data).map(Action::Execute),
@@ -81,7 +82,8 @@ impl Action {
             "resume-snapshot" => Ok(Action::Resume),
             "log" => Ok(Action::Log(text(data, "message")?.ok_or("it has no message")?.to_owned())),
             other => Err(format!(
-                "its type {other} is none of execute-snapshot, stop-snapshot, pause-snapshot, resume-snapshot and log"
+                "its type {other} is not one of execute-snapshot, stop-snapshot, \
+                 pause-snapshot, resume-snapshot or log"
             )),
         }
     }
@@ -108,10 +110,11 @@ impl Execute {
         Ok(Execute { tables, conditions, surrogate_key })
     }
 
-    /// Requests for the tables among `all` that the signal names, in its order.
+    /// Returns a request for each table in `all` that the signal matches, in the order of its
+    /// patterns.
     ///
     /// # Errors
-    /// There are none, or a filter is for none of them.
+    /// No table matches, or a filter applies to none of the matching tables.
     pub fn requests(&self, signal: &str, all: &[String]) -> Result<Vec<Request>, String> {
         let place = |name: &str| self.tables.iter().position(|pattern| pattern.has(name));
         let mut names: Vec<(usize, &String)> =
@@ -124,7 +127,7 @@ impl Execute {
         }
         for (pattern, _) in &self.conditions {
             if !names.iter().any(|(_, name)| pattern.has(name)) {
-                return Err(format!("the condition for {pattern} is for none of its tables"));
+                return Err(format!("the condition for {pattern} matches none of the requested tables"));
             }
         }
         let request = |(_, table): (usize, &String)| {
@@ -143,11 +146,11 @@ impl Execute {
 impl Pattern {
     fn new(text: &str) -> Result<Pattern, String> {
         let regex = Regex::new(&format!("(?i)\\A(?:{text})\\z"));
-        let regex = regex.map_err(|error| format!("{text} is no regular expression: {error}"))?;
+        let regex = regex.map_err(|error| format!("{text} is not a valid regular expression: {error}"))?;
         Ok(Pattern { text: text.to_owned(), regex })
     }
 
-    /// True if it stands for this table.
+    /// Returns true if the pattern matches this table.
     pub fn has(&self, name: &str) -> bool {
         self.text.chars().filter(|letter| *letter != '"').eq(name.chars())
             || self.regex.is_match(name).unwrap_or(false)
@@ -164,15 +167,15 @@ fn parse(text: &[u8]) -> Result<Json, String> {
     if text.len() > DATA_BYTES_MAX {
         return Err(format!("it has more than {DATA_BYTES_MAX} bytes"));
     }
-    Json::parse(text).map_err(|error| format!("it is no JSON: {error}"))
+    Json::parse(text).map_err(|error| format!("it is not valid JSON: {error}"))
 }
 
-/// A member that is a text; `None` for one that is missing or blank.
+/// Reads a string field. Returns `None` if the field is missing or blank.
 fn text<'a>(json: &'a Json, name: &str) -> Result<Option<&'a str>, String> {
     match json.get(name) {
         None | Some(Json::Null) => Ok(None),
         Some(Json::String(text)) => Ok(Some(text.trim()).filter(|text| !text.is_empty())),
-        Some(_) => Err(format!("its {name} is no text")),
+        Some(_) => Err(format!("its {name} is not a string")),
     }
 }
 
@@ -180,28 +183,29 @@ fn list<'a>(json: &'a Json, name: &str) -> Result<&'a [Json], String> {
     match json.get(name) {
         None | Some(Json::Null) => Ok(&[]),
         Some(Json::Array(items)) => Ok(items),
-        Some(_) => Err(format!("its {name} are no array")),
+        Some(_) => Err(format!("its {name} field is not an array")),
     }
 }
 
-/// Tables of a signal about snapshots.
+/// Reads the table patterns of a snapshot signal.
 fn tables(data: &Json) -> Result<Vec<Pattern>, String> {
     if let Some(kind) = text(data, "type")?.filter(|kind| !kind.eq_ignore_ascii_case("incremental"))
     {
         return Err(format!(
-            "snapshots of the type {kind} are not served; the type incremental reads the same rows while changes go on"
+            "snapshots of type {kind} are not supported; use the type incremental, which reads \
+             the same rows while streaming continues"
         ));
     }
     let pattern = |item: &Json| {
-        Pattern::new(item.as_str().ok_or("one of its data-collections is no text")?.trim())
+        Pattern::new(item.as_str().ok_or("one of its data-collections is not a string")?.trim())
     };
     list(data, "data-collections")?.iter().map(pattern).collect()
 }
 
-/// A filter that stays one condition within its parentheses.
+/// Checks that a filter remains a single condition when enclosed in parentheses.
 fn checked(filter: &str) -> Result<String, String> {
     if filter.contains(';') {
-        return Err("a filter is one condition, without any semicolon".to_owned());
+        return Err("a filter must be a single condition without semicolons".to_owned());
     }
     let mut code = filter.split('\'').step_by(2).flat_map(str::chars);
     let depth = code.try_fold(0_usize, |depth, letter| match letter {
@@ -219,7 +223,7 @@ fn checked(filter: &str) -> Result<String, String> {
 mod tests {
     use super::*;
 
-    /// Tables with their filters, or the reason why there are none.
+    /// Formats the requested tables with their filters, or the error.
     fn asked(signal: Signal) -> String {
         let all = ["s.a1", "s.a2", "s.b", "s.My.Table"].map(str::to_owned);
         let requests = signal.action.and_then(|action| match action {

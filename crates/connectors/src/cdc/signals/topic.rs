@@ -1,4 +1,4 @@
-//! Signals from a topic: records of its first partition whose key is `topic.prefix`.
+//! Consumes signals from a topic: the records in partition 0 whose key equals `topic.prefix`.
 
 use std::time::Duration;
 
@@ -11,19 +11,19 @@ use tokio::time::sleep;
 
 use super::signal::Signal;
 
-/// Signals that wait for the reader.
+/// Maximum number of signals queued for the reader.
 const SIGNALS_MAX: usize = 16;
-/// Longest wait for records, and pause after a failure.
+/// Poll timeout, and backoff after a failure.
 const PAUSE: Duration = Duration::from_secs(5);
 
-/// A topic that is read for as long as this value lives.
+/// Consumes the signal topic until dropped.
 pub struct Topic {
     pub signals: mpsc::Receiver<Signal>,
     _background: JoinSet<()>,
 }
 
 impl Topic {
-    /// Begins to read behind the offset `last`.
+    /// Starts consuming after the offset `last`.
     ///
     /// # Errors
     /// The consumer's settings are invalid.
@@ -32,7 +32,7 @@ impl Topic {
         (topic, key): (&str, &str),
         last: Option<i64>,
     ) -> Result<Topic, ConnectError> {
-        let unfit = |error: String| ConnectError::config(format!("consumer of signals: {error}"));
+        let unfit = |error: String| ConnectError::config(format!("signal consumer: {error}"));
         let config = ConsumerConfig::from_properties(settings);
         let config = config.map_err(|error| unfit(error.to_string()))?;
         let consumer = Consumer::new(config.with_logged_warnings());
@@ -62,13 +62,13 @@ struct Reader {
 }
 
 impl Reader {
-    /// Reads until no signals are wanted any more.
+    /// Consumes signals until the receiver is dropped.
     async fn read(&mut self) -> Result<(), Error> {
         if self.consumer.partitions_of(&self.topic).await?.len() > 1 {
             tracing::warn!(
                 connector = self.key,
                 topic = self.topic,
-                "the topic of signals has several partitions, and only partition 0 is read"
+                "the signal topic has several partitions, but only partition 0 is read"
             );
         }
         let partition = TopicPartition::new(self.topic.as_str(), 0);
@@ -83,7 +83,7 @@ impl Reader {
                     tracing::info!(
                         connector = self.key,
                         offset = record.offset,
-                        "signal passed over: its key is not the connector's topic.prefix"
+                        "signal skipped: its key is not the connector's topic.prefix"
                     );
                 } else if let Some(value) = &record.value
                     && self.out.send(Signal::of_record(value, record.offset)).await.is_err()

@@ -1,4 +1,4 @@
-//! Settings of the sink, with the names and defaults of Confluent's. Pure.
+//! Sink settings, with the names and defaults of Confluent's connector. Pure.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,7 +24,7 @@ pub enum InsertMode {
     Update,
 }
 
-/// `pk.mode`: part of a record that is the primary key.
+/// `pk.mode`: the part of a record that supplies the primary key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyMode {
     None,
@@ -35,7 +35,7 @@ pub enum KeyMode {
 }
 
 impl KeyMode {
-    /// Name in settings.
+    /// Returns the mode's name as written in the configuration.
     pub fn name(self) -> &'static str {
         match self {
             KeyMode::None => "none",
@@ -46,19 +46,19 @@ impl KeyMode {
     }
 }
 
-/// All keys.
+/// Returns the definitions of all settings.
 pub fn definition(maker: Maker) -> ConfigDef {
     let insert_mode = match maker {
         Maker::Confluent => ConfigKey::new(
             "insert.mode",
             ConfigType::String,
-            "Statement for a record: insert, upsert or update.",
+            "How records are written: insert, upsert or update.",
         )
         .check(|name, value| checks::one_of_any_case(name, value, &["insert", "upsert", "update"])),
         Maker::Aiven => ConfigKey::new(
             "insert.mode",
             ConfigType::String,
-            "Statement for a record: insert, multi (the same), upsert or update.",
+            "How records are written: insert, multi (same as insert), upsert or update.",
         )
         .check(|name, value| {
             checks::one_of_any_case(name, value, &["insert", "multi", "upsert", "update"])
@@ -69,14 +69,15 @@ pub fn definition(maker: Maker) -> ConfigDef {
     keys.extend(common_keys());
     if maker == Maker::Aiven {
         keys.extend([
-            ConfigKey::new("sql.quote.identifiers", ConfigType::Boolean, "Quote names.").or("true"),
+            ConfigKey::new("sql.quote.identifiers", ConfigType::Boolean, "Quote SQL identifiers.").or("true"),
             ConfigKey::new(
                 "table.name.normalize",
                 ConfigType::Boolean,
-                "Replace all but letters and digits in the names of tables by underscores.",
+                "Replace every character other than a letter or digit in table names with an \
+                 underscore.",
             )
             .or("false"),
-            ConfigKey::new(MAPPING, ConfigType::List, "Tables of some topics, as TOPIC:TABLE.")
+            ConfigKey::new(MAPPING, ConfigType::List, "Table names for specific topics, as TOPIC:TABLE.")
                 .or(""),
         ]);
     }
@@ -89,16 +90,16 @@ fn common_keys() -> Vec<ConfigKey> {
     let flag = |name, text| key(name, ConfigType::Boolean, text).or("false");
     let low = |name, kind, text| key(name, kind, text).importance(Importance::Low);
     vec![
-        key("batch.size", ConfigType::Int, "Records that are written at once.")
+        key("batch.size", ConfigType::Int, "Maximum number of records per batch.")
             .or("3000")
             .check(checks::at_least_zero),
         flag(
             "delete.enabled",
-            "Delete the row of a record without value; needs pk.mode=record_key.",
+            "Treat tombstones as deletes; requires pk.mode=record_key.",
         ),
-        low("replace.null.with.default", ConfigType::Boolean, "Write a field's default for null.")
+        low("replace.null.with.default", ConfigType::Boolean, "Replace null with the field's default value.")
             .or("true"),
-        key("table.name.format", ConfigType::String, "Name of the table; ${topic} is the topic's.")
+        key("table.name.format", ConfigType::String, "Table name, in which ${topic} is replaced by the topic name.")
             .or("${topic}")
             .check(checks::non_empty),
         text("pk.mode", "Primary key: none, kafka, record_key or record_value.").or("none").check(
@@ -112,14 +113,15 @@ fn common_keys() -> Vec<ConfigKey> {
         low(
             "string.output.value.column.name",
             ConfigType::String,
-            "Column for values that are text.",
+            "Column for record values that are plain strings.",
         )
         .or("record_value")
         .check(checks::non_empty),
         low(
             "unavailable.value.placeholder",
             ConfigType::String,
-            "Stands for a large value that an update left as it was; its column is left alone.",
+            "Placeholder for a large value that an update did not change. The column keeps its \
+             current value.",
         )
         .or(PLACEHOLDER),
         key(
@@ -132,26 +134,26 @@ fn common_keys() -> Vec<ConfigKey> {
         key(
             "timestamp.fields.list",
             ConfigType::List,
-            "Fields whose numbers are timestamps: texts, or INT64 without a type of its own.",
+            "Fields that hold numeric timestamps, as STRING or INT64 without a logical type.",
         )
         .or(""),
-        low("timestamp.precision.mode", ConfigType::String, "Unit of these numbers since 1970.")
+        low("timestamp.precision.mode", ConfigType::String, "Unit of the epoch timestamps in timestamp.fields.list.")
             .or("microseconds")
             .check(|name, value| {
                 checks::one_of_any_case(name, value, &["microseconds", "nanoseconds"])
             }),
         flag("auto.create", "Create tables that are missing."),
         flag("auto.evolve", "Add columns that are missing."),
-        key("quote.sql.identifiers", ConfigType::String, "Quote names: always or never.")
+        key("quote.sql.identifiers", ConfigType::String, "When to quote SQL identifiers: always or never.")
             .or("ALWAYS")
             .check(|name, value| checks::one_of_any_case(name, value, &["ALWAYS", "NEVER"])),
         key(
             "max.retries",
             ConfigType::Int,
-            "Attempts after a failure that may pass; without it, there is no end to them.",
+            "Maximum number of retries after a retriable error; unlimited if not set.",
         )
         .or_null(),
-        key("retry.backoff.ms", ConfigType::Int, "Pause before another attempt.")
+        key("retry.backoff.ms", ConfigType::Int, "Backoff before a retry.")
             .or("3000")
             .check(checks::at_least_zero),
     ]
@@ -168,14 +170,14 @@ pub struct SinkConfig {
     table_format: String,
     /// `table.name.normalize`
     normalizes: bool,
-    /// Tables of topics for which the format does not count.
+    /// Per-topic table names, which override `table_format`.
     tables: BTreeMap<String, String>,
     pub key_mode: KeyMode,
     pub key_fields: Vec<String>,
-    /// Empty for all.
+    /// Fields to write; empty means all.
     pub fields: Vec<String>,
     pub text_column: String,
-    /// Fields with numbers that are timestamps, and the name of their type.
+    /// Fields that hold numeric timestamps, and the name of their logical type.
     pub timestamps: (Vec<String>, &'static str),
     /// `None` for UTC.
     pub zone: Option<DatabaseZone>,
@@ -190,10 +192,10 @@ pub struct SinkConfig {
 }
 
 impl SinkConfig {
-    /// Reads properties.
+    /// Reads the settings.
     ///
     /// # Errors
-    /// A value is invalid, or two of them contradict each other.
+    /// A value is invalid, or two settings conflict.
     pub(super) fn new(
         maker: Maker,
         settings: &Settings,
@@ -262,7 +264,7 @@ impl SinkConfig {
         Ok(config)
     }
 
-    /// Name of a topic's table, which may have points and quotes.
+    /// Returns the table name for a topic. The name may contain dots and quotes.
     pub fn table(&self, topic: &str) -> String {
         if let Some(table) = self.tables.get(topic) {
             return table.clone();
@@ -274,19 +276,19 @@ impl SinkConfig {
         }
     }
 
-    /// Quotes of names in a dialect.
+    /// Returns how identifiers are quoted in dialect `D`.
     pub fn quotes<D: Dialect>(&self) -> Quotes {
         Quotes(self.quotes.then_some(D::QUOTE))
     }
 }
 
-/// Topic and table of `TOPIC:TABLE`.
+/// Parses `TOPIC:TABLE`.
 fn mapping(pair: &str) -> Result<(String, String), ConnectError> {
     match pair.split_once(':').map(|(topic, table)| (topic.trim(), table.trim())) {
         Some((topic, table)) if !topic.is_empty() && !table.is_empty() => {
             Ok((topic.to_owned(), table.to_owned()))
         }
-        _ => Err(ConnectError::config(invalid(MAPPING, pair, "it is not TOPIC:TABLE"))),
+        _ => Err(ConnectError::config(invalid(MAPPING, pair, "expected TOPIC:TABLE"))),
     }
 }
 

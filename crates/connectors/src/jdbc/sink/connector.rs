@@ -1,4 +1,4 @@
-//! The sink by its two classes, and its task, which waits between attempts.
+//! The two sink connector classes and their task, which backs off between attempts.
 
 use std::future::ready;
 
@@ -114,9 +114,9 @@ fn task<D: SinkDialect>(writer: Writer<D>) -> Box<dyn SinkTask> {
 
 struct JdbcTask<D: SinkDialect> {
     writer: Writer<D>,
-    /// Records of the last batch that the database has refused.
+    /// Records of the last batch that the database rejected.
     refused: Vec<(usize, ConnectError)>,
-    /// Failures since the last batch that was written.
+    /// Number of failures since the last successful batch.
     failures: u64,
     not_before: Option<Instant>,
 }
@@ -140,7 +140,7 @@ impl<D: SinkDialect> SinkTask for JdbcTask<D> {
             self.failures += 1;
             let config = self.writer.config();
             if !error.is_retriable() || config.retries_max.is_some_and(|max| self.failures > max) {
-                // The worker would retry a retriable error without end.
+                // The worker would retry a retriable error forever.
                 return Err(ConnectError::connect(error.message.clone()).caused_by(error));
             }
             self.not_before = Some(Instant::now() + config.retry_pause);

@@ -1,4 +1,4 @@
-//! All that the sink needs of a kind of database.
+//! The database-specific behavior that the sink needs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,50 +10,52 @@ use super::config::SinkConfig;
 use super::fields::SinkColumn;
 use crate::jdbc::{DatabaseError, Dialect, Quotes, TableName};
 
-/// Types, statements and catalogue of a kind of database.
+/// A database's types, statements and catalog queries.
 pub trait SinkDialect: Dialect {
-    /// True if tables are created and changed within a transaction. Elsewhere that would commit the rows written so far.
+    /// Whether DDL is transactional. If not, creating or altering a table commits the rows written
+    /// so far.
     const DEFINES_IN_TRANSACTIONS: bool;
-    /// Statement that checks at once the constraints that are checked at the end of a transaction, if there are such.
+    /// Statement that checks deferred constraints immediately, if the database supports them.
     const CHECK_CONSTRAINTS: Option<&'static str>;
 
-    /// Table that a name with points stands for.
+    /// Resolves a dotted name to a table.
     fn table(full: &str) -> TableName;
 
-    /// Type of a new column in a table with `all` columns.
+    /// Returns the SQL type for a new column. `all` lists every column of the table.
     fn type_of(&self, column: &SinkColumn, all: &[SinkColumn]) -> Option<String>;
 
-    /// Default of a new column of this type, in SQL; `None` is null.
+    /// Returns the SQL default for a new column of type `kind`; `None` represents null.
     fn default_of(
         value: &Value,
         schema: &Schema,
         kind: &str,
     ) -> Result<Option<String>, ConnectError>;
 
-    /// The kind of times that a column of this type stores.
+    /// Returns the kind of time values that a column of this type stores.
     fn times_of(kind: &str) -> ColumnTimes;
 
-    /// A value as a column of this type takes it in a [`Run`]; `None` is null. Times without an offset are in UTC, whatever the
-    /// session's zone is.
+    /// Converts a value to a [`Run`] parameter for a column of type `kind`; `None` represents null.
+    /// Times without an offset are in UTC, regardless of the session's time zone.
     fn parameter(
         value: &Value,
         schema: &Schema,
         kind: &str,
     ) -> Result<Option<String>, ConnectError>;
 
-    /// Readies a new connection.
+    /// Initializes a new connection.
     fn begin_session(
         &mut self,
         config: &SinkConfig,
     ) -> impl Future<Output = Result<(), Self::Error>> + Send;
 
-    /// Columns of a table by their names; none if it is not there. `table` is its name in SQL, here and below.
+    /// Returns a table's columns by name, or an empty map if the table does not exist. Here and
+    /// below, `table` is the name as written in SQL.
     fn existing(
         &mut self,
         table: &str,
     ) -> impl Future<Output = Result<BTreeMap<String, Existing>, Self::Error>> + Send;
 
-    /// Statement that lets a column be null.
+    /// Returns a statement that makes a column nullable.
     fn relaxation(
         &mut self,
         quotes: Quotes,
@@ -61,14 +63,14 @@ pub trait SinkDialect: Dialect {
         column: &str,
     ) -> impl Future<Output = Result<String, Self::Error>> + Send;
 
-    /// Sentence about an upsert of these columns that would miss the row of its key, without a failure.
+    /// Returns a warning if an upsert of these columns could silently miss the row with its key.
     fn upsert_flaw(
         &mut self,
         table: &str,
         columns: &[SinkColumn],
     ) -> impl Future<Output = Result<Option<String>, Self::Error>> + Send;
 
-    /// Writes rows in their order.
+    /// Writes the rows in order.
     fn write(
         &mut self,
         quotes: Quotes,
@@ -76,7 +78,7 @@ pub trait SinkDialect: Dialect {
     ) -> impl Future<Output = Result<(), Failure>> + Send;
 }
 
-/// The kind of times that a column, or the elements of an array column, store.
+/// The kind of time values stored in a column, or in the elements of an array column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ColumnTimes {
     Instants,
@@ -92,61 +94,61 @@ pub enum Action {
     Insert,
     Upsert,
     Update,
-    /// An upsert of some columns of a row, which most often is there. A plain one would ask for the other columns, too, where
-    /// they must not be null.
+    /// An upsert of only some columns of a row that usually exists. A plain upsert would also
+    /// require values for the other `NOT NULL` columns.
     Change,
     Delete,
 }
 
-/// Rows that are written in the same way, one after the other.
+/// Consecutive rows that are written with the same statement.
 #[derive(Debug)]
 pub struct Run {
     pub action: Action,
     pub table: TableName,
-    /// The key first.
+    /// The columns to write, key columns first.
     pub columns: Arc<Vec<SinkColumn>>,
-    /// A parameter for each column.
+    /// Each row has one parameter per column.
     pub rows: Vec<Vec<Option<String>>>,
 }
 
 impl Run {
-    /// Columns of the key, and the others.
+    /// Splits the columns into key and non-key columns.
     pub fn keys_and_others(&self) -> (&[SinkColumn], &[SinkColumn]) {
         super::fields::keys_and_others(&self.columns)
     }
 }
 
-/// A column of a table.
+/// A column that exists in the database.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Existing {
-    /// Its type, in lower case.
+    /// The SQL type, in lowercase.
     pub kind: String,
-    /// Rows have to bring a value.
+    /// Whether an insert must supply a value.
     pub is_required: bool,
 }
 
-/// A batch that was not written.
+/// The reason why a batch could not be written.
 #[derive(Debug)]
 pub struct Failure {
     pub error: ConnectError,
-    /// A record is the reason, and not the database or its tables.
+    /// Whether a record caused the failure, rather than the database or its tables.
     pub is_of_record: bool,
-    /// A new row lacks a value that its source was not sent, in a column that takes no null.
+    /// Whether a new row lacks a `NOT NULL` value because the source connector never received it.
     pub lacks_unsent: bool,
 }
 
 impl Failure {
-    /// A refusal of rows.
+    /// Wraps an error that the rows may have caused.
     pub fn refused(error: impl DatabaseError, action: &str) -> Failure {
         Failure { is_of_record: error.is_of_row(), ..Failure::broken(error, action) }
     }
 
-    /// A failure that no record is the reason for.
+    /// Wraps an error that no record caused.
     pub fn broken(error: impl DatabaseError, action: &str) -> Failure {
         Failure::of_task(error.of_task(action))
     }
 
-    /// The same, from the task's error.
+    /// Wraps a task error that no record caused.
     pub fn of_task(error: ConnectError) -> Failure {
         Failure { error, is_of_record: false, lacks_unsent: false }
     }

@@ -1,4 +1,5 @@
-//! Columns of a record: which fields are the key, which are not, and where their values are. Pure.
+//! Maps a record to columns: which fields form the primary key, and where each value comes from.
+//! Pure.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -9,10 +10,10 @@ use ottla_connect_api::record::ConnectRecord;
 
 use super::config::{KeyMode, SinkConfig};
 
-/// Columns of a key that is the place of its record.
+/// Default key columns for `pk.mode=kafka`.
 const PLACE: [&str; 3] = ["__connect_topic", "__connect_partition", "__connect_offset"];
 
-/// Place of a column's value in its record.
+/// The part of a record that supplies a column's value.
 #[derive(Clone, Debug, PartialEq)]
 enum Origin {
     Topic,
@@ -26,24 +27,24 @@ enum Origin {
     ValueField(usize),
 }
 
-/// A column that records write.
+/// A column that the sink writes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SinkColumn {
     pub name: String,
     pub schema: Arc<Schema>,
     pub is_key: bool,
-    /// Its type in the table, once that is known.
+    /// The column's SQL type, once known.
     pub kind: String,
     origin: Origin,
 }
 
 impl SinkColumn {
-    /// True if the column may be null.
+    /// Returns true if the column is nullable.
     pub fn is_optional(&self) -> bool {
         !self.is_key && self.schema.optional
     }
 
-    /// True if rows have to bring a value for a column that is made from this one.
+    /// Returns true if the column would be created as `NOT NULL` without a default.
     pub fn is_required(&self) -> bool {
         !self.is_optional() && self.schema.default.is_none()
     }
@@ -53,10 +54,10 @@ impl SinkColumn {
     }
 }
 
-/// Columns for records with one pair of schemas: the key first.
+/// The columns for one pair of key and value schemas, key columns first.
 pub type SinkColumns = Vec<SinkColumn>;
 
-/// Columns of the key, and the others.
+/// Splits the columns into key and non-key columns.
 pub fn keys_and_others(columns: &[SinkColumn]) -> (&[SinkColumn], &[SinkColumn]) {
     columns.split_at(columns.partition_point(|column| column.is_key))
 }
@@ -73,7 +74,8 @@ fn is_primitive(kind: SchemaType) -> bool {
     !matches!(kind, SchemaType::Struct | SchemaType::Array | SchemaType::Map)
 }
 
-/// Refuses records that lack what the settings ask for, with Confluent's sentence.
+/// Rejects a record that lacks the key or value that the settings require, with Confluent's error
+/// message.
 pub fn check(config: &SinkConfig, record: &ConnectRecord) -> Result<(), ConnectError> {
     let refuse = |part: &SchemaAndValue, needs: &str, name: &str| {
         let describe = |text: Option<&str>| text.unwrap_or("null").to_owned();
@@ -110,10 +112,10 @@ pub fn check(config: &SinkConfig, record: &ConnectRecord) -> Result<(), ConnectE
     Ok(())
 }
 
-/// Finds the columns of a record, key first.
+/// Determines the columns of a record, key columns first.
 ///
 /// # Errors
-/// The schemas lack what the settings ask for.
+/// The record's schemas do not match the settings.
 pub fn columns(
     config: &SinkConfig,
     table: &str,
@@ -246,7 +248,7 @@ fn keys(
     }
 }
 
-/// Value of a column in a record.
+/// Returns a record's value for a column.
 pub fn value<'a>(column: &SinkColumn, record: &'a ConnectRecord) -> Cow<'a, Value> {
     fn field(part: &SchemaAndValue, index: usize) -> Cow<'_, Value> {
         match &part.value {

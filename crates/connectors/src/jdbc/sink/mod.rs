@@ -1,12 +1,13 @@
-//! Records as rows, like Confluent's JDBC sink.
+//! Writes records as rows, like Confluent's JDBC sink.
 //!
 //! # Layout
 //! - `connector`: the connectors and their task
 //! - `config`: settings with Confluent's names
-//! - `writer`: a batch in one transaction; `tables`: tables and columns, created on the way
-//! - `zones`: pure: times in `db.timezone`
-//! - `dialect`: all that a kind of database adds
-//! - `fields`, `statements`: pure: columns of a record, and the SQL for them that all databases read
+//! - `writer`: writes each batch in one transaction
+//! - `tables`: looks up tables and columns, and creates them as needed
+//! - `zones` (pure): applies `db.timezone`
+//! - `dialect`: database-specific behavior
+//! - `fields`, `statements` (pure): a record's columns, and the SQL common to all databases
 
 mod config;
 mod connector;

@@ -1,4 +1,4 @@
-//! Statements that are the same in all dialects, but for quotes, types and parameters. Pure.
+//! Statements that are the same in all dialects except for quoting, types and parameters. Pure.
 
 use ottla_connect_api::ConnectError;
 
@@ -8,10 +8,11 @@ use super::fields::{SinkColumn, keys_and_others};
 use super::zones::DatabaseZone;
 use crate::jdbc::Quotes;
 
-/// Action for a record with a row. `is_partial`: some of its columns are left alone.
+/// Chooses the action for a record that is not a tombstone. `is_partial` means that some columns
+/// keep their current values.
 ///
 /// # Errors
-/// The mode needs a key, or other columns, and there are none.
+/// An upsert has no key columns, or an update has only key columns.
 pub(super) fn action(
     mode: InsertMode,
     table: impl Fn() -> String,
@@ -35,30 +36,31 @@ pub(super) fn action(
     }
 }
 
-/// Names of columns, with commas between them.
+/// Returns a comma-separated list of column names.
 pub fn list(quotes: Quotes, columns: &[SinkColumn]) -> String {
     let names: Vec<String> = columns.iter().map(|column| quotes.name(&column.name)).collect();
     names.join(",")
 }
 
-/// Beginning of a statement that inserts rows, up to their values.
+/// Builds the part of an `INSERT` statement that precedes the values.
 pub fn insert(quotes: Quotes, run: &Run) -> String {
     format!("INSERT INTO {} ({})", quotes.table(&run.table), list(quotes, &run.columns))
 }
 
-/// Statement that updates the row of a key, or all rows without one. `values` has the SQL for each column, here and below.
+/// Builds an `UPDATE` for the row with a given key, or for all rows if there are no key columns.
+/// Here and below, `values` holds the SQL expression for each column.
 pub fn update(quotes: Quotes, run: &Run, values: &[&str]) -> String {
     let (keys, others) = run.keys_and_others();
     let pairs = pairs(quotes, others, &values[keys.len()..], ", ");
     format!("UPDATE {} SET {pairs}{}", quotes.table(&run.table), condition(quotes, run, values))
 }
 
-/// Statement that deletes the row of a key.
+/// Builds a `DELETE` for the row with a given key.
 pub fn delete(quotes: Quotes, run: &Run, values: &[&str]) -> String {
     format!("DELETE FROM {}{}", quotes.table(&run.table), condition(quotes, run, values))
 }
 
-/// End of a statement for the row of a key.
+/// Builds the `WHERE` clause that selects a row by key.
 pub fn condition(quotes: Quotes, run: &Run, values: &[&str]) -> String {
     match run.keys_and_others().0 {
         [] => String::new(),
@@ -72,7 +74,7 @@ fn pairs(quotes: Quotes, columns: &[SinkColumn], values: &[&str], separator: &st
     pairs.collect::<Vec<_>>().join(separator)
 }
 
-/// Statement that creates a table, from the [`specification`]s of its columns.
+/// Builds a `CREATE TABLE` statement from the [`specification`]s of its columns.
 pub(super) fn create(
     quotes: Quotes,
     table: &str,
@@ -85,12 +87,12 @@ pub(super) fn create(
     format!("CREATE TABLE {table} ({})", specifications.join(", "))
 }
 
-/// Statement that adds columns to a table.
+/// Builds a statement that adds columns to a table.
 pub(super) fn alter(table: &str, specifications: &[String]) -> String {
     format!("ALTER TABLE {table} ADD {}", specifications.join(", ADD "))
 }
 
-/// Name, type and default of a new column of this type.
+/// Builds the definition of a new column: its name, type, and default or nullability.
 pub(super) fn specification<D: SinkDialect>(
     quotes: Quotes,
     column: &SinkColumn,
@@ -114,7 +116,7 @@ pub(super) fn specification<D: SinkDialect>(
     Ok(format!("{} {kind} {rest}", quotes.name(&column.name)))
 }
 
-/// Rows of the table `s.t`, whose key is `id`, for tests of dialects.
+/// Builds rows for dialect tests, in a table `s.t` with the key `id`.
 #[cfg(test)]
 pub fn example(action: Action, rows: &[[&str; 3]]) -> Run {
     use ottla_connect_api::data::{Schema, SchemaType};

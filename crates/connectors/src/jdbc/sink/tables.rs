@@ -1,4 +1,5 @@
-//! Tables that records are written to: their columns are looked up once, and created where the settings allow it.
+//! The sink's destination tables. Their columns are looked up once, and created if the settings
+//! allow it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,34 +14,34 @@ use super::fields::{self, SinkColumn, SinkColumns};
 use super::statements;
 use crate::jdbc::{DatabaseError, TableName};
 
-/// Columns of a table by their names.
+/// A table's columns by name.
 type Columns = BTreeMap<String, Existing>;
 
-/// Columns of the records of a table, for the schemas that they had last.
+/// The columns for the key and value schemas most recently written to a table.
 struct Known {
     schemas: [Option<Arc<Schema>>; 2],
     columns: Arc<SinkColumns>,
 }
 
-/// Knowledge of a database's tables.
+/// A cache of table metadata.
 #[derive(Default)]
 pub struct Tables {
     existing: BTreeMap<TableName, Columns>,
     known: BTreeMap<TableName, Known>,
-    /// Tables whose indexes were examined for upserts.
+    /// Tables whose indexes have been checked for upserts.
     examined: BTreeSet<TableName>,
-    /// A transaction is open that a change of a table would commit.
+    /// Whether a transaction is open that DDL would implicitly commit.
     pub is_frozen: bool,
 }
 
 impl Tables {
-    /// Has all tables looked up again.
+    /// Clears the cache so that all tables are looked up again.
     pub fn forget(&mut self) {
         self.existing.clear();
         self.known.clear();
     }
 
-    /// Columns of a record, if the last one of its table had the same schemas.
+    /// Returns the cached columns if the previous record for this table had the same schemas.
     pub fn known(&self, table: &TableName, record: &ConnectRecord) -> Option<Arc<SinkColumns>> {
         let same = |left: &Option<Arc<Schema>>, right: &Option<Arc<Schema>>| match (left, right) {
             (Some(left), Some(right)) => Arc::ptr_eq(left, right) || left == right,
@@ -52,7 +53,8 @@ impl Tables {
             .then(|| Arc::clone(columns))
     }
 
-    /// Columns of a record, all of which the table has afterwards. `None` for a deletion from a table that is not there.
+    /// Returns a record's columns after ensuring that the table has all of them. Returns `None` for
+    /// a delete from a table that does not exist.
     pub async fn prepare<D: SinkDialect>(
         &mut self,
         connection: &mut D,
@@ -67,7 +69,7 @@ impl Tables {
             Some(existing) => existing,
             None => definer.look_up().await?,
         };
-        // A deletion has the key alone, and says nothing about the other columns.
+        // A delete carries only the key, so it says nothing about the other columns.
         let has_row = record.value.schema.is_some();
         let defined = match existing.is_empty() {
             true if record.value.value.is_null() => return Ok(None),
@@ -89,7 +91,7 @@ impl Tables {
         Ok(Some(columns))
     }
 
-    /// Lets all columns of a table be null but these.
+    /// Makes every column of a table nullable except for the columns in `kept`.
     pub async fn relax<D: SinkDialect>(
         &mut self,
         connection: &mut D,
@@ -103,13 +105,14 @@ impl Tables {
     }
 }
 
-/// Column of a table with this name, or one that differs in case.
+/// Finds a column by name, falling back to a case-insensitive match.
 fn find<'a>(existing: &'a Columns, wanted: &str) -> Option<(&'a String, &'a Existing)> {
     let is_same = |(name, _): &(&String, &Existing)| name.to_lowercase() == wanted.to_lowercase();
     existing.get_key_value(wanted).or_else(|| existing.iter().find(is_same))
 }
 
-/// Gives columns the types and names that the table has for them: in quotes, those in another case would be missing.
+/// Copies each column's type and exact name from the table, because quoted names are
+/// case-sensitive.
 fn adopt(existing: &Columns, columns: &mut SinkColumns) {
     for column in columns {
         if let Some((name, found)) = find(existing, &column.name) {
@@ -185,7 +188,7 @@ impl<D: SinkDialect> Definer<'_, D> {
         Ok(())
     }
 
-    /// Lets columns be null that the source has dropped, or that this connector does not write.
+    /// Makes columns nullable if the source has dropped them or this connector does not write them.
     async fn relax(&mut self, existing: &mut Columns, all: &[SinkColumn]) -> Result<(), Failure> {
         let quotes = self.config.quotes::<D>();
         for (name, column) in existing {
@@ -199,7 +202,7 @@ impl<D: SinkDialect> Definer<'_, D> {
         Ok(())
     }
 
-    /// Warns of indexes by which an upsert does not find the row of its key.
+    /// Warns if the table's indexes could make an upsert miss the row with its key.
     async fn examine(&mut self, all: &[SinkColumn]) -> Result<(), Failure> {
         let flaw = self.connection.upsert_flaw(&self.name, all).await;
         if let Some(flaw) = flaw.map_err(|error| unread(error, &self.name))? {
@@ -208,7 +211,7 @@ impl<D: SinkDialect> Definer<'_, D> {
         Ok(())
     }
 
-    /// New columns in SQL, and as the table has them afterwards.
+    /// Returns the SQL definitions of new columns, and their metadata once created.
     fn specify(
         &self,
         new: &[SinkColumn],
@@ -237,16 +240,16 @@ impl<D: SinkDialect> Definer<'_, D> {
         Ok((specifications, made))
     }
 
-    /// Runs a statement that changes the table.
+    /// Runs a DDL statement.
     async fn define(&mut self, sql: &str) -> Result<(), Failure> {
         if self.is_frozen {
-            let message = format!("table {} has changed while a batch was written", self.name);
+            let message = format!("table {} changed while a batch was being written", self.name);
             return Err(ConnectError::retriable(message).into());
         }
-        tracing::info!(sql, "changing the database");
+        tracing::info!(sql, "changing the database schema");
         self.connection.run(sql).await.map_err(|error| {
             if error.is_made_already() {
-                // Another task was faster: the next attempt finds its work.
+                // Another task created the table or column first. The next attempt will find it.
                 return ConnectError::retriable(error.to_string()).into();
             }
             Failure::broken(error, &format!("cannot run {sql}"))

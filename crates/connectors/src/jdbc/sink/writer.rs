@@ -1,7 +1,7 @@
 //! Writes batches of records, each in one transaction.
 //!
-//! Where errors are tolerated, a batch that the database refuses is written again record by record: those that it refuses
-//! become dead letters, and the others are there.
+//! With `errors.tolerance=all`, a batch that the database rejects is retried record by record.
+//! Rejected records go to the dead-letter queue, and the rest are committed.
 
 use std::sync::Arc;
 
@@ -15,39 +15,42 @@ use super::statements;
 use super::tables::Tables;
 use crate::jdbc::{DatabaseError as _, TableName};
 
-/// A connection with what is known of its tables.
+/// A connection and its cached table metadata.
 pub struct Writer<D: SinkDialect> {
     config: SinkConfig,
     server: D::Server,
     connection: Option<D>,
     tables: Tables,
-    /// The batch has a new row without its large values, so their columns are let be null. Such a row has changed its key
-    /// and was gone before its source could read them.
+    /// Whether to make the columns of unsent large values nullable, because the batch inserts a row
+    /// without them. This happens when a row's key changed and the row was gone before the source
+    /// could read the values.
     relaxes: bool,
 }
 
-/// Way in which a batch is written.
+/// Strategy for writing a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Way {
     Together,
-    /// Without the records that are refused.
+    /// Writes records individually and skips the rejected records.
     OneByOne,
-    /// The same, for a batch that breaks a constraint which is checked at its end: each record is checked by itself.
+    /// Like `OneByOne`, but also checks deferred constraints after each record. Used when a batch
+    /// violates a constraint at commit.
     Checked,
 }
 
 impl<D: SinkDialect> Writer<D> {
-    /// A writer that connects for its first batch.
+    /// Creates a writer, which connects when it writes its first batch.
     pub fn new(config: SinkConfig, server: D::Server) -> Writer<D> {
         Writer { config, server, connection: None, tables: Tables::default(), relaxes: false }
     }
 
-    /// Settings of the task.
+    /// Returns the task's settings.
     pub fn config(&self) -> &SinkConfig {
         &self.config
     }
 
-    /// Writes all records or none. Where errors are tolerated, returns those that were refused by their index.
+    /// Writes the records atomically. If errors are tolerated, returns the index and error of each
+    /// rejected record.
     pub async fn write(
         &mut self,
         records: &[ConnectRecord],
@@ -86,7 +89,7 @@ impl<D: SinkDialect> Writer<D> {
     }
 
     async fn connect(&mut self) -> Result<D, ConnectError> {
-        // Tables that the last connection has created may have gone with its transaction.
+        // Tables created on the previous connection may have been rolled back with its transaction.
         self.tables.forget();
         let mut connection = D::open(&self.server).await?;
         let begun = connection.begin_session(&self.config).await;
@@ -113,7 +116,7 @@ impl<D: SinkDialect> Writer<D> {
         Ok(left_out)
     }
 
-    /// Gives the tables all columns of a batch, before its transaction begins.
+    /// Creates all tables and columns that a batch needs, before its transaction begins.
     async fn define_tables(
         &mut self,
         connection: &mut D,
@@ -128,7 +131,7 @@ impl<D: SinkDialect> Writer<D> {
                 continue;
             }
             match self.tables.prepare(connection, &self.config, &table, record).await {
-                // The record is refused again when its turn has come.
+                // The record will be rejected again when it is written.
                 Err(failure) if failure.is_of_record && self.config.tolerates => {}
                 Err(failure) => return Err(failure),
                 Ok(_) => {}
@@ -138,14 +141,14 @@ impl<D: SinkDialect> Writer<D> {
         Ok(())
     }
 
-    /// Leaves out the records that the database refuses, and returns them.
+    /// Writes records individually, skipping and returning the records that the database rejects.
     async fn one_by_one(
         &mut self,
         connection: &mut D,
         records: &[ConnectRecord],
         way: Way,
     ) -> Result<Vec<(usize, ConnectError)>, Failure> {
-        let action = "cannot write a record by itself";
+        let action = "cannot write an individual record";
         let mut left_out = Vec::new();
         for (index, record) in records.iter().enumerate() {
             connection
@@ -165,7 +168,7 @@ impl<D: SinkDialect> Writer<D> {
                 Err(failure) if failure.is_of_record => {
                     left_out.push((index, failure.error));
                     if D::DEFINES_IN_TRANSACTIONS {
-                        // A table that was made for the record is gone as well.
+                        // The rollback also removes any table that was created for the record.
                         self.tables.forget();
                     }
                     "ROLLBACK TO SAVEPOINT one"
@@ -185,13 +188,13 @@ impl<D: SinkDialect> Writer<D> {
             let table = D::table(&self.config.table(&record.topic));
             let mut columns = self.tables.known(&table, record);
             if columns.is_none() {
-                // Rows that wait are written before their table is changed.
+                // Flush pending rows before their table is altered.
                 if let Some(run) = waiting.take() {
                     connection.write(quotes, &run).await?;
                 }
                 columns = self.tables.prepare(connection, &self.config, &table, record).await?;
             }
-            // A table that is not there has no rows to delete.
+            // A table that does not exist has no rows to delete.
             let Some(columns) = columns else { continue };
             let Some(next) = self.run_of(table, columns, record)? else { continue };
             if self.relaxes && next.action == Action::Change {
@@ -217,7 +220,7 @@ impl<D: SinkDialect> Writer<D> {
         Ok(())
     }
 
-    /// The row of one record; `None` for an update that has changed nothing here.
+    /// Converts a record to a single-row run. Returns `None` for an update with no column to write.
     fn run_of(
         &self,
         table: TableName,
@@ -226,7 +229,7 @@ impl<D: SinkDialect> Writer<D> {
     ) -> Result<Option<Run>, ConnectError> {
         let config = &self.config;
         let is_deletion = record.value.value.is_null();
-        // An update may have left large values as they were, and the source was not sent them.
+        // The source does not receive large values that an update left unchanged.
         let is_written = |column: &&SinkColumn| {
             let is_mark = || config.marks.is_mark(&column.schema, &fields::value(column, record));
             column.is_key || !(is_deletion || is_mark())
@@ -259,7 +262,7 @@ impl<D: SinkDialect> Writer<D> {
     }
 }
 
-/// True if the same statement writes the rows of both.
+/// Returns true if both runs can be written with the same statement.
 fn continues(run: &Run, next: &Run) -> bool {
     (run.action, &run.table) == (next.action, &next.table)
         && (Arc::ptr_eq(&run.columns, &next.columns) || run.columns == next.columns)

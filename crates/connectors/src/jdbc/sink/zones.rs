@@ -22,7 +22,7 @@ pub struct DatabaseZone {
 }
 
 impl DatabaseZone {
-    /// The value to write for a field; `None` if it needs no conversion.
+    /// Returns the converted value for a field, or `None` if it needs no conversion.
     pub fn convert(
         &self,
         field: &str,

@@ -1,4 +1,4 @@
-//! Settings of the source, with the names and defaults of Confluent's.
+//! Source settings, with the names and defaults of Confluent's connector.
 
 use std::time::Duration;
 
@@ -12,17 +12,18 @@ use crate::cdc::attempts::now_ns;
 use crate::jdbc::database::{self, Database, Maker, TIME_ZONE};
 use crate::zone::Zone;
 
-/// All keys.
+/// Returns the definitions of all settings.
 pub fn definition(maker: Maker) -> ConfigDef {
     let mut keys = Vec::from(database::keys());
     keys.extend(common_keys());
     if maker == Maker::Aiven {
         let number = |name, text| ConfigKey::new(name, ConfigType::Long, text).or_null();
         keys.extend([
-            number("timestamp.initial.ms", "Time in ms behind which a table is read first."),
+            number("timestamp.initial.ms", "Epoch timestamp in ms after which the first query of a table starts."),
             number(
                 "incrementing.initial",
-                "Number behind which a table is read first; without it, -1.",
+                "Value of the incrementing column after which the first query of a table \
+                 starts; -1 if not set.",
             ),
         ]);
     }
@@ -42,52 +43,56 @@ fn common_keys() -> Vec<ConfigKey> {
         ),
         text(
             "incrementing.column.name",
-            "Column that grows with each new row; empty for the auto-incremented column.",
+            "Strictly increasing column that identifies new rows; empty for the \
+             auto-incremented column.",
         )
         .or(""),
         text(
             "timestamp.column.name",
-            "Column with the time of the last change; of several the first that is not null.",
+            "Column that holds the last modification time. If several are listed, the first \
+             non-null value is used.",
         )
         .or(""),
-        key("timestamp.delay.interval.ms", ConfigType::Long, "Age from which rows are read.")
+        key("timestamp.delay.interval.ms", ConfigType::Long, "Minimum age of a row before it is read.")
             .or("0")
             .check(checks::at_least_zero),
         low(
             "validate.non.null",
             ConfigType::Boolean,
-            "Fail if a table has rows that are never read because the columns of mode are null.",
+            "Fail if a table has rows that would never be read because their timestamp or \
+             incrementing column is null.",
         )
         .or("true"),
         key("table.whitelist", ConfigType::List, "Tables to read; empty for all.").or(""),
-        key("table.blacklist", ConfigType::List, "Tables to leave out.").or(""),
-        text("table.include.list", "Tables to read, as SCHEMA.TABLE: regular expressions.").or(""),
-        text("table.exclude.list", "Tables to leave out, as SCHEMA.TABLE: regular expressions.")
+        key("table.blacklist", ConfigType::List, "Tables to exclude.").or(""),
+        text("table.include.list", "Tables to read, as regular expressions that match SCHEMA.TABLE.").or(""),
+        text("table.exclude.list", "Tables to exclude, as regular expressions that match SCHEMA.TABLE.")
             .or(""),
-        key("table.types", ConfigType::List, "Kinds of tables, such as TABLE and VIEW.")
+        key("table.types", ConfigType::List, "Table types to read, such as TABLE and VIEW.")
             .or("TABLE")
             .check(table_types),
-        text("schema.pattern", "Schemas whose tables are read, as in LIKE.").or_null(),
+        text("schema.pattern", "Schemas to read, as a LIKE pattern.").or_null(),
         text(
             "catalog.pattern",
-            "Databases of MySQL whose tables are read in place of the URL's, as in LIKE.",
+            "MySQL databases to read instead of the database in the URL, as a LIKE pattern.",
         )
         .or_null(),
-        text("query", "Rows to read in place of tables; the topic is topic.prefix.").or(""),
-        low("query.masked", ConfigType::String, "The same by another name.").or(""),
-        text("query.suffix", "Text behind each query, such as a limit.").or(""),
+        text("query", "Query to run instead of reading whole tables. The topic name is topic.prefix.").or(""),
+        low("query.masked", ConfigType::String, "Alias for query.").or(""),
+        text("query.suffix", "SQL to append to each query, such as a LIMIT clause.").or(""),
         key(
             "timestamp.initial",
             ConfigType::Long,
-            "Time in ms from which a table is read first; -1 for the time of the start.",
+            "Epoch timestamp in ms at which the first query of a table starts; -1 for the \
+             task's start time.",
         )
         .or_null(),
-        text("topic.prefix", "In front of the table's name, which is the topic.")
+        text("topic.prefix", "Prefix that is prepended to the table name to form the topic name.")
             .importance(Importance::High),
-        key("poll.interval.ms", ConfigType::Int, "Time between two queries.")
+        key("poll.interval.ms", ConfigType::Int, "Interval between polls.")
             .or("5000")
             .check(checks::at_least_zero),
-        low("numeric.mapping", ConfigType::String, "Types of PostgreSQL's numeric columns.")
+        low("numeric.mapping", ConfigType::String, "How PostgreSQL's numeric columns are mapped to Connect types.")
             .or("none")
             .check(|name, value| {
                 let all = ["none", "precision_only", "best_fit", "best_fit_eager_double"];
@@ -96,32 +101,32 @@ fn common_keys() -> Vec<ConfigKey> {
         low(
             "numeric.precision.mapping",
             ConfigType::Boolean,
-            "Former name: true is numeric.mapping=precision_only.",
+            "Legacy setting: true is equivalent to numeric.mapping=precision_only.",
         )
         .or("false"),
-        low("timestamp.granularity", ConfigType::String, "Form of time stamps.")
+        low("timestamp.granularity", ConfigType::String, "How timestamps are represented.")
             .or("connect_logical")
             .check(|name, value| checks::one_of(name, value, &["connect_logical"])),
-        low("batch.max.rows", ConfigType::Int, "Rows that are handed over at once.")
+        low("batch.max.rows", ConfigType::Int, "Maximum number of rows per batch.")
             .or("1000")
             .check(checks::at_least_one),
     ]
 }
 
-/// `numeric.mapping`: numeric columns that become numbers of the language.
+/// `numeric.mapping`: which numeric columns are mapped to primitive types.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Numbers {
-    /// None.
+    /// All columns remain decimals.
     Decimals,
-    /// Whole numbers that fit.
+    /// Integers that fit in a primitive type.
     Whole,
-    /// Others too, where both parts fit.
+    /// Also fractional numbers whose precision and scale fit.
     Fitting,
-    /// All but whole numbers that do not fit.
+    /// All columns except integers that are too large.
     All,
 }
 
-/// The beginning of a table that has no committed offset.
+/// The starting position for a table that has no committed offset.
 #[derive(Clone, Copy, Debug)]
 pub enum Beginning {
     Offset(Place),
@@ -135,14 +140,14 @@ pub enum Beginning {
 /// Settings of a task.
 pub struct SourceConfig {
     pub numbers: Numbers,
-    /// An empty name of the incrementing column stands for the auto-incremented column of each table.
+    /// If the incrementing column's name is empty, each table's auto-incremented column is used.
     pub mode: Mode,
     pub validates_non_null: bool,
     pub zone: Zone,
     pub delay_ms: i64,
     pub beginning: Beginning,
     pub tables: Tables,
-    /// Query in place of tables.
+    /// A custom query to run instead of reading tables.
     pub query: Option<String>,
     pub suffix: String,
     pub prefix: String,
@@ -154,7 +159,7 @@ impl SourceConfig {
     /// Reads the settings.
     ///
     /// # Errors
-    /// A value is invalid, or the mode lacks its column.
+    /// A value is invalid, or a column that the mode requires is not configured.
     pub fn new(settings: &Settings, database: &Database) -> Result<SourceConfig, ConnectError> {
         let number = |key: &str| settings.number(key).unwrap_or(0);
         let numbers = match settings.string("numeric.mapping").to_ascii_lowercase().as_str() {

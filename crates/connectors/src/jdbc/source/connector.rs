@@ -1,4 +1,4 @@
-//! The source by its two classes, and its task, which hands over the batches of a reader.
+//! The two source connector classes and their task, which passes a reader's batches to the worker.
 
 use ottla_connect_api::config::{ConfigDef, Properties};
 use ottla_connect_api::{
@@ -13,7 +13,7 @@ use crate::jdbc::database::{Database, Maker, is_driver_key};
 use crate::mysql::dialect::MySql;
 use crate::postgres::dialect::Postgres;
 
-/// Batches that wait for the worker.
+/// Maximum number of batches queued for the worker.
 const BATCHES_MAX: usize = 2;
 
 /// Confluent's `JdbcSourceConnector`, for PostgreSQL, MySQL and MariaDB.
@@ -122,7 +122,7 @@ fn start(
 
 struct JdbcTask {
     batches: mpsc::Receiver<Batch>,
-    /// Ends with the task.
+    /// Aborts the reader when the task is dropped.
     _background: JoinSet<()>,
 }
 
@@ -131,7 +131,7 @@ impl SourceTask for JdbcTask {
         Box::pin(async move {
             match self.batches.recv().await {
                 Some(batch) => batch,
-                None => Err(ConnectError::connect("reading the database ended unexpectedly")),
+                None => Err(ConnectError::connect("the database reader stopped unexpectedly")),
             }
         })
     }

@@ -1,4 +1,4 @@
-//! All that the source needs of a kind of database.
+//! The database-specific behavior that the source needs.
 
 use std::sync::Arc;
 
@@ -8,65 +8,68 @@ use super::config::Numbers;
 use super::tables::TableType;
 use crate::jdbc::{Dialect, Quotes, TableName};
 
-/// Values of a row as the server has sent them; `None` is null.
+/// A row's values as sent by the server; `None` represents null.
 pub type Row = Vec<Option<Vec<u8>>>;
 
-/// Catalog and types of a kind of database. Local times are strings such as `2024-02-29 12:34:56.789`, in both directions.
+/// A database's catalog queries and types. Local times are sent and received as strings such as
+/// `2024-02-29 12:34:56.789`.
 pub trait SourceDialect: Dialect {
-    /// Form in which the server sends the values of a column.
+    /// The format in which the server sends a column's values.
     type Form: Send + Sync;
 
-    /// The time of a row: the first of these columns that is not null.
+    /// Returns the expression for a row's time: the first of these columns that is not null.
     fn row_time(columns: &[(&str, TimeKind)]) -> RowTime;
 
-    /// A local time in SQL, for comparison with a [`RowTime`]. It keeps its time of day when it is compared with a date.
+    /// Formats a local time as SQL, for comparison with a [`RowTime`]. The time of day is kept even
+    /// in a comparison with a date.
     fn local_time(us: i64) -> String;
 
-    /// An instant in SQL, for comparison with a [`RowTime`].
+    /// Formats an instant as SQL, for comparison with a [`RowTime`].
     fn instant(us: i64) -> String;
 
     /// Reads the value of a [`RowTime`] that is an instant.
     fn instant_us(text: &str) -> Option<i64>;
 
-    /// A condition that an index can serve and that all rows from an instant on satisfy, if comparing the row's time cannot use one.
+    /// Returns an indexable condition that all rows since an instant satisfy, if comparing the
+    /// row's time directly cannot use an index.
     fn index_condition(time: &RowTime, since_us: i64) -> Option<String>;
 
-    /// Asks the server for the time.
+    /// Queries the server's current time.
     fn clock(&mut self) -> impl Future<Output = Result<Clock, Self::Error>> + Send;
 
-    /// Name of the first column whose numbers the server generates.
+    /// Returns the name of the first auto-incremented column.
     fn auto_increment_column(
         &mut self,
         origin: &Origin,
     ) -> impl Future<Output = Result<Option<String>, Self::Error>> + Send;
 
-    /// Reads a value, or says why it is none.
+    /// Parses a value, or returns the reason why it is invalid.
     fn value(column: &SourceColumn<Self::Form>, sent: &[u8]) -> Result<Value, String>;
 
-    /// Tables of these types but for the server's own, each with its schema, in the order of their names.
+    /// Lists the non-system tables of these types, qualified by schema and sorted by name.
     fn tables(
         &mut self,
         types: &[TableType],
     ) -> impl Future<Output = Result<Vec<TableName>, Self::Error>> + Send;
 
-    /// Columns whose types records can have.
+    /// Returns the columns whose types can be represented in records.
     fn columns(
         &mut self,
         origin: &Origin,
         numbers: Numbers,
     ) -> impl Future<Output = Result<Vec<SourceColumn<Self::Form>>, Self::Error>> + Send;
 
-    /// Begins a query, in a transaction that `COMMIT` ends.
+    /// Starts a query in a transaction, which the caller ends with `COMMIT`.
     fn select(&mut self, sql: &str) -> impl Future<Output = Result<(), Self::Error>> + Send;
 
-    /// Next rows of the query; none at its end.
+    /// Fetches the next rows of the query. The result is empty when no rows remain.
     fn fetch(
         &mut self,
         rows_max: usize,
     ) -> impl Future<Output = Result<Vec<Row>, Self::Error>> + Send;
 }
 
-/// Origin of rows.
+/// The table or query that rows come from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Origin {
     Table(TableName),
@@ -75,7 +78,7 @@ pub enum Origin {
 }
 
 impl Origin {
-    /// The rows in SQL, behind `FROM`.
+    /// Returns the table expression for the `FROM` clause.
     pub fn sql(&self, quotes: Quotes) -> String {
         match self {
             Origin::Table(table) => quotes.table(table),
@@ -88,14 +91,14 @@ impl Origin {
 #[derive(Clone, Debug, PartialEq)]
 pub struct SourceColumn<Form> {
     pub name: String,
-    /// The column in a query.
+    /// The expression that selects the column.
     pub selected: String,
     pub schema: Arc<Schema>,
     pub form: Form,
     pub role: ColumnRole,
 }
 
-/// The use that a mode can make of a column.
+/// How a column can be used to detect new rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ColumnRole {
     /// A timestamp or date, which stores multiples of `resolution_us`.
@@ -116,18 +119,18 @@ pub enum TimeKind {
     Instant,
 }
 
-/// The time of a row in SQL.
+/// The SQL expressions for a row's time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RowTime {
     /// The expression that is selected and compared.
     pub value: String,
-    /// An expression with the same order.
+    /// An expression that sorts in the same order.
     pub order: String,
     pub kind: TimeKind,
 }
 
 impl RowTime {
-    /// The first of these expressions that is not null.
+    /// Uses the first of these expressions that is not null.
     pub fn first_of(expressions: impl Iterator<Item = String>, kind: TimeKind) -> RowTime {
         let expressions: Vec<String> = expressions.collect();
         let value = match expressions.as_slice() {

@@ -1,14 +1,16 @@
-//! Rows of tables by repeated queries, with the modes of Confluent's JDBC source.
+//! Polls tables for rows, with the modes of Confluent's JDBC source.
 //!
-//! Deletions and what lies between two changes of a row are not seen: the sources that read a database's log see them.
+//! Polling does not see deletes or the intermediate states of a row. The log-based CDC sources do.
 //!
 //! # Layout
 //! - `connector`: the connectors and their task
-//! - `config`: settings with Confluent's names; `tables`: pure: the tables that they choose
-//! - `reader`: runs the queries; `rows`: pure: the query for a table, and its rows as records
-//! - `mode`: pure: the columns by which new rows are found, and the condition for them
-//! - `place`: pure: offsets
-//! - `dialect`: all that a kind of database adds
+//! - `config`: settings with Confluent's names
+//! - `tables` (pure): table selection
+//! - `reader`: runs the queries
+//! - `rows` (pure): builds a table's query and converts its rows to records
+//! - `mode` (pure): the columns and the condition that detect new rows
+//! - `place` (pure): offsets
+//! - `dialect`: database-specific behavior
 
 mod config;
 mod connector;

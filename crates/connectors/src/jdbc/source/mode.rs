@@ -1,8 +1,9 @@
-//! The columns by which new rows are found, and the condition for those rows. Pure.
+//! The columns and the query condition that detect new rows. Pure.
 //!
-//! A query reads the rows after a position and before a limit. The limit is the earliest time that a row written from now on can
-//! have, so the position never passes a row that is still to come. Position and limit are on the scale of the timestamp column:
-//! an instant, or a local time. Committed offsets are always instants, by `db.timezone`.
+//! A query reads the rows after a position and before a limit. The limit is the earliest time that
+//! a row written from now on can have, so the position never passes a future row. Like the
+//! timestamp column, the position and limit are either instants or local times. Committed offsets
+//! are always instants, converted using `db.timezone`.
 
 use ottla_connect_api::ConnectError;
 
@@ -12,10 +13,10 @@ use crate::cdc::time::{self, DAY_US};
 use crate::jdbc::Quotes;
 use crate::zone::Zone;
 
-/// The columns that the settings name. Without any, all rows are read each time.
+/// The configured timestamp and incrementing columns. If there are none, every poll reads all rows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Mode {
-    /// The first of them that is not null applies.
+    /// Timestamp columns. The first non-null value is used.
     pub timestamps: Vec<String>,
     pub incrementing: Option<String>,
 }
@@ -26,7 +27,7 @@ pub struct ModeColumns {
     time: Option<TimeColumns>,
     /// Quoted name.
     incrementing: Option<String>,
-    /// Conditions for rows that no query finds.
+    /// Conditions that match the rows which polling would miss.
     null_conditions: Vec<String>,
 }
 
@@ -39,10 +40,10 @@ struct TimeColumns {
 }
 
 impl ModeColumns {
-    /// Finds the columns of a mode among those of `table`.
+    /// Resolves the mode's columns in `table`.
     ///
     /// # Errors
-    /// A column is missing, or has a type from which no offset can be made.
+    /// A column is missing, or its type cannot be used in an offset.
     pub fn new<D: SourceDialect>(
         mode: &Mode,
         table: &str,
@@ -65,7 +66,8 @@ impl ModeColumns {
             times.push((column.name.as_str(), kind));
             is_date &= resolution_us == DAY_US;
             is_time_required |= !column.schema.optional;
-            // Today's rows need not wait for midnight if their numbers tell them apart.
+            // Today's rows need not wait until midnight if the incrementing column distinguishes
+            // them.
             if resolution_us < DAY_US || mode.incrementing.is_none() {
                 coarsest_us = coarsest_us.max(resolution_us);
             }
@@ -97,12 +99,13 @@ impl ModeColumns {
         Ok(ModeColumns { time, incrementing, null_conditions })
     }
 
-    /// True if no two rows have the same position.
+    /// Returns true if no two rows have the same position.
     pub fn is_unique(&self) -> bool {
         self.incrementing.is_some()
     }
 
-    /// True if a `query.suffix` can end a query between two rows that have the same position.
+    /// Returns true if `query.suffix` can cut off the result between two rows with the same
+    /// position.
     pub fn is_split_by(&self, suffix: &str) -> bool {
         let mut words = suffix.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
         let has_limit = words
@@ -110,22 +113,23 @@ impl ModeColumns {
         has_limit && self.time.is_some() && !self.is_unique()
     }
 
-    /// The limit for a query that includes all rows with this time.
+    /// Returns the limit for a query that includes all rows with this time.
     pub fn limit_after_us(&self, time_us: i64) -> i64 {
         time_us.saturating_add(self.time.as_ref().map_or(1, |time| time.resolution_us))
     }
 
-    /// True if the position is a local time.
+    /// Returns true if the position is a local time.
     pub fn is_local(&self) -> bool {
         self.time.as_ref().is_some_and(|time| time.sql.kind == TimeKind::Local)
     }
 
-    /// Conditions for the rows that no query finds. There are none if the columns cannot be null.
+    /// Returns conditions that match the rows which polling would miss. Empty if the columns are
+    /// not nullable.
     pub fn null_conditions(&self) -> &[String] {
         &self.null_conditions
     }
 
-    /// The expressions to select after the columns of the record.
+    /// Returns the expressions to select after the record's columns.
     pub fn selected(&self) -> impl Iterator<Item = &str> {
         let time = self.time.as_ref().map(|time| time.sql.value.as_str());
         time.into_iter().chain(self.incrementing.as_deref())
@@ -148,9 +152,10 @@ impl ModeColumns {
         Place { timestamp_us, ..position }
     }
 
-    /// The earliest time that the timestamp column gets from `age_us` ago on.
+    /// Returns the earliest timestamp that a row can have if it was written `age_us` ago or later.
     ///
-    /// Local times are in `db.timezone`. If that is UTC, the default, they follow the server's clock, as `CURRENT_TIMESTAMP` does.
+    /// Local times are in `db.timezone`. If that is UTC, the default, they follow the server's
+    /// clock, as `CURRENT_TIMESTAMP` does.
     pub fn earliest_time_us(&self, clock: Clock, zone: &Zone, age_us: i64) -> i64 {
         if !self.is_local() {
             clock.instant_us.saturating_sub(age_us)
@@ -161,7 +166,8 @@ impl ModeColumns {
         }
     }
 
-    /// The condition and order of the rows after a position and before a time.
+    /// Builds the `WHERE` and `ORDER BY` clauses for the rows after `position` and before
+    /// `limit_us`.
     pub fn condition<D: SourceDialect>(&self, position: Place, limit_us: i64) -> String {
         let number = position.incrementing.unwrap_or(-1);
         let Some(TimeColumns { sql, resolution_us, is_date }) = &self.time else {
@@ -174,11 +180,12 @@ impl ModeColumns {
         };
         let mut since_us = position.timestamp_us.unwrap_or(0);
         if *is_date {
-            // `timestamp.initial` can be within a day, and the rows that are still to come on that day have its midnight.
+            // `timestamp.initial` can fall in the middle of a day, but rows written later that day
+            // are dated at its start.
             since_us -= since_us.rem_euclid(DAY_US);
         }
         let since = literal(since_us);
-        // A column without fractions gives the current second to rows that are still to come.
+        // Without fractional seconds, future rows can still be stamped with the current second.
         let limit_us = limit_us.max(0);
         let limit = literal(limit_us - limit_us % resolution_us);
         let indexed = D::index_condition(sql, since_us);
@@ -227,7 +234,7 @@ fn find<'a, Form>(
     let exact = columns.iter().find(|column| column.name == name);
     let similar = || columns.iter().find(|column| column.name.eq_ignore_ascii_case(name));
     exact.or_else(similar).ok_or_else(|| {
-        ConnectError::connect(format!("{table} has no column {name}, which mode needs"))
+        ConnectError::connect(format!("{table} has no column {name}, which the configured mode requires"))
     })
 }
 

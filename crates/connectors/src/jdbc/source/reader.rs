@@ -1,4 +1,4 @@
-//! Asks the database for new rows again and again, and turns them into records.
+//! Polls the database for new rows and converts them to records.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,13 +16,13 @@ use crate::cdc::attempts::now_ns;
 use crate::cdc::time::SECOND_US;
 use crate::jdbc::{DatabaseError as _, Quotes};
 
-/// Pause after the database could not be read.
+/// Backoff after a failed poll.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 
-/// Records, or the failure that ends the task.
+/// A batch of records, or the error that fails the task.
 pub type Batch = Result<Vec<SourceRecord>, ConnectError>;
 
-/// Reader of all tables of a connector.
+/// Polls all tables of a connector.
 pub struct Reader {
     config: SourceConfig,
     /// The committed offsets when the task started, by schema and name of the table.
@@ -34,7 +34,7 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// A reader that begins behind the committed offsets.
+    /// Creates a reader that resumes after the committed offsets.
     pub fn new(
         config: SourceConfig,
         offsets: &dyn SourceOffsets,
@@ -53,7 +53,7 @@ impl Reader {
         }
     }
 
-    /// Reads until a failure that does not pass.
+    /// Polls until a non-retriable error occurs.
     pub async fn run<D: SourceDialect>(mut self, server: D::Server) {
         loop {
             let pause = match self.read::<D>(&server).await {
@@ -63,7 +63,7 @@ impl Reader {
                     RETRY_PAUSE
                 }
                 Err(error) => {
-                    // The task may have ended at the same time.
+                    // The task may already have stopped.
                     let _ = self.out.send(Err(error)).await;
                     return;
                 }
@@ -72,7 +72,7 @@ impl Reader {
         }
     }
 
-    /// Reads new rows of all tables.
+    /// Reads the new rows from every table.
     async fn read<D: SourceDialect>(&mut self, server: &D::Server) -> Result<(), ConnectError> {
         let mut connection = D::open(server).await?;
         let origins: Vec<Origin> = match &self.config.query {
@@ -120,7 +120,7 @@ impl Reader {
         Rows::new::<D>(&self.config, &mode, origin, columns)
     }
 
-    /// The position from which a table is read next.
+    /// Returns the position at which the next query of a table starts.
     fn position<Form>(&self, rows: &Rows<Form>, clock: Clock) -> Place {
         let zone = &self.config.zone;
         if let Some(position) = self.positions.get(&rows.name) {
@@ -187,7 +187,8 @@ impl Reader {
             rows.select::<D>(complete, limit_us, suffix)
         };
         connection.select(&sql).await.map_err(unread)?;
-        // A row's time is an offset only when no other row of that time follows: a record waits for the next one.
+        // A row's time can be used as an offset only if no other row with that time follows, so
+        // each record is held until the next row is read.
         let mut waiting: Option<(ConnectRecord, Place)> = None;
         loop {
             let fetched = connection.fetch(self.config.batch_rows).await.map_err(unread)?;
@@ -209,7 +210,7 @@ impl Reader {
             if !batch.is_empty() && self.out.send(Ok(batch)).await.is_err() {
                 return std::future::pending().await;
             }
-            // A connection that is lost from here on begins behind these rows.
+            // If the connection is lost from here on, reading resumes after these rows.
             self.positions.insert(rows.name.clone(), complete);
             if is_end {
                 return connection.run("COMMIT").await.map_err(unread);
@@ -237,7 +238,8 @@ async fn last_time_us<D: SourceDialect>(
     Ok(last_us)
 }
 
-/// Fails if a table has rows that no query finds, because a column of the mode is null.
+/// Fails if a table has rows that polling would miss because their timestamp or incrementing column
+/// is null.
 async fn check_nulls<D: SourceDialect>(
     connection: &mut D,
     rows: &Rows<D::Form>,

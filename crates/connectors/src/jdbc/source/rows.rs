@@ -1,4 +1,4 @@
-//! The query for one table, and its rows as records. Pure.
+//! Builds the query for one table and converts its rows to records. Pure.
 
 use std::sync::Arc;
 
@@ -70,14 +70,14 @@ impl<Form> Rows<Form> {
         Ok(Rows { origin, mode, partition, name, columns, zone, schema, topic })
     }
 
-    /// The query for the rows after a position and before a time.
+    /// Builds the query for the rows after `position` and before `limit_us`.
     pub fn select<D: SourceDialect>(&self, position: Place, limit_us: i64, suffix: &str) -> String {
         let selected = self.columns.iter().map(|column| column.selected.as_str());
         let selected: Vec<&str> = selected.chain(self.mode.selected()).collect();
         self.query::<D>(&selected, position, limit_us, suffix)
     }
 
-    /// The same query as [`select`](Self::select), for only the positions of the rows.
+    /// Builds the same query as [`select`](Self::select), but selects only the row positions.
     pub fn select_positions<D: SourceDialect>(
         &self,
         position: Place,
@@ -137,7 +137,7 @@ impl<Form> Rows<Form> {
     }
 }
 
-/// The name of rows in messages and offsets.
+/// Returns the name of a table or query, as used in messages and offsets.
 pub fn name_of(origin: &Origin) -> String {
     match origin {
         Origin::Query(_) => QUERY.to_owned(),

@@ -1,4 +1,4 @@
-//! Tables that the settings choose. Pure.
+//! Selects the tables to read according to the settings. Pure.
 
 use fancy_regex::Regex;
 use ottla_connect_api::ConnectError;
@@ -8,7 +8,7 @@ use crate::cdc::filters::Names;
 use crate::jdbc::TableName;
 use crate::jdbc::database::Database;
 
-/// A kind of tables.
+/// A table type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TableType {
     Table,
@@ -18,7 +18,7 @@ pub enum TableType {
     Foreign,
 }
 
-/// Kinds of tables by their names in `table.types`.
+/// Table types by their names in `table.types`.
 const TABLE_TYPES: [(&str, TableType); 5] = [
     ("TABLE", TableType::Table),
     ("PARTITIONED TABLE", TableType::Partitioned),
@@ -32,27 +32,28 @@ fn table_type(name: &str) -> Option<TableType> {
     found.map(|(_, kind)| *kind)
 }
 
-/// Refuses unknown kinds of tables.
+/// Rejects unknown table types.
 pub fn table_types(name: &str, value: &ConfigValue) -> Result<(), String> {
     let ConfigValue::List(items) = value else { return Ok(()) };
     let known = TABLE_TYPES.map(|(known, _)| known).join(", ");
     match items.iter().find(|item| table_type(item).is_none()) {
-        Some(item) => Err(invalid(name, item, &format!("it is none of: {known}"))),
+        Some(item) => Err(invalid(name, item, &format!("expected one of: {known}"))),
         None => Ok(()),
     }
 }
 
-/// Tables that are read.
+/// The filter that selects the tables to read.
 pub struct Tables {
     pub types: Vec<TableType>,
-    /// Names with and without their schema.
+    /// Table names, optionally qualified by schema.
     whitelist: Vec<String>,
     blacklist: Vec<String>,
     include: Names,
     exclude: Names,
     /// Patterns that the name of a schema has to match.
     schemas: Vec<Regex>,
-    /// Database of MySQL's URL, unless a pattern names others. Tables of others are read where the whitelist has them with it.
+    /// The database in a MySQL URL, unless a pattern selects the databases. A table in another
+    /// database is read only if the whitelist contains its qualified name.
     home: Option<String>,
 }
 
@@ -76,8 +77,8 @@ impl Tables {
         let home = match database {
             Database::Postgres(_) if pattern("catalog.pattern").is_some() => {
                 return Err(ConnectError::config(
-                    "Invalid configuration catalog.pattern: the connector does not serve it for PostgreSQL, where \
-                     connection.url names the one database that is read",
+                    "Invalid configuration catalog.pattern: it is not supported for \
+                     PostgreSQL, where only the database in connection.url is read",
                 ));
             }
             Database::MySql(server) if schemas.is_empty() && !server.database.is_empty() => {
@@ -101,7 +102,7 @@ impl Tables {
         })
     }
 
-    /// True for a table that is read.
+    /// Returns true if the table should be read.
     pub fn has(&self, table: &TableName) -> bool {
         let full = table.full_name();
         let is_in = |list: &[String]| list.iter().any(|item| *item == table.name || *item == full);
@@ -119,7 +120,7 @@ impl Tables {
     }
 }
 
-/// A pattern of SQL's `LIKE`.
+/// Converts a SQL `LIKE` pattern to a regular expression.
 fn like(key: &str, pattern: &str) -> Result<Regex, ConnectError> {
     let part = |character: char| match character {
         '%' => ".*".to_owned(),

@@ -19,14 +19,14 @@ pub enum Charset {
     Utf16,
     Utf16Le,
     Utf32,
-    /// Bytes that are no text.
+    /// Binary data rather than text.
     Binary,
     /// Any other character set, such as `latin1` or `gbk`.
     Legacy(&'static LegacyCharset),
 }
 
 impl Charset {
-    /// The character set of a name.
+    /// Looks up a character set by name.
     ///
     /// # Errors
     /// The character set is unknown.
@@ -45,12 +45,12 @@ impl Charset {
         })
     }
 
-    /// The character set of a collation's number.
+    /// Looks up a character set by collation ID.
     ///
     /// # Errors
     /// The character set is unknown.
     pub fn of_collation(collation: u16) -> Result<Charset, MySqlError> {
-        // MariaDB's collations without padding lie 1024 above those with it.
+        // The IDs of MariaDB's `NO PAD` collations are 1024 higher than their padded counterparts.
         let number = if (1024..2048).contains(&collation) { collation - 1024 } else { collation };
         Ok(match number {
             33 | 45 | 46 | 76 | 83 | 192..=247 | 255..=323 | 576..=639 | 2048..=2559 => {
@@ -70,7 +70,7 @@ impl Charset {
         })
     }
 
-    /// Text of bytes, with U+FFFD for those that are no character. `Binary` is read as UTF-8.
+    /// Decodes bytes, replacing invalid sequences with U+FFFD. `Binary` is decoded as UTF-8.
     pub fn decode(self, bytes: &[u8]) -> Cow<'_, str> {
         match self {
             Charset::Legacy(charset) => charset.decode(bytes),
@@ -80,7 +80,7 @@ impl Charset {
                 let numbers = bytes.as_chunks::<4>().0.iter().map(|unit| u32::from_be_bytes(*unit));
                 numbers.map(|number| char::from_u32(number).unwrap_or('\u{fffd}')).collect()
             }
-            // The strict check is the faster one.
+            // Try strict validation first because it is faster.
             _ => {
                 str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed)
             }

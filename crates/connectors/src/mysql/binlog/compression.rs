@@ -9,14 +9,14 @@ use super::decoder::HEADER_BYTES;
 use crate::mysql::client::cursor::{Cursor, Malformed};
 use crate::mysql::client::packets::PACKET_BYTES_MAX;
 
-/// Fields before a transaction's events.
+/// IDs of the header fields that precede a transaction's events.
 const LAST_FIELD: u64 = 0;
 const ALGORITHM: u64 = 2;
-/// Algorithms.
+/// Compression algorithm IDs.
 const ZSTD: u64 = 0;
 const NONE: u64 = 255;
 
-/// Statement or rows of a compressed event.
+/// Decompresses the statement or rows of a compressed event.
 pub fn inflated(bytes: &[u8]) -> Result<Bytes, Malformed> {
     let mut cursor = Cursor(bytes);
     let size = match cursor.u8()? {
@@ -28,7 +28,8 @@ pub fn inflated(bytes: &[u8]) -> Result<Bytes, Malformed> {
     Ok(plain.into())
 }
 
-/// Events of a compressed transaction. One at a time is unpacked, however large the whole is.
+/// The events of a compressed transaction, decompressed one at a time regardless of the
+/// transaction's size.
 pub struct Payload(Box<dyn Read + Send + Sync>);
 
 impl Payload {
@@ -53,7 +54,7 @@ impl Payload {
         }
     }
 
-    /// The next event, which has no checksum.
+    /// Returns the next event, which has no checksum.
     pub fn event(&mut self) -> Result<Option<Bytes>, Malformed> {
         let mut event = Vec::new();
         let mut header = self.0.by_ref().take(HEADER_BYTES as u64);
@@ -66,7 +67,8 @@ impl Payload {
     }
 }
 
-/// Reads so many bytes. Memory grows with those that come, not with those that are announced.
+/// Reads exactly `size` bytes. Memory is allocated as data arrives, not according to the declared
+/// size.
 fn append(reader: &mut impl Read, size: usize, bytes: &mut Vec<u8>) -> Result<(), Malformed> {
     if size > PACKET_BYTES_MAX {
         return Err(Malformed);

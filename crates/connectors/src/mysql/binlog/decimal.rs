@@ -1,4 +1,5 @@
-//! `DECIMAL` as the servers store it: groups of nine digits in four bytes, and a shorter group at each end.
+//! The binary format of `DECIMAL`: groups of nine digits in four bytes, with a shorter group at
+//! each end.
 
 use std::fmt::Write as _;
 
@@ -6,7 +7,7 @@ use num_bigint::BigInt;
 
 use crate::mysql::client::cursor::{Cursor, Malformed};
 
-/// Bytes of a group, by its number of digits.
+/// Size of a group in bytes, indexed by its number of digits.
 const GROUP_BYTES: [usize; 10] = [0, 1, 1, 2, 2, 3, 3, 4, 4, 4];
 
 /// A number of up to 65 digits.
@@ -30,12 +31,12 @@ impl<'a> Decimal<'a> {
         Ok(Decimal { bytes: cursor.take(size(whole_digits) + size(scale))?, whole_digits, scale })
     }
 
-    /// Digits behind the point.
+    /// Returns the number of digits after the decimal point.
     pub fn scale(self) -> u8 {
         self.scale
     }
 
-    /// The digits as an integer; `None` beyond 38 of them.
+    /// Returns the unscaled value, or `None` if it overflows an `i128` (about 38 digits).
     pub fn unscaled(self) -> Option<i128> {
         let mut number = Some(0i128);
         self.groups(|group, digits| {
@@ -45,7 +46,8 @@ impl<'a> Decimal<'a> {
         number.map(|number| if self.is_negative() { -number } else { number })
     }
 
-    /// The digits as an integer in as few big-endian bytes as hold it, which is Connect's form.
+    /// Returns the unscaled value in the fewest big-endian bytes possible, which is Connect's
+    /// encoding.
     pub fn unscaled_bytes(self) -> Vec<u8> {
         if let Some(number) = self.unscaled() {
             let sign_bits = number.leading_zeros().max(number.leading_ones()) as usize;
@@ -56,11 +58,11 @@ impl<'a> Decimal<'a> {
         if self.is_negative() { -number } else { number }.to_signed_bytes_be()
     }
 
-    /// The number as the server prints it: `-0.50`.
+    /// Formats the number as the server does, for example `-0.50`.
     pub fn text(self) -> String {
         let mut all = String::new();
         self.groups(|group, digits| {
-            // A string takes all that is written.
+            // Writing to a string cannot fail.
             let _ = write!(all, "{group:0width$}", width = digits as usize);
         });
         let (whole, fraction) = all.split_at(all.len() - usize::from(self.scale));
@@ -74,9 +76,9 @@ impl<'a> Decimal<'a> {
         self.bytes[0] & 0x80 == 0
     }
 
-    /// Visits each group with its number of digits, the highest first.
+    /// Visits each group with its number of digits, most significant first.
     fn groups(self, mut visit: impl FnMut(u32, u32)) {
-        // The first bit is inverted, and all bits of a negative number are.
+        // The first bit is inverted. In a negative number, all bits are then inverted as well.
         let inverse = if self.is_negative() { 0xff } else { 0 };
         let mut mask: u8 = inverse ^ 0x80;
         let mut bytes = self.bytes.iter();

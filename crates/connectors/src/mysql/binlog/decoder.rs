@@ -1,4 +1,4 @@
-//! From the bytes of events to events.
+//! Decodes binlog events from their bytes.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -14,17 +14,17 @@ use crate::mysql::client::{Flavor, MySqlError};
 
 pub(super) const HEADER_BYTES: usize = 19;
 
-/// Table maps that are kept between statements, to be recognised when they come again.
+/// Maximum number of table maps cached between statements, so that repeated maps are recognized.
 const KEPT_TABLES_MAX: usize = 1024;
-/// Table maps that are kept at all, which bounds those of one statement.
+/// Hard limit on cached table maps, which also limits the number of tables in one statement.
 const TABLES_MAX: usize = 16 * KEPT_TABLES_MAX;
 
-/// Flag of an event that a reader need not know.
+/// Flag for an event that a reader may ignore.
 const IGNORABLE: u16 = 0x80;
-/// Flag of the last rows of a statement.
+/// Flag for the last rows event of a statement.
 const ENDS_STATEMENT: u16 = 1;
 
-/// Types of events; MariaDB's own begin at 160.
+/// Event types. MariaDB-specific types start at 160.
 const QUERY: u8 = 2;
 const ROTATE: u8 = 4;
 const FORMAT_DESCRIPTION: u8 = 15;
@@ -45,7 +45,8 @@ const ANNOTATE_ROWS: u8 = 160;
 const MARIADB_GTID: u8 = 162;
 const MARIADB_GTID_LIST: u8 = 163;
 const COMPRESSED_QUERY: u8 = 165;
-/// Stop, values and files for statements, group replication, a second form of heartbeats, checkpoints, and encryption.
+/// Ignored events: stop, values and files for statement-based replication, group replication,
+/// version 2 heartbeats, checkpoints, and encryption.
 const WITHOUT_MEANING: [u8; 13] = [3, 5, 9, 11, 13, 14, 17, 28, 36, 37, 41, 161, 164];
 
 /// Events that delimit transactions and files, or that may change a table's definition. No reader can continue without them.
@@ -66,20 +67,20 @@ const STRUCTURAL: [u8; 12] = [
 /// First version of MySQL whose table maps have a sign bit for `YEAR` columns.
 const YEAR_SIGN_VERSION: [u32; 3] = [8, 0, 22];
 
-/// Reader of a log's events in their order. It remembers the format of the file, and table maps.
+/// Decodes a binlog's events in order, keeping track of the file's format and the table maps.
 pub struct Decoder {
     flavor: Flavor,
     has_checksums: bool,
     /// The server that wrote the current file logs a sign bit for `YEAR` columns.
     year_has_sign: bool,
-    /// Maps with their bytes, by their numbers.
+    /// Table maps and their raw bytes, by table ID.
     tables: HashMap<u64, (Vec<u8>, Arc<TableMap>)>,
     /// The compressed transaction that is being read, with its header.
     payload: Option<(Header, Payload)>,
 }
 
 impl Decoder {
-    /// A reader that expects checksums until a format description says otherwise.
+    /// Creates a decoder that expects checksums until a format description event says otherwise.
     pub fn new(flavor: Flavor) -> Decoder {
         Decoder {
             flavor,
@@ -90,14 +91,16 @@ impl Decoder {
         }
     }
 
-    /// Decodes an event. Of a compressed transaction it returns the first event, and [`unpack`](Self::unpack) the others.
+    /// Decodes an event. For a compressed transaction, returns the first event;
+    /// [`unpack`](Self::unpack) returns the rest.
     ///
     /// # Errors
-    /// The event is damaged. Rows that are malformed and events of an unknown type are [`Body::Unreadable`] instead.
+    /// The event is corrupt. Malformed rows and unknown event types are returned as
+    /// [`Body::Unreadable`] instead.
     pub fn decode(&mut self, mut event: Bytes) -> Result<Event, MySqlError> {
         let (kind, header) = read_header(&event)?;
         if kind == FORMAT_DESCRIPTION {
-            // Its own checksum is there in any case, behind the algorithm.
+            // This event always ends with the checksum algorithm followed by a checksum.
             self.has_checksums = event.iter().nth_back(4) == Some(&1);
         } else if self.has_checksums {
             let (checked, checksum) = event.split_last_chunk::<4>().ok_or(Malformed)?;
@@ -114,10 +117,10 @@ impl Decoder {
         self.event(kind, header, &body)
     }
 
-    /// The next event of a compressed transaction, while one is being read.
+    /// Returns the next event of the current compressed transaction, if any.
     ///
     /// # Errors
-    /// As [`decode`](Self::decode).
+    /// Same as [`decode`](Self::decode).
     pub fn unpack(&mut self) -> Result<Option<Event>, MySqlError> {
         let Some((whole, payload)) = &mut self.payload else { return Ok(None) };
         let Some(event) = payload.event()? else {
@@ -146,7 +149,7 @@ impl Decoder {
         let mut cursor = Cursor(bytes);
         Ok(Some(match kind {
             TABLE_MAP => Body::TableMap(self.table_map(bytes)?),
-            // Rows in their first and second version, plain and compressed.
+            // Rows events, versions 1 and 2, uncompressed and compressed.
             23 | 30 | 166 | 169 => self.rows(kind, Change::Insert, bytes)?,
             24 | 31 | 167 | 170 | PARTIAL_UPDATE => self.rows(kind, Change::Update, bytes)?,
             25 | 32 | 168 | 171 => self.rows(kind, Change::Delete, bytes)?,
@@ -156,7 +159,7 @@ impl Decoder {
                 let query = Query::read(bytes, 0)?;
                 Body::Query(Query { statement: inflated(&query.statement)?, ..query })
             }
-            // The length in the first byte is cut off at 255.
+            // Ignore the length in the first byte, which cannot exceed 255.
             ROWS_QUERY => Body::Statement(bytes.slice_ref(bytes.get(1..).ok_or(Malformed)?)),
             ANNOTATE_ROWS => Body::Statement(bytes.clone()),
             XID => Body::Xid(cursor.u64()?),
@@ -207,7 +210,7 @@ impl Decoder {
         let mut cursor = Cursor(bytes);
         let (id, ends_statement) = (cursor.number(6)?, cursor.u16()? & ENDS_STATEMENT != 0);
         if matches!(kind, 30..=32 | PARTIAL_UPDATE | 169..=171) {
-            // The second version has data on partitions here, whose length counts itself.
+            // Version 2 has partition data here. Its length includes the length field.
             let length = cursor.u16()?.checked_sub(2).ok_or(Malformed)?;
             cursor.take(length.into())?;
         }
@@ -238,7 +241,7 @@ impl fmt::Debug for Decoder {
     }
 }
 
-/// Type and header of an event.
+/// Reads an event's type and header.
 fn read_header(event: &[u8]) -> Result<(u8, Header), Malformed> {
     let mut cursor = Cursor(event);
     let (timestamp, kind, server_id) = (cursor.u32()?, cursor.u8()?, cursor.u32()?);

@@ -6,30 +6,32 @@ use bytes::Bytes;
 
 use super::{Gtid, GtidSet, Query, Rows, TableMap};
 
-/// One event.
+/// A binlog event.
 #[derive(Clone, Debug)]
 pub struct Event {
     pub header: Header,
     pub body: Body,
 }
 
-/// Fields that all events have. Events in a compressed transaction have `size` and `next_position` of the whole.
+/// Fields common to all events. Events in a compressed transaction have the `size` and
+/// `next_position` of the enclosing event.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Header {
-    /// Seconds since 1970 at which the statement began; zero in events that the server makes up.
+    /// Start time of the statement in seconds since the Unix epoch; zero in artificial events.
     pub timestamp: u32,
-    /// Server on which the change was first made.
+    /// ID of the server where the change originated.
     pub server_id: u32,
-    /// Bytes in the file.
+    /// Size of the event in the file, in bytes.
     pub size: u32,
-    /// Position behind the event, modulo 4 GiB. Zero in events that the server makes up, and from MariaDB 11.4 on in those
-    /// between a GTID and its commit.
+    /// Position after the event, modulo 4 GiB. Zero in artificial events and, since MariaDB 11.4,
+    /// in the events between a GTID and its commit.
     pub next_position: u32,
     pub flags: u16,
 }
 
 impl Header {
-    /// Position of the event in its file, if the header tells it. Meaningless for a heartbeat.
+    /// Returns the event's position in its file, if the header provides it. Meaningless for a
+    /// heartbeat.
     pub fn position(&self) -> Option<u32> {
         self.next_position.checked_sub(self.size)
     }
@@ -38,30 +40,33 @@ impl Header {
 /// Content of an event.
 #[derive(Clone, Debug)]
 pub enum Body {
-    /// The events that follow are from this file and position. A stream begins with one.
+    /// Subsequent events come from this file and position. Every stream starts with this event.
     Rotate {
         file: String,
         position: u64,
     },
-    /// First event of a file, sent also to a reader that begins further on.
+    /// The first event of a file. It is also sent to a reader that starts later in the file.
     FormatDescription,
     /// Transactions in earlier files: MySQL's previous GTIDs, MariaDB's GTID list.
     PreviousGtids(GtidSet),
-    /// First event of a transaction or of a change of a schema.
+    /// The first event of a transaction or DDL statement.
     Gtid(Transaction),
-    /// A statement: `BEGIN`, `COMMIT`, `XA …`, `SAVEPOINT …`, a change of a schema, or one of rows that is not logged as rows.
+    /// A statement: `BEGIN`, `COMMIT`, `XA …`, `SAVEPOINT …`, DDL, or DML that was not logged in
+    /// row format.
     Query(Query),
-    /// Statement that has caused the rows that follow: MySQL's rows query, MariaDB's annotation.
+    /// The statement that produced the following rows: MySQL's rows query event or MariaDB's
+    /// annotate rows event.
     Statement(Bytes),
     /// Columns of a table whose rows follow.
     TableMap(Arc<TableMap>),
     Rows(Rows),
     /// Commit of a transaction.
     Xid(u64),
-    /// End of an XA transaction's rows. Unless it has one phase, `XA COMMIT` or `XA ROLLBACK` follows as a transaction of its own.
+    /// The end of an XA transaction's rows. Unless it is a one-phase commit, `XA COMMIT` or
+    /// `XA ROLLBACK` follows as a separate transaction.
     XaPrepare {
         is_one_phase: bool,
-        /// As those statements name it: `X'6162',X'',1`.
+        /// The XID as written in XA statements, such as `X'6162',X'',1`.
         xid: String,
     },
     /// The server has changes that are missing from the log.
@@ -73,7 +78,7 @@ pub enum Body {
     },
     /// An intact event whose content cannot be decoded, with the reason. The events after it can be read.
     Unreadable(String),
-    /// An event without meaning for a reader of rows, by its type.
+    /// The type of an event that is irrelevant to change capture.
     Other(u8),
 }
 
@@ -82,9 +87,10 @@ pub enum Body {
 pub struct Transaction {
     /// `None` on MySQL without `gtid_mode`.
     pub gtid: Option<Gtid>,
-    /// True if the event stands for `BEGIN`, as on MariaDB unless a single statement without commit follows. On MySQL
-    /// `BEGIN` or `XA START` follows as a query.
+    /// Whether the event implies `BEGIN`. On MariaDB it does, unless a standalone statement without
+    /// a commit follows. On MySQL, `BEGIN` or `XA START` follows as a query event.
     pub is_begin: bool,
-    /// Microseconds since 1970 of the commit on the first server, from MySQL 8 on.
+    /// Commit time on the originating server, in microseconds since the Unix epoch. Available since
+    /// MySQL 8.
     pub commit_time_us: Option<u64>,
 }

@@ -1,4 +1,4 @@
-//! Global identifiers of transactions, and their sets.
+//! Global transaction identifiers (GTIDs) and GTID sets.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,34 +8,35 @@ use bytes::BufMut as _;
 use crate::mysql::client::MySqlError;
 use crate::mysql::client::cursor::{Cursor, Malformed, text};
 
-/// Longest tag.
+/// Maximum length of a tag.
 const TAG_BYTES_MAX: usize = 32;
-/// Mark of a binary set with tags, in the highest and the lowest byte of its count.
+/// Marker for an encoded set with tags, stored in the highest and lowest bytes of its count.
 const TAGGED: u64 = (1 << 56) | 1;
 
-/// Identifier of a transaction.
+/// A global transaction identifier.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Gtid {
-    /// `UUID:NUMBER`, or from MySQL 8.3 on `UUID:TAG:NUMBER`. Most tags are empty.
+    /// `UUID:NUMBER` or, since MySQL 8.3, `UUID:TAG:NUMBER`. The tag is usually empty.
     MySql { source: [u8; 16], tag: String, number: u64 },
     /// `DOMAIN-SERVER-SEQUENCE`.
     MariaDb { domain: u32, server: u32, sequence: u64 },
 }
 
-/// Transactions of MySQL, or MariaDB's position: the last transaction of each domain, which stands for all before it.
+/// A MySQL GTID set or a MariaDB GTID position. The latter holds the last transaction of each
+/// domain, which implies all earlier transactions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GtidSet {
-    /// First and last numbers by source and tag, in order, with gaps between them.
+    /// Sorted, non-adjacent inclusive ranges of transaction numbers, by source and tag.
     ranges: BTreeMap<([u8; 16], String), Vec<(u64, u64)>>,
     /// Server and sequence number by domain.
     domains: BTreeMap<u32, (u32, u64)>,
 }
 
 impl Gtid {
-    /// Reads an identifier of either kind.
+    /// Parses a MySQL or MariaDB GTID.
     ///
     /// # Errors
-    /// The text is none.
+    /// The string is not a valid GTID.
     pub fn parse(text: &str) -> Result<Gtid, MySqlError> {
         let gtid = || match text.trim().split(':').collect::<Vec<_>>()[..] {
             [whole] => {
@@ -58,10 +59,10 @@ impl Gtid {
 }
 
 impl GtidSet {
-    /// Reads a set as either server prints it; an empty text is an empty set.
+    /// Parses a set in MySQL's or MariaDB's format. An empty string is the empty set.
     ///
     /// # Errors
-    /// The text is none.
+    /// The string is not a valid GTID set.
     pub fn parse(text: &str) -> Result<GtidSet, MySqlError> {
         let mut set = GtidSet::default();
         for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
@@ -96,7 +97,8 @@ impl GtidSet {
         self.ranges.is_empty() && self.domains.is_empty()
     }
 
-    /// Adds a transaction. MariaDB's becomes the last of its domain, whatever its number.
+    /// Adds a transaction. A MariaDB GTID becomes the last of its domain regardless of its sequence
+    /// number.
     pub fn add(&mut self, gtid: &Gtid) {
         match gtid {
             Gtid::MySql { source, tag, number } => {
@@ -108,7 +110,7 @@ impl GtidSet {
         }
     }
 
-    /// Adds the transactions of another set. In each domain the higher number stays.
+    /// Adds all transactions of another set, keeping the higher sequence number in each domain.
     pub fn add_all(&mut self, other: &GtidSet) {
         for (key, ranges) in &other.ranges {
             for range in ranges {
@@ -124,7 +126,7 @@ impl GtidSet {
 
     fn add_range(&mut self, key: ([u8; 16], String), (first, last): (u64, u64)) {
         let ranges = self.ranges.entry(key).or_default();
-        // The ranges between these two touch the new one.
+        // The ranges in `from..to` overlap or adjoin the new range.
         let from = ranges.partition_point(|range| range.1.saturating_add(1) < first);
         let to = ranges.partition_point(|range| range.0 <= last.saturating_add(1));
         if from < to {
@@ -144,7 +146,7 @@ impl GtidSet {
         }
     }
 
-    /// True if each transaction of another set is in this one.
+    /// Returns true if this set is a superset of `other`.
     pub fn contains_all(&self, other: &GtidSet) -> bool {
         let mut sources = other.ranges.iter();
         sources.all(|(key, ranges)| ranges.iter().all(|range| self.has_range(key, *range)))
@@ -165,13 +167,13 @@ impl GtidSet {
         domain.parse().is_ok_and(|domain| self.domains.contains_key(&domain))
     }
 
-    /// Keeps the transactions whose source is wanted: a server's UUID, or the number of a domain.
+    /// Keeps the transactions whose source, a server UUID or a domain ID, satisfies the predicate.
     pub fn retain(&mut self, mut is_wanted: impl FnMut(&str) -> bool) {
         self.ranges.retain(|(source, _), _| is_wanted(&Uuid(source).to_string()));
         self.domains.retain(|domain, _| is_wanted(&domain.to_string()));
     }
 
-    /// Reads MySQL's binary form.
+    /// Decodes MySQL's binary format.
     pub(super) fn read(mut cursor: Cursor<'_>) -> Result<GtidSet, Malformed> {
         let head = cursor.u64()?;
         let has_tags = head >> 56 != 0;
@@ -191,7 +193,7 @@ impl GtidSet {
         Ok(set)
     }
 
-    /// MySQL's binary form.
+    /// Encodes the set in MySQL's binary format.
     pub(super) fn to_bytes(&self) -> Vec<u8> {
         let has_tags = self.ranges.keys().any(|(_, tag)| !tag.is_empty());
         let count = self.ranges.len() as u64;
@@ -212,7 +214,7 @@ impl GtidSet {
         bytes
     }
 
-    /// True if the set has transactions of MySQL, and if it has some of MariaDB.
+    /// Returns whether the set contains MySQL GTIDs and whether it contains MariaDB GTIDs.
     pub(super) fn kinds(&self) -> (bool, bool) {
         (!self.ranges.is_empty(), !self.domains.is_empty())
     }
@@ -287,5 +289,5 @@ fn tag(text: &str) -> Option<String> {
 }
 
 fn invalid(text: &str) -> MySqlError {
-    MySqlError::protocol(format!("'{text}' is no GTID"))
+    MySqlError::protocol(format!("'{text}' is not a valid GTID"))
 }

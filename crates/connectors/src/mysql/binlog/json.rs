@@ -1,6 +1,7 @@
-//! MySQL's binary JSON, as text without spaces and with the keys in the server's order.
+//! Converts MySQL's binary JSON to compact text, with keys in the server's order.
 //!
-//! Times and bytes are printed as the server prints them, so that a value is the same in a snapshot and in a change.
+//! Times and binary data are printed as the server prints them, so that a value is the same in a
+//! snapshot and in a change event.
 
 mod diff;
 
@@ -17,15 +18,16 @@ use super::{Charset, Date, DateTime, Decimal};
 use crate::mysql::client::cursor::{Cursor, Malformed};
 use crate::mysql::client::{ColumnType, MySqlError};
 
-/// Deepest nesting; the server's is 100.
+/// Maximum nesting depth. The server's limit is 100.
 const DEPTH_MAX: usize = 128;
-/// Most characters for a byte, which the digits of tiny doubles come near. Offsets that overlap would give more.
+/// Maximum number of output characters per input byte. Tiny doubles come close to this limit;
+/// overlapping offsets would exceed it.
 const GROWTH_MAX: usize = 128;
 
 /// Number of bytes that the server prints in one line of Base64.
 const BASE64_LINE_BYTES: usize = 57;
 
-/// Types of values.
+/// Value type codes.
 const SMALL_OBJECT: u8 = 0;
 const LARGE_OBJECT: u8 = 1;
 const SMALL_ARRAY: u8 = 2;
@@ -41,12 +43,12 @@ const DOUBLE: u8 = 11;
 const STRING: u8 = 12;
 const OPAQUE: u8 = 15;
 
-/// Text of a value of a `JSON` column.
+/// Converts the value of a `JSON` column to text.
 ///
 /// # Errors
-/// The bytes are no such value.
+/// The bytes are not valid binary JSON.
 pub fn json_text(bytes: &[u8]) -> Result<String, MySqlError> {
-    // Rows that were there before a column NOT NULL was added have no bytes.
+    // The value is empty in rows that existed before a NOT NULL column was added.
     let Some((kind, rest)) = bytes.split_first() else { return Ok("null".to_owned()) };
     let bytes_max = bytes.len().saturating_mul(GROWTH_MAX);
     let mut printer = Printer { text: String::with_capacity(bytes.len()), bytes_max };
@@ -154,7 +156,7 @@ impl Printer {
     fn double(&mut self, number: f64) {
         let text = double_text(number);
         if text.contains('E') {
-            // In place of an exponent Debezium writes each digit of the binary number.
+            // Debezium writes the exact decimal expansion instead of using an exponent.
             self.put(format!("{number:.1074}").trim_end_matches('0').trim_end_matches('.'));
         } else {
             self.put(text);
@@ -170,7 +172,7 @@ impl Printer {
         }
     }
 
-    /// Prints a value of one of SQL's types.
+    /// Prints an opaque value, which holds a SQL type.
     fn opaque(&mut self, code: u8, bytes: &[u8]) -> Result<(), Malformed> {
         let kind = ColumnType::of(code);
         let mut cursor = Cursor(bytes);
@@ -220,12 +222,12 @@ impl Printer {
     }
 
     fn put(&mut self, value: impl fmt::Display) {
-        // A string takes all that is written.
+        // Writing to a string cannot fail.
         let _ = write!(self.text, "{value}");
     }
 }
 
-/// Bytes behind their length, which has seven bits in a byte.
+/// Reads bytes prefixed with a varint length.
 fn counted<'a>(cursor: &mut Cursor<'a>) -> Result<&'a [u8], Malformed> {
     let mut length = 0;
     for shift in [0, 7, 14, 21, 28] {

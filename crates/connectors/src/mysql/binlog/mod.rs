@@ -1,11 +1,13 @@
-//! The binary log of MySQL and MariaDB, as a replica reads it. All but `stream` is pure.
+//! Reads the binary log of MySQL and MariaDB as a replica does. Everything except `stream` is pure.
 //!
 //! # Layout
-//! - `stream`: asks a server for its log
-//! - `event`: events; `decoder`: from bytes to events; `query`, `transaction`, `compression`: parts of that
-//! - `table`: columns of a table; `rows`, `value`: values of its rows
-//! - `decimal`, `time`, `json`, `charset`: forms of values
-//! - `gtid`: identifiers of transactions, and their sets
+//! - `stream`: requests the binlog from a server
+//! - `event`: event types
+//! - `decoder`: decodes events, using `query`, `transaction` and `compression`
+//! - `table`: table maps
+//! - `rows`, `value`: row images and their values
+//! - `decimal`, `time`, `json`, `charset`: value formats
+//! - `gtid`: GTIDs and GTID sets
 
 mod charset;
 mod compression;

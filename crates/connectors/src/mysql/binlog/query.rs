@@ -1,4 +1,4 @@
-//! Statements in the binary log.
+//! Query events, which hold the statements in the binary log.
 
 use std::borrow::Cow;
 
@@ -11,32 +11,32 @@ use crate::mysql::client::cursor::{Cursor, Malformed, text};
 const ANSI_QUOTES: u64 = 1 << 2;
 const NO_BACKSLASH_ESCAPES: u64 = 1 << 20;
 
-/// Variables of the session, in the order in which they come. Others follow them.
+/// Status variable codes, in the order in which they appear. Later variables are ignored.
 const FLAGS: u8 = 0;
 const SQL_MODE: u8 = 1;
 const CATALOG: u8 = 6;
 const AUTO_INCREMENT: u8 = 3;
 const COLLATIONS: u8 = 4;
 
-/// A statement with the session in which it ran.
+/// A statement and the session state in which it ran.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Query {
-    /// Number of the connection.
+    /// Connection ID.
     pub thread: u32,
-    /// Error with which the statement ended, after it had changed something; else zero.
+    /// The error code if the statement failed after making changes, otherwise zero.
     pub error_code: u16,
-    /// Database of names without one; may be empty.
+    /// Default database for unqualified names; may be empty.
     pub database: String,
     pub sql_mode: u64,
-    /// A collation of the character set of `statement`.
+    /// A collation that identifies the character set of `statement`.
     pub collation: Option<u16>,
-    /// Collation of a new database that names none.
+    /// Default collation for new databases.
     pub server_collation: Option<u16>,
     pub statement: Bytes,
 }
 
 impl Query {
-    /// Reads an event that has `extra_bytes` more in its fixed part than a plain query.
+    /// Reads an event whose fixed-size part is `extra_bytes` longer than in a plain query event.
     pub(super) fn read(body: &Bytes, extra_bytes: usize) -> Result<Query, Malformed> {
         let mut cursor = Cursor(body);
         let (thread, _seconds, database_bytes) = (cursor.u32()?, cursor.u32()?, cursor.u8()?);
@@ -62,21 +62,22 @@ impl Query {
         Ok(query)
     }
 
-    /// Text of the statement. A statement in an unknown character set is read as UTF-8, which keeps its ASCII.
+    /// Decodes the statement. An unknown character set is treated as UTF-8, which preserves ASCII
+    /// characters.
     pub fn text(&self) -> Cow<'_, str> {
-        // No client can have a character set of two or four bytes.
+        // UTF-16 and UTF-32 cannot be client character sets.
         match self.collation.map(Charset::of_collation) {
             Some(Ok(charset @ Charset::Legacy(_))) => charset.decode(&self.statement),
             _ => Charset::Utf8.decode(&self.statement),
         }
     }
 
-    /// True if double quotes stand around names, not around texts.
+    /// Returns true if double quotes delimit identifiers rather than strings.
     pub fn has_ansi_quotes(&self) -> bool {
         self.sql_mode & ANSI_QUOTES != 0
     }
 
-    /// True if a backslash in a text begins an escape.
+    /// Returns true if a backslash in a string starts an escape sequence.
     pub fn has_backslash_escapes(&self) -> bool {
         self.sql_mode & NO_BACKSLASH_ESCAPES == 0
     }

@@ -1,5 +1,5 @@
-//! Events with rows. Their values are decoded when they are asked for, so a table that is not wanted costs little and
-//! cannot fail.
+//! Rows events. Values are decoded lazily, so a table that is not captured costs little and cannot
+//! cause an error.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::mysql::client::{ColumnType, MySqlError};
 /// Option of an after image whose JSON values may be partial updates.
 const PARTIAL_JSON: u64 = 1;
 
-/// Kind of a change.
+/// The kind of row change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
     Insert,
@@ -24,24 +24,25 @@ pub enum Change {
 /// Rows of one table that a statement has changed.
 #[derive(Clone, Debug)]
 pub struct Rows {
-    /// The same allocation as long as the server sends the same map.
+    /// The same `Arc` is reused as long as the server sends an identical table map.
     pub table: Arc<TableMap>,
     pub change: Change,
-    /// True for the last rows of a statement.
+    /// True for the last rows event of a statement.
     pub ends_statement: bool,
-    /// True for an update with differences in place of JSON values.
+    /// True for an update that may contain JSON diffs instead of whole documents.
     pub(super) is_partial: bool,
     /// Bitmap of the columns in an image; an update has two.
     pub(super) present: Bytes,
     pub(super) images: Bytes,
 }
 
-/// Reader of the images of rows. An update has two for each row, before and after; the others have one.
+/// Reads row images. An update has a before image and an after image per row; inserts and deletes
+/// have a single image.
 #[derive(Clone, Debug)]
 pub struct Images<'a> {
     rows: &'a Rows,
     cursor: Cursor<'a>,
-    /// Bitmap and number of the columns in the next image, and in the one behind it.
+    /// Column bitmap and column count for each of the next two images.
     shapes: [(&'a [u8], usize); 2],
     is_within_update: bool,
     /// The before image of the current row, if the after image may refer to it.
@@ -90,14 +91,15 @@ impl Rows {
         });
         let reason = match unknown {
             Some(COMPRESSED_BLOB | COMPRESSED_VARCHAR) => {
-                "COMPRESSED columns are not served".to_owned()
+                "COMPRESSED columns are not supported".to_owned()
             }
-            Some(code) => format!("columns of type {code} are not served"),
+            Some(code) => format!("columns of type {code} are not supported"),
             None if columns.iter().any(|column| column.is_old) => {
-                "times have a form from before MySQL 5.6; hint: ALTER TABLE … FORCE renews it"
+                "temporal columns use the format from before MySQL 5.6; hint: upgrade them \
+                 with ALTER TABLE … FORCE"
                     .to_owned()
             }
-            None => "they do not fit the columns".to_owned(),
+            None => "they do not match the table's columns".to_owned(),
         };
         MySqlError::protocol(format!(
             "cannot read rows of {database}.{table} in the binary log: {reason}"
@@ -106,16 +108,17 @@ impl Rows {
 }
 
 impl<'a> Images<'a> {
-    /// Replaces `values` by those of the next image, one for each column of the table. False: there is none.
+    /// Reads the next image into `values`, one value per table column. Returns false if no images
+    /// remain.
     ///
     /// # Errors
-    /// The rows are malformed, or have values that are not served.
+    /// The rows are malformed or contain unsupported values.
     pub fn read(&mut self, values: &mut Vec<Value<'a>>) -> Result<bool, MySqlError> {
         values.clear();
         if self.cursor.is_empty() && !self.is_within_update {
             return Ok(false);
         }
-        // Rows without any column would never end.
+        // Rows without columns consume no bytes, so reading would never end.
         if self.shapes[0].1 + self.shapes[1].1 == 0 {
             return Err(self.rows.failure());
         }
@@ -133,7 +136,7 @@ impl<'a> Images<'a> {
         Ok(true)
     }
 
-    /// Bytes that are read.
+    /// Returns the number of bytes read so far.
     pub fn offset(&self) -> usize {
         self.rows.images.len() - self.cursor.0.len()
     }

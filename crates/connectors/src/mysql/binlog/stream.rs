@@ -1,4 +1,4 @@
-//! A server's binary log as it is written.
+//! Streams a server's binary log as it is written.
 
 use std::fmt;
 use std::time::Duration;
@@ -10,57 +10,60 @@ use crate::mysql::client::cursor::Malformed;
 use crate::mysql::client::packets::{ERROR, OK, Packets, closed, is_end};
 use crate::mysql::client::{Connection, Flavor, MySqlError, quoted_text};
 
-/// Commands.
+/// Command codes.
 const DUMP: u8 = 0x12;
 const DUMP_BY_GTIDS: u8 = 0x1e;
-/// MariaDB's flag that asks for the statements of rows.
+/// MariaDB flag that requests the statements that produced rows.
 const WITH_STATEMENTS: u16 = 2;
-/// MySQL's flag of a request with GTIDs.
+/// MySQL flag for a GTID-based request.
 const THROUGH_GTIDS: u16 = 4;
 /// Position of the first event of a file.
 const FIRST_POSITION: u32 = 4;
 
-/// Range of the time between heartbeats.
+/// Bounds of the heartbeat interval.
 const HEARTBEAT_MIN: Duration = Duration::from_millis(1);
 const HEARTBEAT_MAX: Duration = Duration::from_secs(3600);
-/// Shortest silence after which a server is given up.
+/// Minimum read timeout.
 const SILENCE_MIN: Duration = Duration::from_secs(30);
 
-/// A request for the log.
+/// A binlog dump request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Dump {
-    /// Number of this reader, not zero. The server ends the stream of another with the same.
+    /// This reader's nonzero server ID. The server disconnects any other replica with the same ID.
     pub server_id: u32,
     pub start: Start,
-    /// Time after which a server with nothing to send says so.
+    /// Interval at which an idle server sends heartbeats.
     pub heartbeat: Duration,
-    /// True if MariaDB is to send [`Statement`](super::Body::Statement). MySQL sends all that it has logged.
+    /// Whether MariaDB should send [`Statement`](super::Body::Statement) events. MySQL always sends
+    /// the statements it has logged.
     pub wants_statements: bool,
 }
 
-/// First event that is wanted.
+/// The point at which the stream starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Start {
-    /// An empty name stands for the oldest file, and 4 is the beginning of each.
+    /// An empty file name means the oldest file. Position 4 is the start of a file.
     Position { file: String, position: u64 },
     /// All transactions that are not in the set.
     Gtids(GtidSet),
 }
 
-/// Events of a server, without end. After an error it is of no more use.
+/// An endless stream of binlog events. It is unusable after an error.
 pub struct Stream {
     packets: Packets,
     decoder: Decoder,
 }
 
 impl Stream {
-    /// Asks for the log. A start that the server lacks is the error of the first or a later [`next`](Self::next).
+    /// Requests the binlog. If the server does not have the starting point, the first or a later
+    /// call to [`next`](Self::next) fails.
     pub async fn open(mut connection: Connection, dump: &Dump) -> Result<Stream, MySqlError> {
         let flavor = connection.flavor();
         let (command, request) = request(dump, flavor)?;
         let heartbeat = dump.heartbeat.clamp(HEARTBEAT_MIN, HEARTBEAT_MAX);
         let period_ns = heartbeat.as_nanos();
-        // Newer versions of MySQL say source. MariaDB's capability 4 is that of a reader that knows GTIDs.
+        // Newer MySQL versions use the `source_` prefix. MariaDB's capability 4 declares GTID
+        // support.
         let mut variables = format!(
             "SET @master_binlog_checksum = 'CRC32', @source_binlog_checksum = 'CRC32', \
              @master_heartbeat_period = {period_ns}, @source_heartbeat_period = {period_ns}, \
@@ -78,8 +81,8 @@ impl Stream {
         Ok(Stream { packets, decoder: Decoder::new(flavor) })
     }
 
-    /// Waits for the next event. A future that is dropped loses none. Silence for three heartbeats, and at least 30 s, is
-    /// an error that passes.
+    /// Waits for the next event. Cancellation safe. Fails with a transient error if nothing arrives
+    /// for three heartbeat intervals or 30 seconds, whichever is longer.
     pub async fn next(&mut self) -> Result<Event, MySqlError> {
         if let Some(event) = self.decoder.unpack()? {
             return Ok(event);
@@ -88,7 +91,7 @@ impl Stream {
         self.event(packet)
     }
 
-    /// The next event if it has been received.
+    /// Returns the next event if it has already been received.
     pub fn buffered(&mut self) -> Result<Option<Event>, MySqlError> {
         if let Some(event) = self.decoder.unpack()? {
             return Ok(Some(event));
@@ -103,7 +106,7 @@ impl Stream {
                 self.decoder.decode(packet)
             }
             Some(ERROR) => Err(MySqlError::of_packet(&packet)),
-            // The server stops.
+            // The server is shutting down.
             _ if is_end(&packet) => Err(closed().into()),
             _ => Err(Malformed.into()),
         }
@@ -116,7 +119,7 @@ impl fmt::Debug for Stream {
     }
 }
 
-/// Command and body that ask for the log.
+/// Builds the command code and body of a dump request.
 fn request(dump: &Dump, flavor: Flavor) -> Result<(u8, Vec<u8>), MySqlError> {
     let mut body: Vec<u8> = Vec::new();
     let (file, position) = match &dump.start {
@@ -127,7 +130,7 @@ fn request(dump: &Dump, flavor: Flavor) -> Result<(u8, Vec<u8>), MySqlError> {
                 let set = set.to_bytes();
                 body.put_u16_le(THROUGH_GTIDS);
                 body.put_u32_le(dump.server_id);
-                // The name of the file is empty.
+                // Empty file name.
                 body.put_u32_le(0);
                 body.put_u64_le(FIRST_POSITION.into());
                 body.put_u32_le(set.len() as u32);
@@ -136,13 +139,13 @@ fn request(dump: &Dump, flavor: Flavor) -> Result<(u8, Vec<u8>), MySqlError> {
             }
             _ => {
                 return Err(MySqlError::protocol(format!(
-                    "GTIDs {set} are of another kind of server"
+                    "GTIDs {set} are from another kind of server"
                 )));
             }
         },
     };
     let position = u32::try_from(position).map_err(|_| {
-        MySqlError::protocol("a position beyond 4 GiB can be reached by GTIDs alone")
+        MySqlError::protocol("a position beyond 4 GiB can only be reached using GTIDs")
     })?;
     let wants_statements = dump.wants_statements && flavor == Flavor::MariaDb;
     body.put_u32_le(position);

@@ -1,17 +1,18 @@
-//! Table maps: the columns of a table at the time of its rows.
+//! Table maps, which describe a table's columns at the time its rows were logged.
 //!
-//! Types are always there. Signs and collations come with `binlog_row_metadata=MINIMAL`, names, labels and the key with `FULL`.
+//! Column types are always present. `binlog_row_metadata=MINIMAL` adds signedness and collations;
+//! `FULL` also adds column names, `ENUM` and `SET` labels, and the primary key.
 
 use super::Charset;
 use crate::mysql::client::cursor::{Cursor, Malformed, text};
 use crate::mysql::client::{ColumnType, Flavor};
 
-/// Most columns that a table can have.
+/// Maximum number of columns in a table.
 const COLUMNS_MAX: usize = 4096;
-/// Most labels that an `ENUM` can have.
+/// Maximum number of labels in an `ENUM`.
 const LABELS_MAX: usize = 65_535;
 
-/// Types of MariaDB's columns with `COMPRESSED`.
+/// Type codes of MariaDB's `COMPRESSED` columns.
 pub(super) const COMPRESSED_BLOB: u8 = 140;
 pub(super) const COMPRESSED_VARCHAR: u8 = 141;
 
@@ -30,46 +31,50 @@ const LABEL_COLLATIONS: u8 = 11;
 const VISIBILITY: u8 = 12;
 const DIMENSIONS: u8 = 13;
 
-/// A table as the rows behind it have it.
+/// Describes the table of the rows events that follow.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TableMap {
-    /// Number by which rows name the table, until the server closes it.
+    /// The ID by which rows events refer to the table. Valid until the server closes the table.
     pub id: u64,
     pub database: String,
     pub table: String,
     pub columns: Vec<TableColumn>,
-    /// Indexes of the columns of the primary key, in its order; empty without full metadata.
+    /// Indexes of the primary key columns, in key order; empty without full metadata.
     pub primary_key: Vec<usize>,
 }
 
-/// A column in a table map. `None` stands for metadata that the server has not logged.
+/// A column in a table map. `None` means that the server did not log that metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TableColumn {
     pub kind: ColumnType,
     pub is_nullable: bool,
-    /// Most bytes of `Char`, `VarChar` and `Blob`, bits of `Bit`, digits of `Decimal`.
+    /// Maximum length: in bytes for `Char`, `VarChar` and `Blob`, in bits for `Bit`, and in digits
+    /// for `Decimal`.
     pub length: u32,
-    /// Digits behind the point of a decimal or time.
+    /// Number of fractional digits of a decimal or time.
     pub scale: u8,
     pub name: Option<String>,
     pub is_unsigned: Option<bool>,
-    /// For [`Charset::of_collation`].
+    /// Collation ID; see [`Charset::of_collation`].
     pub collation: Option<u16>,
-    /// Labels of an `Enum` or `Set`. Empty without full metadata, and if their character set is needed and not served.
+    /// Labels of an `Enum` or `Set`. Empty without full metadata, or if non-ASCII labels use an
+    /// unsupported character set.
     pub labels: Vec<String>,
-    /// Kind of a geometry: 0 any, 1 point, 2 line string, 3 polygon, 4 to 6 several of these, 7 collection.
+    /// Geometry type: 0 any, 1 point, 2 line string, 3 polygon, 4 to 6 their `MULTI` variants, 7
+    /// collection.
     pub geometry: Option<u8>,
-    /// Number of floats of a vector.
+    /// Number of floats in a vector.
     pub dimensions: Option<u32>,
     pub is_visible: bool,
-    /// Bytes of a value's length, or of a value of `Bit`, `Enum` or `Set`.
+    /// Size in bytes of a value's length prefix, or of the value itself for `Bit`, `Enum` and
+    /// `Set`.
     pub(super) size: u8,
-    /// True for a time in the form from before MySQL 5.6.
+    /// True for a temporal column in the format from before MySQL 5.6.
     pub(super) is_old: bool,
 }
 
 impl TableMap {
-    /// True if the server has logged the names of the columns.
+    /// Returns true if the server logged the column names.
     pub fn has_names(&self) -> bool {
         self.columns.iter().all(|column| column.name.is_some())
     }
@@ -93,7 +98,8 @@ impl TableMap {
         let mut is_understood = true;
         for (index, code) in codes.iter().enumerate() {
             let mut column = TableColumn::new(*code, has_bit(nullable, index));
-            // Nothing behind an unknown type can be read. That is a failure only for a reader of this table's rows.
+            // The metadata after an unknown type cannot be parsed. This is an error only if the
+            // table's rows are read.
             is_understood = is_understood && column.read_details(&mut details)?;
             map.columns.push(column);
         }
@@ -131,7 +137,7 @@ impl TableMap {
         let has_usual = field == USUAL_COLLATION || field == USUAL_LABEL_COLLATION;
         let usual = if has_usual { Some(value.packed_as()?) } else { None };
         for (index, column) in columns.iter_mut().enumerate() {
-            // These bitmaps begin with the highest bit.
+            // These bitmaps start with the most significant bit.
             let is_set = has_bit(value.0, index ^ 7);
             match field {
                 SIGNS => column.is_unsigned = Some(is_set),
@@ -171,7 +177,7 @@ impl TableColumn {
         }
     }
 
-    /// Reads the sizes that belong to the type. False: the type is unknown.
+    /// Reads the type-specific sizes. Returns false if the type is unknown.
     fn read_details(&mut self, details: &mut Cursor<'_>) -> Result<bool, Malformed> {
         use ColumnType::*;
         match self.kind {
@@ -222,7 +228,7 @@ impl TableColumn {
     }
 }
 
-/// True if a field of the optional metadata has an entry for columns of this type.
+/// Returns true if an optional metadata field has an entry for columns of this type.
 fn is_about(field: u8, kind: ColumnType, flavor: Flavor, year_has_sign: bool) -> bool {
     use ColumnType::*;
     match field {
@@ -243,7 +249,7 @@ fn is_about(field: u8, kind: ColumnType, flavor: Flavor, year_has_sign: bool) ->
     }
 }
 
-/// True if a bitmap that begins with the lowest bit has this one.
+/// Tests a bit in a bitmap that starts with the least significant bit.
 #[inline]
 pub(super) fn has_bit(bitmap: &[u8], index: usize) -> bool {
     bitmap.get(index / 8).is_some_and(|byte| byte & (1 << (index % 8)) != 0)

@@ -1,4 +1,5 @@
-//! Events from bytes: some that MySQL 8.4 has written, and forms that no server of today writes.
+//! Decoder tests, using events recorded from MySQL 8.4 and formats that current servers no longer
+//! write.
 
 use bytes::Bytes;
 
@@ -21,7 +22,7 @@ fn bytes(hex: &str) -> Vec<u8> {
     (0..hex.len()).step_by(2).map(byte).collect()
 }
 
-/// An event with its header and checksum.
+/// Builds an event with a header and checksum.
 fn event(kind: u8, body: &[u8]) -> Bytes {
     let size = (body.len() as u32 + 23).to_le_bytes();
     let mut event = [&[0, 0, 0, 0, kind, 7, 0, 0, 0][..], &size, &[0; 6], body].concat();
@@ -74,7 +75,7 @@ fn table_map_has_names_signs_collations_labels_and_key() {
 
 #[test]
 fn old_times_and_vectors_are_read() {
-    // TIME, DATETIME and TIMESTAMP of MySQL 5.5 and VECTOR(1) of MySQL 9, in rows of the first version.
+    // MySQL 5.5's TIME, DATETIME and TIMESTAMP and MySQL 9's VECTOR(1), in a version 1 rows event.
     let map = bytes("0100000000000000016400017400040b0c07f20104000d0101");
     let time = &(-10_203i32).to_le_bytes()[..3];
     let moment = 20_260_102_030_405u64.to_le_bytes();
@@ -166,7 +167,7 @@ fn no_changed_or_missing_byte_panics() {
 
 #[test]
 fn json_whose_offsets_overlap_or_circle_is_refused() {
-    // Each array has the next one twice.
+    // Each array refers to the next array twice.
     let doubling = bytes(&format!("02{}00000400", "02000000020a00020a00".repeat(60)));
     for json in [doubling, bytes("0201000700020000")] {
         assert!(json_text(&json).is_err());

@@ -1,4 +1,4 @@
-//! Dates and times as the servers store them.
+//! The binary formats of dates and times.
 
 use ottla_java::calendar;
 
@@ -7,7 +7,7 @@ use crate::mysql::client::cursor::{Cursor, Malformed};
 pub(super) const SECOND_US: i64 = 1_000_000;
 const DAY_US: i64 = 86_400 * SECOND_US;
 
-/// A `DATE`. Each part may be zero, and the day may be one that its month lacks.
+/// A `DATE`. Any part may be zero, and the day may not exist in its month.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Date {
     pub year: u16,
@@ -24,14 +24,15 @@ pub struct DateTime {
 }
 
 impl Date {
-    /// Reads `2026-12-31`, as it is in a result.
+    /// Parses a date from a result set, such as `2026-12-31`.
     pub fn parse(text: &[u8]) -> Option<Date> {
         let [_, _, _, _, b'-', _, _, b'-', _, _] = text else { return None };
         let (year, month, day) = (digits(&text[..4])?, digits(&text[5..7])?, digits(&text[8..])?);
         Some(Date { year: year as u16, month: month as u8, day: day as u8 })
     }
 
-    /// Days since 1970; `None` if a part is zero. Days beyond the end of a month count on.
+    /// Returns the days since the Unix epoch, or `None` if any part is zero. Days past the end of a
+    /// month roll over.
     pub fn days(self) -> Option<i32> {
         let is_whole = self.year != 0 && self.month != 0 && self.day != 0;
         is_whole
@@ -49,7 +50,7 @@ impl Date {
 }
 
 impl DateTime {
-    /// Reads `2026-12-31 23:59:59.123`, as it is in a result.
+    /// Parses a value from a result set, such as `2026-12-31 23:59:59.123`.
     pub fn parse(text: &[u8]) -> Option<DateTime> {
         let (date, time) = text.split_at_checked(10)?;
         let [b' ', _, _, b':', _, _, b':', _, _, fraction @ ..] = time else { return None };
@@ -64,7 +65,8 @@ impl DateTime {
         Some(DateTime { date: Date::parse(date)?, time_us: whole_us + fraction_us as i64 })
     }
 
-    /// Microseconds since 1970, as if in UTC; `None` if a part of the date is zero.
+    /// Returns the microseconds since the Unix epoch, assuming UTC, or `None` if any part of the
+    /// date is zero.
     pub fn epoch_us(self) -> Option<i64> {
         Some(i64::from(self.date.days()?) * DAY_US + self.time_us)
     }
@@ -74,7 +76,7 @@ impl DateTime {
         Ok(DateTime::of_bits(bits, read_fraction(cursor, scale)?))
     }
 
-    /// Reads the form from before MySQL 5.6: the digits as one number.
+    /// Reads the format from before MySQL 5.6: the decimal number `YYYYMMDDhhmmss`.
     pub(super) fn read_old(cursor: &mut Cursor<'_>) -> Result<DateTime, Malformed> {
         let number = cursor.u64()?;
         let days = number / 1_000_000;
@@ -86,7 +88,7 @@ impl DateTime {
         Ok(DateTime { date, time_us: decimal_clock_us(number % 1_000_000) })
     }
 
-    /// From 17 bits of year and month, five of the day, and 17 of the clock.
+    /// Unpacks 17 bits for the year and month, 5 for the day, and 17 for the time of day.
     pub(super) fn of_bits(bits: u64, fraction_us: i64) -> DateTime {
         let (months, day) = (bits >> 22, (bits >> 17) & 31);
         let date = Date { year: (months / 13) as u16, month: (months % 13) as u8, day: day as u8 };
@@ -94,22 +96,22 @@ impl DateTime {
     }
 }
 
-/// Microseconds of a `TIME`, from -838 to 838 hours.
+/// Reads a `TIME`, which ranges from -838 to 838 hours, in microseconds.
 pub(super) fn read_time(cursor: &mut Cursor<'_>, scale: u8) -> Result<i64, Malformed> {
     let (size, unit_us) = fraction_form(scale)?;
-    // Seconds and fraction are one signed number, raised by half its range.
+    // The whole and fractional parts form one signed number, biased by half its range.
     let number = cursor.big_endian(3 + size)? as i64 - (0x80_0000 << (8 * size));
     let (whole, fraction) = (number.abs() >> (8 * size), number.abs() & ((1 << (8 * size)) - 1));
     Ok(number.signum() * (binary_clock_us(whole as u64) + fraction * unit_us))
 }
 
-/// Microseconds of a `TIME` from before MySQL 5.6: the digits as one signed number.
+/// Reads a `TIME` from before MySQL 5.6, the signed decimal number `hhmmss`, in microseconds.
 pub(super) fn read_old_time(cursor: &mut Cursor<'_>) -> Result<i64, Malformed> {
     let number = ((cursor.number(3)? << 40) as i64) >> 40;
     Ok(number.signum() * decimal_clock_us(number.unsigned_abs()))
 }
 
-/// Microseconds since 1970 of a `TIMESTAMP`.
+/// Reads a `TIMESTAMP` in microseconds since the Unix epoch.
 pub(super) fn read_timestamp(cursor: &mut Cursor<'_>, scale: u8) -> Result<i64, Malformed> {
     Ok(cursor.big_endian(4)? as i64 * SECOND_US + read_fraction(cursor, scale)?)
 }
@@ -119,7 +121,7 @@ fn read_fraction(cursor: &mut Cursor<'_>, scale: u8) -> Result<i64, Malformed> {
     Ok(cursor.big_endian(size)? as i64 * unit_us)
 }
 
-/// Bytes and unit of a fraction of so many digits.
+/// Returns the size in bytes and the unit in microseconds of a fraction with `scale` digits.
 fn fraction_form(scale: u8) -> Result<(usize, i64), Malformed> {
     match scale {
         0 => Ok((0, 0)),
@@ -130,7 +132,7 @@ fn fraction_form(scale: u8) -> Result<(usize, i64), Malformed> {
     }
 }
 
-/// From ten bits of hours, and six each of minutes and seconds.
+/// Unpacks 10 bits for the hours and 6 bits each for the minutes and seconds.
 pub(super) fn binary_clock_us(bits: u64) -> i64 {
     clock_us((bits >> 12) & 0x3ff, (bits >> 6) & 63, bits & 63)
 }
@@ -143,7 +145,7 @@ fn clock_us(hours: u64, minutes: u64, seconds: u64) -> i64 {
     (hours * 3600 + minutes * 60 + seconds) as i64 * SECOND_US
 }
 
-/// Number of up to six digits.
+/// Parses a number of up to six digits.
 fn digits(text: &[u8]) -> Option<u64> {
     text.iter().try_fold(0, |number: u64, digit| {
         digit.is_ascii_digit().then(|| number * 10 + u64::from(digit - b'0'))

@@ -1,19 +1,19 @@
-//! Events that begin and prepare transactions, and that list earlier ones.
+//! Parses the events that begin or prepare a transaction, or that list earlier transactions.
 
 use super::{Body, Gtid, GtidSet, Transaction};
 use crate::mysql::client::cursor::{Cursor, Malformed, text};
 use crate::mysql::client::push_bytes;
 
-/// MariaDB's flag of a single statement without a commit.
+/// MariaDB flag for a standalone statement, which has no commit event.
 const STANDALONE: u8 = 1;
-/// Bit of MySQL's time of a commit that says that the time on the first server follows.
+/// Bit in MySQL's commit time indicating that the originating server's commit time follows.
 const HAS_ORIGINAL_TIME: u64 = 1 << 55;
 
-/// MySQL's GTID, or the event that stands in its place.
+/// Parses MySQL's GTID event or anonymous GTID event.
 pub fn mysql_gtid(mut cursor: Cursor<'_>, is_anonymous: bool) -> Result<Transaction, Malformed> {
     let (_flags, source, number) = (cursor.u8()?, cursor.array()?, cursor.u64()?);
     let gtid = (!is_anonymous).then(|| Gtid::MySql { source, tag: String::new(), number });
-    // Older servers end before the logical clock, or behind it.
+    // On older servers, the event ends just before or after the logical clock.
     let commit_time_us = match cursor.take(17).and_then(|_| cursor.number(7)) {
         Ok(time_us) if time_us & HAS_ORIGINAL_TIME != 0 => Some(cursor.number(7)?),
         time_us => time_us.ok(),
@@ -21,7 +21,8 @@ pub fn mysql_gtid(mut cursor: Cursor<'_>, is_anonymous: bool) -> Result<Transact
     Ok(Transaction { gtid, is_begin: false, commit_time_us })
 }
 
-/// MySQL's GTID with a tag: a version, a size, a number of fields, and fields behind their numbers.
+/// Parses MySQL's tagged GTID event: a version, a size, a field count, and then the fields, each
+/// prefixed with its ID.
 pub fn tagged_gtid(mut cursor: Cursor<'_>) -> Result<Transaction, Malformed> {
     let cursor = &mut cursor;
     let _head = (variable(cursor)?, variable(cursor)?, variable(cursor)?);
@@ -41,7 +42,8 @@ pub fn tagged_gtid(mut cursor: Cursor<'_>) -> Result<Transaction, Malformed> {
                 let length = variable(cursor)?;
                 tag = text(cursor.take(length as usize)?);
             }
-            // The time on this server, and on the first if that is another.
+            // The commit time on this server, then on the originating server if that is a different
+            // one.
             6 | 7 => commit_time_us = Some(variable(cursor)?),
             _ => break,
         }
@@ -56,7 +58,7 @@ pub fn tagged_gtid(mut cursor: Cursor<'_>) -> Result<Transaction, Malformed> {
     })
 }
 
-/// A number whose first byte has a low bit set for each byte that follows.
+/// Reads a variable-length integer whose first byte has one trailing 1 bit per additional byte.
 fn variable(cursor: &mut Cursor<'_>) -> Result<u64, Malformed> {
     match cursor.0.first().ok_or(Malformed)?.trailing_ones() as usize + 1 {
         9 => cursor.u8().and_then(|_| cursor.u64()),
@@ -70,7 +72,8 @@ pub fn mariadb_gtid(mut cursor: Cursor<'_>, server: u32) -> Result<Transaction, 
     Ok(Transaction { gtid, is_begin: flags & STANDALONE == 0, commit_time_us: None })
 }
 
-/// MariaDB's last transactions by domain and server; the newest of a domain comes last.
+/// Parses MariaDB's list of the last GTID per domain and server. Within a domain, the newest comes
+/// last.
 pub fn mariadb_gtid_list(mut cursor: Cursor<'_>) -> Result<GtidSet, Malformed> {
     let mut set = GtidSet::default();
     // The highest bits are flags.

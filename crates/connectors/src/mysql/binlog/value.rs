@@ -8,10 +8,11 @@ use crate::mysql::client::cursor::{Cursor, Malformed};
 /// A value in a row. It borrows from the event.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Value<'a> {
-    /// The server has left the column out: `binlog_row_image` is not `FULL`.
+    /// The server omitted the column because `binlog_row_image` is not `FULL`.
     Absent,
     Null,
-    /// Both readings of the bits, for a table map need not tell whether a column has a sign.
+    /// Both interpretations of the bits, because the table map may not say whether the column is
+    /// signed.
     Integer {
         signed: i64,
         unsigned: u64,
@@ -26,15 +27,16 @@ pub enum Value<'a> {
     /// Microseconds, which may be negative or more than a day.
     Time(i64),
     DateTime(DateTime),
-    /// Microseconds since 1970; zero stands for `0000-00-00 00:00:00`.
+    /// Microseconds since the Unix epoch; zero represents `0000-00-00 00:00:00`.
     Timestamp(i64),
-    /// Bytes, or text in the column's character set. `CHAR` lacks the spaces at its end, and `BINARY` the zeros.
+    /// Binary data, or text in the column's character set. `CHAR` omits trailing spaces, and
+    /// `BINARY` omits trailing zeros.
     Bytes(&'a [u8]),
-    /// Number of the label, from 1; zero is the empty text of an invalid value.
+    /// One-based index of the label. Zero is the empty string stored for an invalid value.
     Enum(u16),
-    /// A bit for each label, the lowest for the first.
+    /// One bit per label, starting at the least significant bit.
     Set(u64),
-    /// For [`json_text`](super::json_text).
+    /// Binary JSON; see [`json_text`](super::json_text).
     Json(&'a [u8]),
     /// A partial update of a JSON value, for [`patched_json_text`](super::patched_json_text).
     JsonDiff {
@@ -45,7 +47,7 @@ pub enum Value<'a> {
         srid: u32,
         wkb: &'a [u8],
     },
-    /// Floats of four bytes, little-endian.
+    /// Little-endian 32-bit floats.
     Vector(&'a [u8]),
 }
 
@@ -87,7 +89,7 @@ impl<'a> Value<'a> {
             ColumnType::Json => Value::Json(cursor.counted(size)?),
             ColumnType::Geometry => {
                 let mut bytes = Cursor(cursor.counted(size)?);
-                // Rows that were there before a column NOT NULL was added have no bytes.
+                // The value is empty in rows that existed before a NOT NULL column was added.
                 Value::Geometry { srid: bytes.u32().unwrap_or(0), wkb: bytes.0 }
             }
             ColumnType::Vector => Value::Vector(cursor.counted(size)?),

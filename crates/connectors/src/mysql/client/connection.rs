@@ -1,4 +1,4 @@
-//! A connection: one statement at a time, with its answer as text.
+//! A connection that runs one statement at a time using the text protocol.
 
 use std::fmt;
 use std::time::Duration;
@@ -13,60 +13,61 @@ use super::login::{Greeting, log_in};
 use super::packets::{ERROR, OK, Packets, closed, is_end, silent};
 use super::{Column, Flavor, MySqlError, RawRow, Row, Server};
 
-/// Commands.
+/// Command codes.
 const QUIT: u8 = 1;
 const QUERY: u8 = 3;
-/// First byte of a server's request for a file of this machine.
+/// First byte of a server's request for a local file.
 const WANTS_FILE: u8 = 0xfb;
-/// Flag of a result that another follows.
+/// Status flag indicating that another result follows.
 const MORE_RESULTS: u16 = 8;
 
-/// Time after which a quiet connection is tried.
+/// Idle time before a TCP keepalive probe is sent.
 const KEEPALIVE: Duration = Duration::from_secs(30);
-/// Time after which a server that acknowledges nothing is given up.
+/// Maximum time that sent data may remain unacknowledged before the connection is dropped.
 #[cfg(target_os = "linux")]
 const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(60);
 
-/// Settings of each session. The server waits an hour for a reader that is held up, not a minute.
+/// Settings for every session. The server waits an hour for a stalled reader instead of the default
+/// minute.
 const SESSION: &str = "SET NAMES utf8mb4, autocommit = 1, net_write_timeout = 3600";
 
-/// An open connection. After an error of the network it is of no more use.
+/// An open connection. It is unusable after a network error.
 ///
-/// Each future may be dropped. Its statement may run all the same; the next one first reads what is left of the answer,
-/// and does not tell how it ended.
+/// Any future may be dropped, although its statement may still run. The next statement first drains
+/// the rest of the previous response and discards its outcome.
 pub struct Connection {
     packets: Packets,
     greeting: Greeting,
     statement_bytes_max: usize,
     expected: Expected,
     column_count: usize,
-    /// Packet of the row that is lent out.
+    /// The packet that the current row borrows from.
     row: Bytes,
 }
 
-/// The packet that comes next.
+/// The kind of packet expected next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Expected {
     Nothing,
     Result,
     Column,
     Row,
-    /// The server has broken the protocol.
+    /// The server violated the protocol.
     Unknown,
 }
 
-/// A part of an answer.
+/// A part of a response.
 enum Part {
     Column(Bytes),
     Row(Bytes),
-    /// End of a statement without rows, with the number of rows that it has found.
+    /// Completion of a statement without a result set, with the number of matched rows.
     Count(u64),
-    /// Beginning or end of columns or rows.
+    /// The start or end of the column definitions or rows.
     Border,
 }
 
 impl Connection {
-    /// Connects and logs in. From then on texts are in UTF-8, times in UTC, and each statement commits.
+    /// Connects and authenticates. The session uses UTF-8, UTC and autocommit.
     pub async fn open(server: &Server) -> Result<Connection, MySqlError> {
         let opening = async {
             let mut connection = Connection::connect(server).await?;
@@ -77,7 +78,8 @@ impl Connection {
         timeout(limit, opening).await.map_err(|_| silent(limit))?
     }
 
-    /// As [`open`](Self::open), but keeps the time zone of the server or of the user's session variables.
+    /// Like [`open`](Self::open), but keeps the time zone set by the server or by the user's
+    /// session variables.
     pub async fn open_in_default_zone(server: &Server) -> Result<Connection, MySqlError> {
         let limit = server.connect_timeout;
         timeout(limit, Connection::connect(server)).await.map_err(|_| silent(limit))?
@@ -87,7 +89,8 @@ impl Connection {
         let stream = TcpStream::connect((server.host.as_str(), server.port)).await?;
         stream.set_nodelay(true)?;
         if server.keeps_alive {
-            // A firewall may forget a quiet connection, and a server may vanish without a word.
+            // A firewall may drop an idle connection, and a server may disappear without closing
+            // it.
             let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE);
             SockRef::from(&stream).set_tcp_keepalive(&keepalive)?;
             #[cfg(target_os = "linux")]
@@ -117,22 +120,22 @@ impl Connection {
         self.greeting.flavor
     }
 
-    /// Version of the server: major, minor, patch.
+    /// Returns the server's major, minor and patch version.
     pub fn version(&self) -> (u32, u32, u32) {
         self.greeting.version
     }
 
-    /// Number of the connection on the server.
+    /// Returns the server-side connection ID.
     pub fn id(&self) -> u32 {
         self.greeting.connection_id
     }
 
-    /// Size of the largest statement that the server takes.
+    /// Returns the size of the largest statement that the server accepts.
     pub fn statement_bytes_max(&self) -> usize {
         self.statement_bytes_max
     }
 
-    /// Runs one statement, and returns how many rows it has found to change.
+    /// Runs one statement and returns the number of matched rows.
     pub async fn execute(&mut self, statement: &str) -> Result<u64, MySqlError> {
         self.send(statement).await?;
         self.finish().await
@@ -149,7 +152,7 @@ impl Connection {
         Ok(rows)
     }
 
-    /// Runs one statement, and returns the columns of the rows that [`next_row`](Self::next_row) gives.
+    /// Runs one statement and returns its columns. Read the rows with [`next_row`](Self::next_row).
     pub async fn select(&mut self, statement: &str) -> Result<Vec<Column>, MySqlError> {
         self.send(statement).await?;
         self.part().await?;
@@ -165,7 +168,7 @@ impl Connection {
         Ok(columns)
     }
 
-    /// The next row of the last statement; `None` behind the last. A future that is dropped loses no row.
+    /// Returns the next row of the current result, or `None` after the last row. Cancellation safe.
     pub async fn next_row(&mut self) -> Result<Option<RawRow<'_>>, MySqlError> {
         if self.expected != Expected::Row {
             return Ok(None);
@@ -175,21 +178,21 @@ impl Connection {
         Ok(Some(RawRow::read(&self.row, self.column_count)?))
     }
 
-    /// True if [`next_row`](Self::next_row) will not wait.
+    /// Returns true if [`next_row`](Self::next_row) will not wait.
     pub fn has_buffered_row(&self) -> bool {
         self.expected != Expected::Row || self.packets.has_buffered()
     }
 
-    /// Ends the connection in order. The server rolls back what is not committed.
+    /// Closes the connection gracefully. The server rolls back any open transaction.
     pub async fn close(mut self) {
         if self.expected == Expected::Nothing {
             self.packets.command(QUIT, &[]);
-            // It may be gone already.
+            // The connection may already be closed.
             let _ = self.packets.flush().await;
         }
     }
 
-    /// Gives the stream up, for a command whose answer has no end.
+    /// Releases the underlying stream, for a command whose response never ends.
     pub(in crate::mysql) fn into_packets(self) -> Packets {
         self.packets
     }
@@ -200,7 +203,7 @@ impl Connection {
             Err(error) => return Err(error),
         }
         if statement.len() > self.statement_bytes_max {
-            // The server would close the connection, which looks like a failure that passes.
+            // The server would close the connection, which would look like a transient failure.
             let size = statement.len();
             let message =
                 format!("A statement of {size} bytes is bigger than 'max_allowed_packet'");
@@ -212,7 +215,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Reads the rest of an answer.
+    /// Reads the rest of the current response.
     async fn finish(&mut self) -> Result<u64, MySqlError> {
         let mut found = 0;
         while self.expected != Expected::Nothing {
@@ -250,7 +253,7 @@ impl Connection {
                 let (count, _last_id, status) = (cursor.packed()?, cursor.packed()?, cursor.u16()?);
                 (Part::Count(count), behind(status))
             }
-            (_, WANTS_FILE) => return Err(MySqlError::protocol("LOAD DATA LOCAL is not served")),
+            (_, WANTS_FILE) => return Err(MySqlError::protocol("LOAD DATA LOCAL is not supported")),
             _ => {
                 self.column_count = usize::from(Cursor(&packet).packed_as::<u16>()?);
                 (Part::Border, Expected::Column)

@@ -1,8 +1,8 @@
-//! Numbers and strings in a packet or event. Pure.
+//! Reads numbers and strings from a packet or event. Pure.
 
 use super::MySqlError;
 
-/// Bytes that end too early, or hold what cannot be.
+/// The input is truncated or invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Malformed;
 
@@ -13,7 +13,7 @@ impl From<Malformed> for MySqlError {
     }
 }
 
-/// Bytes that are not yet read. Numbers are little-endian unless a name says otherwise.
+/// The unread part of the input. Numbers are little-endian unless the method name says otherwise.
 #[derive(Clone, Copy, Debug)]
 pub struct Cursor<'a>(pub &'a [u8]);
 
@@ -57,19 +57,19 @@ impl<'a> Cursor<'a> {
         self.array().map(u64::from_le_bytes)
     }
 
-    /// A number of up to eight bytes.
+    /// Reads an integer of up to eight bytes.
     #[inline]
     pub fn number(&mut self, size: usize) -> Result<u64, Malformed> {
         Ok(self.take(size)?.iter().rev().fold(0, |number, byte| (number << 8) | u64::from(*byte)))
     }
 
-    /// A number of up to eight bytes, the highest first.
+    /// Reads a big-endian integer of up to eight bytes.
     #[inline]
     pub fn big_endian(&mut self, size: usize) -> Result<u64, Malformed> {
         Ok(self.take(size)?.iter().fold(0, |number, byte| (number << 8) | u64::from(*byte)))
     }
 
-    /// A length-encoded integer.
+    /// Reads a length-encoded integer.
     #[inline]
     pub fn packed(&mut self) -> Result<u64, Malformed> {
         match self.u8()? {
@@ -81,27 +81,27 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// A length-encoded integer that has to fit a smaller type.
+    /// Reads a length-encoded integer that must fit in `T`.
     #[inline]
     pub fn packed_as<T: TryFrom<u64>>(&mut self) -> Result<T, Malformed> {
         T::try_from(self.packed()?).map_err(|_| Malformed)
     }
 
-    /// Bytes behind their length-encoded length.
+    /// Reads a length-encoded string.
     #[inline]
     pub fn string(&mut self) -> Result<&'a [u8], Malformed> {
         let length = self.packed_as()?;
         self.take(length)
     }
 
-    /// Bytes behind a length of up to four bytes.
+    /// Reads bytes prefixed with a length field of `size` bytes (at most four).
     #[inline]
     pub fn counted(&mut self, size: usize) -> Result<&'a [u8], Malformed> {
         let length = self.number(size)?;
         self.take(length as usize)
     }
 
-    /// Bytes up to a zero, which is passed, or up to the end.
+    /// Reads up to a NUL byte, which is consumed, or to the end of the input.
     pub fn terminated(&mut self) -> &'a [u8] {
         let (taken, rest) = self.0.split_at(memchr::memchr(0, self.0).unwrap_or(self.0.len()));
         self.0 = rest.get(1..).unwrap_or_default();
@@ -109,7 +109,7 @@ impl<'a> Cursor<'a> {
     }
 }
 
-/// Text of a name or message.
+/// Decodes a name or message as UTF-8, replacing invalid sequences.
 pub fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }

@@ -1,4 +1,4 @@
-//! Encryption of connections, by the names that settings have in both JDBC drivers and in Debezium's connectors.
+//! TLS settings, under the names used by both JDBC drivers and by Debezium's connectors.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,8 @@ use ottla_tls::ClientTls;
 use super::settings::flag;
 use crate::outbound::client_tls;
 
-/// Kafka's keys for stores, each with its names in Debezium, Connector/J and MariaDB's driver, in lower case.
+/// Kafka's TLS settings, each with its lowercase equivalents in Debezium, Connector/J and MariaDB's
+/// driver.
 const STORES: [(&str, &[&str]); 9] = [
     ("ssl.truststore.location", &["ssl.truststore", "trustcertificatekeystoreurl", "truststore"]),
     (
@@ -28,7 +29,7 @@ const STORES: [(&str, &[&str]); 9] = [
     ("ssl.cipher.suites", &["tlsciphersuites", "enabledsslciphersuites"]),
 ];
 
-/// Older switches of the drivers, which count where no mode is named.
+/// Legacy boolean driver properties, which apply if no SSL mode is set.
 const SWITCHES: [&str; 5] = [
     "usessl",
     "requiressl",
@@ -44,19 +45,19 @@ pub enum SslMode {
     /// Encrypts if the server offers it.
     #[default]
     Preferred,
-    /// Encrypts, does not verify the server.
+    /// Encrypts without verifying the server's certificate.
     Required,
     /// Encrypts, and verifies that the certificate is trusted.
     VerifyCa,
-    /// Also verifies that the certificate names the host.
+    /// Also verifies that the certificate matches the host name.
     VerifyIdentity,
 }
 
 impl SslMode {
-    /// The mode of a name, MySQL's or MariaDB's.
+    /// Parses a MySQL or MariaDB mode name.
     ///
     /// # Errors
-    /// There is none.
+    /// The name is unknown.
     pub fn named(name: &str) -> Result<SslMode, ConnectError> {
         Ok(match name.trim().to_ascii_lowercase().replace('-', "_").as_str() {
             "disabled" | "disable" | "false" => SslMode::Disabled,
@@ -66,27 +67,28 @@ impl SslMode {
             "verify_identity" | "verify_full" | "true" => SslMode::VerifyIdentity,
             _ => {
                 return Err(ConnectError::config(format!(
-                    "Invalid SSL mode {name}; disabled, preferred, required, verify_ca and verify_identity are served, \
-                     and MariaDB's disable, trust, verify-ca and verify-full"
+                    "Invalid SSL mode {name}; expected disabled, preferred, required, \
+                     verify_ca or verify_identity, or MariaDB's disable, trust, verify-ca or \
+                     verify-full"
                 )));
             }
         })
     }
 }
 
-/// Settings of encryption.
+/// TLS settings of a connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Encryption {
     mode: Option<SslMode>,
     switches: BTreeMap<&'static str, bool>,
-    /// True if the switches mean what they do in MariaDB's driver.
+    /// Whether `switches` follow the semantics of MariaDB's driver.
     pub(super) is_mariadb: bool,
-    /// Values by Kafka's keys.
+    /// Values by Kafka's setting names.
     stores: BTreeMap<&'static str, Secret>,
 }
 
 impl Encryption {
-    /// The mode that the settings amount to.
+    /// Returns the effective mode.
     pub fn mode(&self) -> SslMode {
         let is_on = |name: &str| self.switches.get(name) == Some(&true);
         let is_strict = self.is_mariadb && is_on("usessl");
@@ -101,7 +103,7 @@ impl Encryption {
         })
     }
 
-    /// Sets what a name in lower case stands for. False: the name has nothing to do with encryption.
+    /// Sets a property by its lowercase name. Returns false if the property is unrelated to TLS.
     pub(super) fn set(&mut self, name: &str, value: &str) -> Result<bool, ConnectError> {
         if let Some((key, _)) = STORES.iter().find(|(_, names)| names.contains(&name)) {
             let path = value.strip_prefix("file://").or_else(|| value.strip_prefix("file:"));
@@ -123,22 +125,23 @@ impl Encryption {
     }
 
     fn store(&mut self, key: &'static str, value: &str) {
-        // Forms send empty texts for keys that are not filled in.
+        // Web forms submit empty strings for settings that were left blank.
         if !value.is_empty() {
             self.stores.insert(key, Secret::new(value));
         }
     }
 
-    /// Reads the stores.
+    /// Loads the key store and trust store.
     ///
     /// # Errors
-    /// A file can't be read.
+    /// A file cannot be read.
     pub fn tls(&self) -> Result<ClientTls, ConnectError> {
         let mode = self.mode();
         let verifies = matches!(mode, SslMode::VerifyCa | SslMode::VerifyIdentity);
         if !verifies && self.stores.keys().any(|key| key.starts_with("ssl.truststore.")) {
             tracing::warn!(
-                "the trust store has no effect: the SSL modes verify_ca and verify_identity check certificates"
+                "the trust store has no effect: only the SSL modes verify_ca and \
+                 verify_identity check certificates"
             );
         }
         let value_of = |key: &str| match key {

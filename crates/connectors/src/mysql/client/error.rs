@@ -1,4 +1,4 @@
-//! Failures of a database or of the way to it.
+//! Database and connection errors.
 
 use std::fmt;
 use std::io;
@@ -6,41 +6,43 @@ use std::io;
 use ottla_connect_api::ConnectError;
 use ottla_tls::TlsFailure;
 
-/// Codes of refusals that pass by themselves.
+/// Codes of transient server errors.
 const TRANSIENT: &[&[u16]] = &[
-    // No disk, memory, threads or connections are left.
+    // The server is out of disk space, memory, threads or connections.
     &[1021, 1037, 1040, 1041, 1114, 1135, 1203, 1226],
-    // The server stops, is offline or not yet part of its cluster, or has ended the session or statement.
+    // The server is shutting down, is offline, has not yet joined its cluster, or killed the
+    // session or statement.
     &[1047, 1053, 1152, 1158, 1159, 1160, 1161, 1317, 1927, 3032, 3169, 4031],
-    // Locks, deadlocks, conflicts at a commit, and statements that took too long.
+    // Lock timeouts, deadlocks, commit conflicts and statement timeouts.
     &[1020, 1180, 1205, 1213, 1614, 1637, 1969, 3024, 3101, 3572],
     // A former primary after a failover.
     &[1290, 1792, 1836],
-    // A table or column that a migration replaces: the next attempt looks again which there are.
+    // A migration is replacing a table or column. The next attempt reloads the metadata.
     &[1054, 1146, 1412],
 ];
 
-/// Codes of mistakes in a row whose SQLSTATE does not tell so: a statement that is too large, a value that is cut,
-/// missing, in no character set, for a generated column or in no partition, a check, and a trigger's signal.
+/// Codes of row errors that their SQLSTATE does not identify as such: an oversized statement; a
+/// value that is truncated, missing, invalid in its character set, assigned to a generated column
+/// or outside all partitions; a failed check constraint; and a trigger's `SIGNAL`.
 const ABOUT_ROW: [u16; 12] =
     [1153, 1265, 1300, 1364, 1366, 1526, 1644, 1906, 3105, 3819, 3854, 3988];
 
-/// Code of all failures to send the binary log.
+/// Error code for any failure to send the binary log.
 const CANNOT_SEND_LOG: u16 = 1236;
 
 /// A failure of a connection or statement.
 #[derive(Debug)]
 pub enum MySqlError {
-    /// The connection is of no more use.
+    /// The connection is no longer usable.
     Io(io::Error),
-    /// Refusal by the server, with its number and SQLSTATE.
+    /// An error returned by the server, with its code and SQLSTATE.
     Server { code: u16, state: String, message: String },
-    /// An answer that makes no sense, or something that is not served.
+    /// An invalid response or an unsupported feature.
     Protocol(String),
 }
 
 impl MySqlError {
-    /// An answer that makes no sense, or something that is not served.
+    /// Creates an error for an invalid response or an unsupported feature.
     pub fn protocol(message: impl Into<String>) -> MySqlError {
         MySqlError::Protocol(message.into())
     }
@@ -61,7 +63,7 @@ impl MySqlError {
         }
     }
 
-    /// Number of a refusal; zero for other failures.
+    /// Returns the code of a server error, or zero for other errors.
     pub fn code(&self) -> u16 {
         match self {
             MySqlError::Server { code, .. } => *code,
@@ -69,7 +71,7 @@ impl MySqlError {
         }
     }
 
-    /// SQLSTATE of a refusal.
+    /// Returns the SQLSTATE of a server error, or an empty string for other errors.
     pub fn state(&self) -> &str {
         match self {
             MySqlError::Server { state, .. } => state,
@@ -77,7 +79,8 @@ impl MySqlError {
         }
     }
 
-    /// True if the same may succeed later, on a new connection: the server is away, stops, is too busy or only reads.
+    /// Returns true if a retry on a new connection may succeed, because the server is unreachable,
+    /// shutting down, overloaded or read-only.
     pub fn is_transient(&self) -> bool {
         match self {
             MySqlError::Io(error) => TlsFailure::of(error).is_none(),
@@ -86,19 +89,20 @@ impl MySqlError {
         }
     }
 
-    /// True if the values of a row are at fault, so that the statement may succeed with other rows.
+    /// Returns true if a row's values caused the error, so the statement may succeed with other
+    /// rows.
     pub fn is_about_row(&self) -> bool {
-        // The classes of data and of constraints.
+        // The SQLSTATE classes for data exceptions and constraint violations.
         matches!(self.state().get(..2), Some("22" | "23")) || ABOUT_ROW.contains(&self.code())
     }
 
-    /// True if the server cannot send its log from the position or GTIDs that were asked for.
+    /// Returns true if the server cannot send its binlog from the requested position or GTIDs.
     pub fn is_position_lost(&self) -> bool {
-        // MySQL has the same code for a replica that is displaced by another with its `server_id`.
+        // MySQL uses the same code when another replica connects with the same `server_id`.
         matches!(self, MySqlError::Server { code: CANNOT_SEND_LOG, message, .. } if !message.contains("same server_"))
     }
 
-    /// The failure of a task: one that is repeated, or its end.
+    /// Converts the error to a retriable or fatal task error.
     pub fn into_connect(self, action: &str) -> ConnectError {
         let message = format!("{action}: {self}");
         if self.is_transient() {
@@ -109,7 +113,7 @@ impl MySqlError {
     }
 }
 
-/// Turns a failure into that of a task, with what was attempted.
+/// Returns a function that converts an error to a task error, with `action` as context.
 pub fn failed(action: &str) -> impl FnOnce(MySqlError) -> ConnectError + use<> {
     let action = action.to_owned();
     move |error| error.into_connect(&action)

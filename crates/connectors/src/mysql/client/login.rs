@@ -1,4 +1,4 @@
-//! The handshake: the server's greeting, TLS, and the exchange about a password.
+//! The connection handshake: server greeting, TLS, and password authentication.
 
 use bytes::BufMut as _;
 
@@ -7,7 +7,7 @@ use super::packets::{END, ERROR, OK, Packets};
 use super::password::{PublicKey, native_proof, sha2_proof};
 use super::{MySqlError, Server, SslMode};
 
-/// Capabilities. Those for several statements in one text and for local files are never set.
+/// Capability flags. Multi-statements and local files are never enabled.
 const IS_MYSQL: u32 = 1;
 const FOUND_ROWS: u32 = 2;
 const LONG_FLAG: u32 = 4;
@@ -30,14 +30,14 @@ const IS_CACHED: &[u8] = &[1, 3];
 const WANTS_PASSWORD: &[u8] = &[1, 4];
 const SEND_KEY: &[u8] = &[2];
 
-/// Kind of a server.
+/// The server product.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flavor {
     MySql,
     MariaDb,
 }
 
-/// First packet of a server.
+/// The first packet that a server sends.
 #[derive(Debug)]
 pub struct Greeting {
     pub flavor: Flavor,
@@ -66,7 +66,7 @@ impl Greeting {
             return Err(MySqlError::protocol(format!("version {name} of the server is too old")));
         }
         let is_mariadb = name.contains("MariaDB") || capabilities & IS_MYSQL == 0;
-        // MariaDB 10 puts this before its version, for the sake of old replicas.
+        // MariaDB 10 prefixes its version with this for compatibility with old replicas.
         let parts = name.strip_prefix("5.5.5-").unwrap_or(&name).split(['.', '-']);
         let mut numbers = parts.map(|part| part.parse::<u32>().unwrap_or(0));
         let mut number = || numbers.next().unwrap_or(0);
@@ -81,7 +81,7 @@ impl Greeting {
     }
 }
 
-/// Logs in on a new stream.
+/// Performs the handshake on a new connection.
 pub async fn log_in(
     mut packets: Packets,
     server: &Server,
@@ -91,12 +91,12 @@ pub async fn log_in(
         (SslMode::Disabled, _) | (SslMode::Preferred, false) => false,
         (_, true) => true,
         (_, false) => {
-            let message = "the settings require an encrypted connection, and the server has no TLS";
+            let message = "the settings require an encrypted connection, but the server does not support TLS";
             return Err(MySqlError::protocol(message));
         }
     };
     if server.user.contains('\0') || server.database.contains('\0') {
-        return Err(MySqlError::protocol("the name of the user or database has a zero byte"));
+        return Err(MySqlError::protocol("the user or database name contains a zero byte"));
     }
     let mut capabilities =
         NEEDED | IS_MYSQL | FOUND_ROWS | LONG_FLAG | TRANSACTIONS | MULTI_RESULTS;
@@ -123,7 +123,8 @@ pub async fn log_in(
     Ok((packets, greeting))
 }
 
-/// Answers the server until it accepts or refuses the login. The caller limits the time.
+/// Runs the authentication exchange until the server accepts or rejects it. The caller enforces the
+/// timeout.
 async fn authenticate(
     packets: &mut Packets,
     server: &Server,
@@ -137,7 +138,7 @@ async fn authenticate(
         match cursor.u8()? {
             OK => return Ok(()),
             ERROR => return Err(MySqlError::of_packet(&packet)),
-            // The user has another plugin than the server's usual one.
+            // The user's authentication plugin differs from the server's default.
             END => {
                 current = plugin(cursor.terminated())?;
                 nonce = cursor.take(20)?.to_vec();
@@ -160,7 +161,7 @@ fn plugin(name: &[u8]) -> Result<&'static str, MySqlError> {
     [NATIVE, CACHING_SHA2].into_iter().find(|known| known.as_bytes() == name).ok_or_else(|| {
         let name = text(name);
         MySqlError::protocol(format!(
-            "the user logs in by {name}; only {NATIVE} and {CACHING_SHA2} are served"
+            "the user authenticates with {name}; only {NATIVE} and {CACHING_SHA2} are supported"
         ))
     })
 }
@@ -173,7 +174,7 @@ fn proof(plugin: &str, server: &Server, nonce: &[u8]) -> Vec<u8> {
     }
 }
 
-/// The key for a password on a connection without TLS.
+/// Returns the RSA key that encrypts the password on a connection without TLS.
 async fn public_key(packets: &mut Packets, server: &Server) -> Result<PublicKey, MySqlError> {
     if let Some(path) = &server.public_key_file {
         let pem = std::fs::read(path).map_err(|error| {
@@ -182,10 +183,11 @@ async fn public_key(packets: &mut Packets, server: &Server) -> Result<PublicKey,
         return PublicKey::read(&pem);
     }
     if !server.retrieves_public_key {
-        // Any host on the way could answer with a key of its own.
+        // A man in the middle could respond with its own key.
         return Err(MySqlError::protocol(
-            "Public Key Retrieval is not allowed: the password is wrong, or new to the server since its start; \
-             hint: use TLS, or set serverRSAPublicKeyFile or allowPublicKeyRetrieval=true",
+            "Public Key Retrieval is not allowed: the password is wrong, or the server has not \
+             cached it since it started; hint: use TLS, or set serverRSAPublicKeyFile or \
+             allowPublicKeyRetrieval=true",
         ));
     }
     packets.reply(SEND_KEY);

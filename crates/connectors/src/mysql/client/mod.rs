@@ -1,12 +1,14 @@
-//! A client of MySQL and MariaDB: queries with results as text. It never sends a file to a server.
+//! A MySQL and MariaDB client that uses the text protocol. It never sends local files to a server.
 //!
 //! # Layout
-//! - `settings`, `encryption`: place of a database, from settings or a JDBC URL
-//! - `connection`: statements and their answers; `rows`: columns and values of a result
-//! - `login`: the handshake; `password`: proofs of a password
-//! - `packets`: framing; `cursor`: numbers and strings in a packet
-//! - `quote`: names and values in statements
-//! - `error`: failures, and which of them pass
+//! - `settings`, `encryption`: connection parameters, from settings or a JDBC URL
+//! - `connection`: statements and responses
+//! - `rows`: columns and values of a result set
+//! - `login`, `password`: the handshake and password authentication
+//! - `packets`: framing
+//! - `cursor`: reads numbers and strings from a packet
+//! - `quote`: quoting of identifiers and literals
+//! - `error`: errors, and which of them are transient
 
 mod connection;
 pub(super) mod cursor;

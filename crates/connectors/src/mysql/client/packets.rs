@@ -1,4 +1,4 @@
-//! Packets on a stream. A future that is dropped loses nothing: all state is here.
+//! Packet framing. Reads and writes are cancellation safe because all state is kept in `Packets`.
 
 use std::io;
 use std::time::Duration;
@@ -9,17 +9,18 @@ use tokio::time::{Instant, timeout_at};
 
 use super::MySqlError;
 
-/// First bytes of packets.
+/// Packet header bytes.
 pub const OK: u8 = 0;
 pub const END: u8 = 0xfe;
 pub const ERROR: u8 = 0xff;
 
-/// Largest packet and event: the most that `max_allowed_packet` can be, and room for headers.
+/// Maximum size of a packet or event: the upper limit of `max_allowed_packet`, plus room for
+/// headers.
 pub const PACKET_BYTES_MAX: usize = (1 << 30) + 1024;
 
-/// Size of a frame that the next one continues.
+/// A frame of this size is continued in the next frame.
 const FULL_FRAME: usize = 0xff_ffff;
-/// Bytes that are asked of the stream at once.
+/// Number of bytes requested per socket read.
 const READ_BYTES: usize = 64 * 1024;
 
 pub trait Socket: AsyncRead + AsyncWrite + Unpin + Send + Sync {}
@@ -29,13 +30,13 @@ impl<T: AsyncRead + AsyncWrite + Unpin + Send + Sync> Socket for T {}
 pub struct Packets {
     socket: Box<dyn Socket>,
     input: BytesMut,
-    /// Frames of a large packet that have arrived.
+    /// The frames of a multi-frame packet received so far.
     joined: BytesMut,
     output: BytesMut,
     needs_flush: bool,
-    /// Number of the next frame.
+    /// Sequence number of the next frame.
     sequence: u8,
-    /// Longest wait for a byte.
+    /// Read timeout.
     pub silence_max: Option<Duration>,
     waits_since: Option<Instant>,
 }
@@ -54,7 +55,8 @@ impl Packets {
         }
     }
 
-    /// Sends what is queued, and continues with TLS. Bytes that have come before are dropped.
+    /// Flushes queued packets and upgrades to TLS. Any bytes received before the upgrade are
+    /// discarded.
     pub async fn encrypted(mut self, tls: &ottla_tls::ClientTls, host: &str) -> io::Result<Self> {
         self.flush().await?;
         let socket = tls.connect(host, self.socket).await?;
@@ -67,7 +69,7 @@ impl Packets {
         self.queue(&[code], body);
     }
 
-    /// Queues a packet that answers the last one.
+    /// Queues a reply to the last packet received.
     pub fn reply(&mut self, body: &[u8]) {
         self.queue(&[], body);
     }
@@ -88,21 +90,21 @@ impl Packets {
         self.needs_flush = true;
     }
 
-    /// Sends what is queued.
+    /// Sends the queued packets.
     pub async fn flush(&mut self) -> io::Result<()> {
         while !self.output.is_empty() {
             if self.socket.write_buf(&mut self.output).await? == 0 {
                 return Err(closed());
             }
         }
-        // The memory of a large statement is given back.
+        // Release the memory used by a large statement.
         self.output = BytesMut::new();
         self.socket.flush().await?;
         self.needs_flush = false;
         Ok(())
     }
 
-    /// Sends what is queued, and waits for the next packet.
+    /// Sends the queued packets and waits for the next packet.
     pub async fn read(&mut self) -> Result<Bytes, MySqlError> {
         if self.needs_flush {
             self.flush().await?;
@@ -115,22 +117,22 @@ impl Packets {
         }
     }
 
-    /// True if [`read`](Self::read) will not wait.
+    /// Returns true if [`read`](Self::read) will not wait.
     pub fn has_buffered(&self) -> bool {
         self.whole_frame().is_some_and(|size| size < FULL_FRAME)
     }
 
-    /// The next packet, if all of it has arrived.
+    /// Returns the next packet if it has been received completely.
     pub fn buffered(&mut self) -> Result<Option<Bytes>, MySqlError> {
         while let Some(size) = self.whole_frame() {
             if self.joined.len() + size > PACKET_BYTES_MAX {
-                return Err(MySqlError::protocol("the server has sent a packet above 1 GiB"));
+                return Err(MySqlError::protocol("the server sent a packet larger than 1 GiB"));
             }
             self.sequence = self.input[3].wrapping_add(1);
             self.input.advance(4);
             let frame = self.input.split_to(size);
             if size > 16 * READ_BYTES {
-                // The memory of a large frame is given back with it.
+                // Detach the buffer so that the memory is released when the large frame is dropped.
                 self.input = BytesMut::from(&self.input[..]);
             }
             if size < FULL_FRAME && self.joined.is_empty() {
@@ -144,7 +146,7 @@ impl Packets {
         Ok(None)
     }
 
-    /// Size of the first frame, if all of it has arrived.
+    /// Returns the size of the first frame if it has been received completely.
     fn whole_frame(&self) -> Option<usize> {
         let ([low, middle, high, _], rest) = self.input.split_first_chunk::<4>()?;
         let size = u32::from_le_bytes([*low, *middle, *high, 0]) as usize;
@@ -166,18 +168,19 @@ impl Packets {
     }
 }
 
-/// True for the packet that ends columns, rows or a log. A row that begins with the same byte is longer.
+/// Returns true for the EOF packet that ends columns, rows or a binlog. A row that starts with the
+/// same byte is longer.
 pub fn is_end(packet: &[u8]) -> bool {
     packet.first() == Some(&END) && packet.len() < 9
 }
 
-/// Failure of a server that does not answer.
+/// Returns the error for an unresponsive server.
 pub fn silent(limit: Duration) -> io::Error {
     let message = format!("the server has not answered for {} ms", limit.as_millis());
     io::Error::new(io::ErrorKind::TimedOut, message)
 }
 
-/// Failure of a server that has gone.
+/// Returns the error for a connection that the server closed.
 pub fn closed() -> io::Error {
     io::Error::new(io::ErrorKind::UnexpectedEof, "the server has closed the connection")
 }

@@ -1,4 +1,4 @@
-//! Proofs of a password, and its encryption by a server's RSA key.
+//! Password scrambles, and password encryption with a server's RSA key.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -11,18 +11,18 @@ use super::cursor::{Cursor, Malformed};
 
 const SHA1_BYTES: usize = 20;
 
-/// Tags of DER.
+/// DER tags.
 const INTEGER: u8 = 2;
 const BIT_STRING: u8 = 3;
 const SEQUENCE: u8 = 0x30;
 
-/// Answer of `mysql_native_password`.
+/// Computes the response for `mysql_native_password`.
 pub fn native_proof(password: &[u8], nonce: &[u8]) -> Vec<u8> {
     let once = hash::<Sha1>(password, &[]);
     masked(&once, &hash::<Sha1>(nonce, &hash::<Sha1>(&once, &[])))
 }
 
-/// First answer of `caching_sha2_password`.
+/// Computes the first response for `caching_sha2_password`.
 pub fn sha2_proof(password: &[u8], nonce: &[u8]) -> Vec<u8> {
     let once = hash::<Sha256>(password, &[]);
     masked(&once, &hash::<Sha256>(&hash::<Sha256>(&once, &[]), nonce))
@@ -36,15 +36,15 @@ pub struct PublicKey {
 }
 
 impl PublicKey {
-    /// Reads a `PUBLIC KEY` in PEM.
+    /// Parses a PEM-encoded `PUBLIC KEY`.
     pub fn read(pem: &[u8]) -> Result<PublicKey, MySqlError> {
         let pem = String::from_utf8_lossy(pem);
         let base64: String =
             pem.lines().map(str::trim).filter(|line| !line.starts_with(['-', '\0'])).collect();
         let key = STANDARD.decode(base64).ok().and_then(|der| PublicKey::of_der(&der).ok());
-        // The time that a power takes grows with both numbers.
+        // Limit both numbers, because the cost of modular exponentiation grows with their size.
         key.filter(|key| (1024..=16_384).contains(&key.modulus.bits()) && key.exponent.bits() <= 64)
-            .ok_or_else(|| MySqlError::protocol("the server's public key is no RSA key in PEM"))
+            .ok_or_else(|| MySqlError::protocol("the server's public key is not an RSA key in PEM format"))
     }
 
     fn of_der(der: &[u8]) -> Result<PublicKey, Malformed> {
@@ -58,7 +58,8 @@ impl PublicKey {
         Ok(PublicKey { modulus, exponent })
     }
 
-    /// Encrypts a password, mixed with the nonce, by RSAES-OAEP with SHA-1 (RFC 8017, 7.1.1).
+    /// XORs a password with the nonce and encrypts it using RSAES-OAEP with SHA-1 (RFC 8017,
+    /// 7.1.1).
     pub fn encrypt(&self, password: &[u8], nonce: &[u8]) -> Result<Vec<u8>, MySqlError> {
         let size = self.modulus.bits().div_ceil(8) as usize;
         let Some(padding) = size.checked_sub(password.len() + 2 * SHA1_BYTES + 2) else {
@@ -66,7 +67,7 @@ impl PublicKey {
         };
         let mut seed = [0; SHA1_BYTES];
         getrandom::fill(&mut seed)
-            .map_err(|error| MySqlError::protocol(format!("no random bytes: {error}")))?;
+            .map_err(|error| MySqlError::protocol(format!("cannot generate random bytes: {error}")))?;
         let block = [hash::<Sha1>(&[], &[]), vec![0; padding], vec![1], masked(password, nonce)];
         let block = masked(&block.concat(), &mask(&seed, size));
         let message = [masked(&seed, &mask(&block, SHA1_BYTES)), block].concat();
@@ -76,7 +77,7 @@ impl PublicKey {
     }
 }
 
-/// Content of the next element of DER.
+/// Returns the contents of the next DER element.
 fn element<'a>(cursor: &mut Cursor<'a>, tag: u8) -> Result<Cursor<'a>, Malformed> {
     let length = match (cursor.u8()? == tag, cursor.u8()?) {
         (true, short @ ..=0x7f) => u64::from(short),
@@ -86,7 +87,7 @@ fn element<'a>(cursor: &mut Cursor<'a>, tag: u8) -> Result<Cursor<'a>, Malformed
     cursor.take(length as usize).map(Cursor)
 }
 
-/// At least `size` bytes of MGF1.
+/// Generates at least `size` mask bytes with MGF1.
 fn mask(seed: &[u8], size: usize) -> Vec<u8> {
     let counters = 0..size.div_ceil(SHA1_BYTES) as u32;
     counters.flat_map(|counter| hash::<Sha1>(seed, &counter.to_be_bytes())).collect()

@@ -1,22 +1,23 @@
-//! Names and values in statements, the same under each `sql_mode`. Pure.
+//! Quotes identifiers and literals so that they mean the same under every `sql_mode`. Pure.
 //!
-//! They count on UTF-8 as the session's character set, which a connection sets itself.
+//! The session's character set must be UTF-8, which every connection sets.
 
-/// A name of a database, table or column in backticks.
+/// Quotes a database, table or column name with backticks.
 pub fn quoted_name(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 
-/// A literal of a text.
+/// Returns a string literal.
 pub fn quoted_text(text: &str) -> String {
     let mut literal = String::with_capacity(text.len() + 2);
     push_text(&mut literal, text);
     literal
 }
 
-/// Appends a literal of a text.
+/// Appends a string literal.
 pub fn push_text(statement: &mut String, text: &str) {
-    // A backslash means what NO_BACKSLASH_ESCAPES says, and MariaDB's EMPTY_STRING_IS_NULL makes null of ''.
+    // The meaning of a backslash depends on NO_BACKSLASH_ESCAPES, and MariaDB's
+    // EMPTY_STRING_IS_NULL turns '' into null.
     if text.is_empty() || memchr::memchr2(b'\\', 0, text.as_bytes()).is_some() {
         statement.push_str("_utf8mb4 ");
         return push_bytes(statement, text.as_bytes());
@@ -28,7 +29,7 @@ pub fn push_text(statement: &mut String, text: &str) {
     }
 }
 
-/// Appends a literal of bytes.
+/// Appends a binary literal.
 pub fn push_bytes(statement: &mut String, bytes: &[u8]) {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     statement.reserve(2 * bytes.len() + 3);

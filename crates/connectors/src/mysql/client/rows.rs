@@ -1,8 +1,8 @@
-//! Columns and values of a result. Pure.
+//! Columns and values of a result set. Pure.
 
 use super::cursor::{Cursor, Malformed, text};
 
-/// First byte of a value that is null.
+/// Marker for a null value.
 const NULL: u8 = 0xfb;
 
 /// Flags of a column.
@@ -13,10 +13,10 @@ const ENUM: u16 = 256;
 const AUTO_INCREMENT: u16 = 512;
 const SET: u16 = 2048;
 
-/// Values of a row as text; `None` is null.
+/// A row's values as strings; `None` represents null.
 pub type Row = Vec<Option<String>>;
 
-/// Type of a column. Texts and bytes have the same types, and differ in their collation.
+/// A column type. Text and binary columns share the same types and differ only in collation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ColumnType {
     Tiny,
@@ -36,7 +36,7 @@ pub enum ColumnType {
     /// `CHAR` and `BINARY`, and MariaDB's `UUID` and `INET6`.
     Char,
     VarChar,
-    /// `TEXT` and `BLOB` of each size, and MariaDB's `JSON`.
+    /// `TEXT` and `BLOB` of any size, and MariaDB's `JSON`.
     Blob,
     Enum,
     Set,
@@ -48,7 +48,7 @@ pub enum ColumnType {
 }
 
 impl ColumnType {
-    /// The type of a number in the protocol.
+    /// Converts a protocol type code.
     pub(in crate::mysql) fn of(code: u8) -> ColumnType {
         match code {
             1 => ColumnType::Tiny,
@@ -79,7 +79,7 @@ impl ColumnType {
     }
 }
 
-/// A column of a statement's rows.
+/// A column of a result set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Column {
     /// Name in the result.
@@ -90,9 +90,10 @@ pub struct Column {
     pub database: String,
     pub kind: ColumnType,
     pub collation: u16,
-    /// Most bytes of a value as it is sent, with sign and point; bits of a `BIT`.
+    /// Maximum size in bytes of a value as sent, including the sign and decimal point. For `BIT`,
+    /// the number of bits.
     pub length: u32,
-    /// Digits behind the point.
+    /// Number of digits after the decimal point.
     pub decimals: u8,
     pub flags: u16,
 }
@@ -131,7 +132,8 @@ impl Column {
         self.flags & NOT_NULL == 0
     }
 
-    /// True if the values have no character set: bytes, but numbers and times too.
+    /// Returns true if the values have no character set, which applies to numbers and times as well
+    /// as binary data.
     pub fn is_binary(&self) -> bool {
         self.collation == 63
     }
@@ -145,7 +147,8 @@ impl Column {
     }
 }
 
-/// Values of a row where they were received, one for each column: text in UTF-8, or bytes. `None` is null.
+/// Iterates over a row's values without copying them. Each value is UTF-8 text or binary data;
+/// `None` represents null.
 #[derive(Clone, Debug)]
 pub struct RawRow<'a>(Cursor<'a>);
 

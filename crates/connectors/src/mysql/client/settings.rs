@@ -1,4 +1,4 @@
-//! Place of a database, from settings of their own or from a JDBC URL. Pure.
+//! Connection parameters, from individual settings or a JDBC URL. Pure.
 
 use std::time::Duration;
 
@@ -8,13 +8,14 @@ use percent_encoding::percent_decode_str;
 
 use super::Encryption;
 
-/// Port of MySQL and MariaDB.
+/// Default port of MySQL and MariaDB.
 pub const PORT: u16 = 3306;
 
-/// Longest wait for a login, where no other is set.
+/// Default timeout for connecting and authenticating.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Properties of the drivers that choose another way to the server, or forbid kinds of login.
+/// Driver properties that are rejected because they select another transport or restrict
+/// authentication methods.
 const REFUSED: [&str; 8] = [
     "socketfactory",
     "socksproxyhost",
@@ -26,45 +27,46 @@ const REFUSED: [&str; 8] = [
     "disabledauthenticationplugins",
 ];
 
-/// A database with its user.
+/// A database's address, credentials and connection options.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Server {
     pub host: String,
     pub port: u16,
-    /// Database of names without one; may be empty.
+    /// Default database for unqualified names; may be empty.
     pub database: String,
     pub user: String,
     pub password: Secret,
     pub encryption: Encryption,
-    /// Longest wait for the connection and the login.
+    /// Timeout for connecting and authenticating.
     pub connect_timeout: Duration,
-    /// Longest wait for a part of an answer.
+    /// Timeout for each read of a response.
     pub socket_timeout: Option<Duration>,
-    /// True if TCP tries a quiet connection.
+    /// Whether TCP keepalive is enabled.
     pub keeps_alive: bool,
-    /// Assignments that each session begins with: `a=1,b='x'`. Character sets and autocommit are set after them.
+    /// Assignments to run at the start of each session, such as `a=1,b='x'`. Character sets and
+    /// autocommit are set afterward.
     pub session_variables: String,
-    /// File with the server's RSA key, for logins without TLS.
+    /// File that contains the server's RSA public key, for authentication without TLS.
     pub public_key_file: Option<String>,
-    /// True if the server may be asked for that key.
+    /// Whether the public key may be requested from the server.
     pub retrieves_public_key: bool,
 }
 
-/// True for a URL of MySQL or MariaDB.
+/// Returns true for a MySQL or MariaDB URL.
 pub fn is_url(url: &str) -> bool {
     scheme(url).is_some()
 }
 
-/// True for a key that hands a property to the JDBC driver: `connection.sslMode`.
+/// Returns true if the setting passes a property to the JDBC driver, such as `connection.sslMode`.
 pub fn is_driver_key(key: &str) -> bool {
     key.strip_prefix("connection.").is_some_and(|name| {
-        // A name that is known takes the value or refuses it.
+        // For a known property, `set` either accepts or rejects the value.
         !matches!(Server::new("", PORT, "", Secret::default()).set(name, ""), Ok(false))
     })
 }
 
 impl Server {
-    /// A server that is reached with TLS if it offers that.
+    /// Creates connection parameters that use TLS if the server offers it.
     pub fn new(host: &str, port: u16, user: &str, password: Secret) -> Server {
         Server {
             host: host.trim_matches(['[', ']']).to_owned(),
@@ -82,10 +84,10 @@ impl Server {
         }
     }
 
-    /// Reads the URL, the login beside it, and properties of the driver such as `connection.sslMode`.
+    /// Reads the URL, the credentials, and driver properties such as `connection.sslMode`.
     ///
     /// # Errors
-    /// As [`from_url`](Server::from_url).
+    /// Same as [`from_url`](Server::from_url).
     pub fn from_properties(
         settings: &Settings,
         properties: &Properties,
@@ -101,17 +103,18 @@ impl Server {
         Ok(server)
     }
 
-    /// Reads `jdbc:mysql://HOST:PORT/DATABASE?user=…` or the same with `mariadb`; user and password beside it win.
+    /// Parses `jdbc:mysql://HOST:PORT/DATABASE?user=…` or its `mariadb` equivalent. `user` and
+    /// `password` override the URL's credentials.
     ///
     /// # Errors
-    /// It is no such URL, or asks for something that is not served. The message does not show the URL, which may hold a
-    /// password.
+    /// The URL is invalid or requests an unsupported feature. The message omits the URL, which may
+    /// contain a password.
     pub fn from_url(
         url: &str,
         user: Option<&str>,
         password: Option<&str>,
     ) -> Result<Server, ConnectError> {
-        let form = || refused("it is not jdbc:mysql://HOST:PORT/DATABASE or jdbc:mariadb://…");
+        let form = || refused("expected jdbc:mysql://HOST:PORT/DATABASE or jdbc:mariadb://…");
         let (is_mariadb, rest) = scheme(url).ok_or_else(form)?;
         let rest = rest.strip_prefix("//").ok_or_else(form)?;
         let (place, options) = rest.split_once('?').unwrap_or((rest, ""));
@@ -119,7 +122,7 @@ impl Server {
         let (login, address) = address.rsplit_once('@').unwrap_or(("", address));
         let (login_user, login_password) = login.split_once(':').unwrap_or((login, ""));
         if address.contains([',', '(']) {
-            return Err(refused("only one HOST:PORT is served"));
+            return Err(refused("only one HOST:PORT is supported"));
         }
         let (host, port) = match address.rsplit_once(':') {
             Some((host, port)) if !port.ends_with(']') => {
@@ -153,11 +156,11 @@ impl Server {
         Ok(server)
     }
 
-    /// Takes a property of a JDBC driver, or one of Debezium's keys `database.ssl.…` without its first word. False: the
-    /// name has no meaning here.
+    /// Sets a JDBC driver property, or one of Debezium's `database.ssl.…` settings without the
+    /// `database.` prefix. Returns false if the name is unknown.
     ///
     /// # Errors
-    /// The property or its value is not served.
+    /// The property or its value is not supported.
     pub fn set(&mut self, name: &str, value: &str) -> Result<bool, ConnectError> {
         match name.to_ascii_lowercase().as_str() {
             "connecttimeout" => {
@@ -168,14 +171,14 @@ impl Server {
             "sessionvariables" => value.clone_into(&mut self.session_variables),
             "allowpublickeyretrieval" => self.retrieves_public_key = flag(name, value)?,
             "serverrsapublickeyfile" => self.public_key_file = Some(value.to_owned()),
-            other if REFUSED.contains(&other) => return Err(invalid(name, "it is not served")),
+            other if REFUSED.contains(&other) => return Err(invalid(name, "it is not supported")),
             other => return self.encryption.set(other, value),
         }
         Ok(true)
     }
 }
 
-/// Whether a URL is MariaDB's, and its rest.
+/// Returns whether the URL is a MariaDB URL, and the part after the scheme.
 fn scheme(url: &str) -> Option<(bool, &str)> {
     match url.trim().trim_start_matches("jdbc:").split_once(':')? {
         ("mysql", rest) => Some((false, rest)),
@@ -184,7 +187,7 @@ fn scheme(url: &str) -> Option<(bool, &str)> {
     }
 }
 
-/// Value of a switch; one without a value is on.
+/// Parses a boolean property. An empty value means true.
 pub(super) fn flag(name: &str, value: &str) -> Result<bool, ConnectError> {
     match value.to_ascii_lowercase().as_str() {
         "true" | "yes" | "1" | "" => Ok(true),
@@ -193,9 +196,9 @@ pub(super) fn flag(name: &str, value: &str) -> Result<bool, ConnectError> {
     }
 }
 
-/// A time in milliseconds; zero is none.
+/// Parses a timeout in milliseconds. Returns `None` for zero.
 fn limit(name: &str, value: &str) -> Result<Option<Duration>, ConnectError> {
-    let ms: u32 = value.parse().map_err(|_| invalid(name, "it is no number of milliseconds"))?;
+    let ms: u32 = value.parse().map_err(|_| invalid(name, "expected a number of milliseconds"))?;
     Ok((ms > 0).then(|| Duration::from_millis(ms.into())))
 }
 

@@ -1,4 +1,4 @@
-//! Values in SQL, as the type of their column takes them. Pure.
+//! Formats values as SQL literals for a given column type. Pure.
 
 use std::ops::RangeInclusive;
 
@@ -10,9 +10,9 @@ use super::types::{BITS, base};
 use crate::cdc::time::{self, DAY_US};
 use crate::mysql::client::{push_bytes, quoted_text};
 
-/// Days since 1970 of the years 1 to 9999.
+/// The years 1 to 9999, in days since the Unix epoch.
 const DAYS: RangeInclusive<i64> = -719_162..=2_932_896;
-/// Flag of PostGIS in the kind of a shape: its system of coordinates follows.
+/// PostGIS flag in the geometry type indicating that an SRID follows.
 const HAS_SYSTEM: u32 = 0x2000_0000;
 
 /// A value before it is quoted.
@@ -22,14 +22,15 @@ enum Plain {
     Bytes(Vec<u8>),
 }
 
-/// A value for a column of this type; `None` is null.
+/// Formats a value for a column of type `kind`; `None` represents null.
 ///
 /// # Errors
-/// The value has no place in a column.
+/// The value cannot be stored in a column.
 pub fn literal(value: &Value, schema: &Schema, kind: &str) -> Result<Option<String>, ConnectError> {
     let kind = base(kind);
     Ok(plain(value, schema, kind)?.map(|plain| match plain {
-        // Compared with a number, the texts `5` and `05` would be one key, and an enumeration would count its labels.
+        // Compared with a number, the strings `5` and `05` would be the same key, and an ENUM would
+        // treat the number as an index.
         Plain::Number(number)
             if kind.ends_with("char") || kind.ends_with("text") || kind == "enum" =>
         {
@@ -61,20 +62,21 @@ fn plain(value: &Value, schema: &Schema, kind: &str) -> Result<Option<Plain>, Co
         Value::Int16(number) => Plain::Number(number.to_string()),
         Value::Int32(number) => Plain::Number(number.to_string()),
         Value::Int64(number) => Plain::Number(number.to_string()),
-        // The server reads a double: the shortest text of the largest float would be beyond a FLOAT.
+        // The server parses a double, and the shortest representation of the largest float would
+        // then be out of range for FLOAT.
         Value::Float32(number) if kind == "float" => float(f64::from(*number))?,
         Value::Float32(number) => float(number.to_string().parse().unwrap_or(f64::NAN))?,
         Value::Float64(number) => float(*number)?,
         Value::Boolean(flag) => Plain::Number(u8::from(*flag).to_string()),
         Value::String(text) => Plain::Text(text.clone()),
-        // Without an exponent, which would make a double of it.
+        // Avoid an exponent, which would make the literal a double.
         Value::Decimal(number) => {
             Plain::Number(long_decimal::text(&number.to_bytes(), number.scale))
         }
         Value::Bytes(bytes) if schema.is(logical::DECIMAL) => {
             Plain::Number(long_decimal::text(bytes, schema.scale().unwrap_or(0)))
         }
-        // Debezium has the lowest bits first.
+        // Debezium stores the least significant bits first.
         Value::Bytes(bytes) if schema.is(BITS) && kind == "bit" && bytes.len() <= 8 => {
             let number =
                 bytes.iter().rev().fold(0_u64, |number, byte| (number << 8) | u64::from(*byte));
@@ -89,13 +91,14 @@ fn plain(value: &Value, schema: &Schema, kind: &str) -> Result<Option<Plain>, Co
 
 fn float(number: f64) -> Result<Plain, ConnectError> {
     if !number.is_finite() {
-        return Err(ConnectError::data(format!("MySQL has no number {number}")));
+        return Err(ConnectError::data(format!("MySQL cannot store the number {number}")));
     }
-    // With an exponent where it is very large or small.
+    // Debug formatting uses an exponent for very large and very small numbers.
     Ok(Plain::Number(format!("{number:?}")))
 }
 
-/// Text of a date or time. `None` for other values, and for Debezium's times that go to a column of numbers or texts.
+/// Formats a date or time. Returns `None` for other values, and for Debezium's temporal types if
+/// the column is numeric or textual.
 fn time_text(value: &Value, schema: &Schema, kind: &str) -> Option<Result<String, ConnectError>> {
     if let Value::Date(ms) = value {
         let us = ms.saturating_mul(1000);
@@ -104,7 +107,7 @@ fn time_text(value: &Value, schema: &Schema, kind: &str) -> Option<Result<String
             Some(logical::TIME) => Ok(clock(us)),
             _ => timestamp(us),
         };
-        // Without the microseconds, which it does not have.
+        // Drop the microsecond digits, because the value has only millisecond precision.
         return Some(text.map(|text| text[..text.len() - 3].to_owned()));
     }
     let name = schema.name.as_deref()?.strip_prefix("io.debezium.time.")?;
@@ -114,7 +117,7 @@ fn time_text(value: &Value, schema: &Schema, kind: &str) -> Option<Result<String
     let number = match value {
         Value::Int32(number) => i64::from(*number),
         Value::Int64(number) => *number,
-        // MariaDB reads no zones.
+        // MariaDB does not accept time zones in literals.
         Value::String(text) if name.starts_with("Zoned") => {
             return Some(Ok(text.strip_suffix('Z')?.replace('T', " ")));
         }
@@ -136,7 +139,7 @@ fn time_text(value: &Value, schema: &Schema, kind: &str) -> Option<Result<String
 fn date(days: i64) -> Result<String, ConnectError> {
     match DAYS.contains(&days) {
         true => Ok(time::date_text(days)),
-        false => Err(ConnectError::data("MySQL has no dates outside the years 1 to 9999")),
+        false => Err(ConnectError::data("MySQL cannot store dates outside the years 1 to 9999")),
     }
 }
 
@@ -149,7 +152,7 @@ fn clock(us: i64) -> String {
     format!("{}{}", if us < 0 { "-" } else { "" }, time::clock_text(us.saturating_abs()))
 }
 
-/// An array as the text of its JSON.
+/// Formats an array as JSON.
 fn array(items: &[Value], schema: &Schema) -> Result<String, ConnectError> {
     let unknown = Schema::optional(SchemaType::String);
     let element = schema.element.as_deref().unwrap_or(&unknown);
@@ -168,7 +171,7 @@ fn array(items: &[Value], schema: &Schema) -> Result<String, ConnectError> {
     Ok(format!("[{}]", items.join(",")))
 }
 
-/// A number of any scale, or a shape.
+/// Converts a variable-scale decimal or a geometry.
 fn structure(parts: &Struct, schema: &Schema) -> Option<Plain> {
     let name = schema.name.as_deref()?.strip_prefix("io.debezium.data.")?;
     match (parts.get("value"), parts.get("scale"), parts.get("wkb")) {
@@ -186,8 +189,8 @@ fn structure(parts: &Struct, schema: &Schema) -> Option<Plain> {
     }
 }
 
-/// A shape as the server stores it: its system of coordinates, then its well-known binary. A function would have MySQL swap
-/// the axes.
+/// Encodes a geometry in the server's internal format: the SRID followed by well-known binary.
+/// Using a conversion function would make MySQL swap the axes.
 fn shape(system: i32, binary: &[u8]) -> Option<Vec<u8>> {
     let (order, rest) = binary.split_first()?;
     let (kind, rest) = rest.split_first_chunk::<4>()?;

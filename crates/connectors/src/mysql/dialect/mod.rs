@@ -1,9 +1,10 @@
-//! MySQL and MariaDB for the JDBC connectors.
+//! The MySQL and MariaDB dialect of the JDBC connectors.
 //!
 //! # Layout
-//! - `session`: the connection and its failures
-//! - `sink`: statements and the catalogue; `types`, `literals`: pure: types of new columns, and values in SQL
-//! - `source`: tables, and columns with Kafka Connect's types
+//! - `session`: the connection and its errors
+//! - `sink`: statements and catalog queries
+//! - `types`, `literals` (pure): types for new columns, and SQL literals
+//! - `source`: lists tables and maps columns to Kafka Connect types
 
 mod literals;
 mod session;

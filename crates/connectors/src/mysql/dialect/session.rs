@@ -1,19 +1,20 @@
-//! A connection of the JDBC connectors to MySQL or MariaDB, and its failures.
+//! The JDBC connectors' connection to MySQL or MariaDB, and its error classification.
 
 use ottla_connect_api::ConnectError;
 
 use crate::jdbc::{DatabaseError, Dialect};
 use crate::mysql::client::{Connection, MySqlError, Row, Server, failed};
 
-/// Codes for a table and a column that are there already.
+/// Error codes for a table or column that already exists.
 const MADE_ALREADY: [u16; 2] = [1050, 1060];
-/// Codes for a row that is too large, that a view's check refuses, or whose shape is in another system of coordinates.
+/// Error codes for a row that is too large, fails a view's check option, or has a geometry with the
+/// wrong SRID.
 const OF_ROW: [u16; 3] = [1118, 1369, 3643];
 
 /// A connection to MySQL or MariaDB.
 pub struct MySql {
     pub(super) connection: Connection,
-    /// The source's query has more rows.
+    /// Whether the source's current query has more rows.
     pub(super) has_rows: bool,
 }
 
@@ -51,7 +52,7 @@ impl DatabaseError for MySqlError {
     }
 }
 
-/// A value of a row; empty for null.
+/// Returns a value from a row, or an empty string for null.
 pub(super) fn cell(row: &Row, index: usize) -> &str {
     row.get(index).and_then(Option::as_deref).unwrap_or_default()
 }

@@ -1,4 +1,5 @@
-//! MySQL and MariaDB for the sink: statements with their values in them, and the columns and indexes that tables have.
+//! The MySQL and MariaDB sink dialect: statements with inlined values, and queries for columns and
+//! indexes.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +15,7 @@ use crate::jdbc::sink::{
 use crate::jdbc::{Dialect as _, Quotes, TableName};
 use crate::mysql::client::{Flavor, MySqlError, Row};
 
-/// Code for a table that is not there.
+/// Error code for a table that does not exist.
 const NO_SUCH_TABLE: u16 = 1146;
 
 /// Statements that replace the session's time zone by its current offset, such as `+02:00`, and undo that.
@@ -22,7 +23,7 @@ const USE_CURRENT_OFFSET: &str = "SET @ottla_zone = @@time_zone, time_zone = \
     CONCAT(IF(NOW() < UTC_TIMESTAMP(), '', '+'), TIME_FORMAT(TIMEDIFF(NOW(), UTC_TIMESTAMP()), '%H:%i'))";
 const RESTORE_ZONE: &str = "SET time_zone = @ottla_zone";
 
-/// Places in the rows of `SHOW FULL COLUMNS`.
+/// Column indexes in the result of `SHOW FULL COLUMNS`.
 const NAME: usize = 0;
 const TYPE: usize = 1;
 const COLLATION: usize = 2;
@@ -32,7 +33,7 @@ const DEFAULT: usize = 5;
 const EXTRA: usize = 6;
 const COMMENT: usize = 8;
 
-/// Places in the rows of `SHOW INDEX`.
+/// Column indexes in the result of `SHOW INDEX`.
 const INDEX_NAME: usize = 2;
 const INDEX_COLUMN: usize = 4;
 
@@ -43,13 +44,14 @@ impl SinkDialect for MySql {
     fn table(full: &str) -> TableName {
         match TableName::parse(full, Self::QUOTE) {
             (table, ..=2) => table,
-            // Debezium's topics have the database of the source: a sink on the same server would write into its tables.
+            // Debezium's topic names include the source database. Ignore it, or a sink on the same
+            // server would write to the source tables.
             (table, _) => TableName { schema: None, ..table },
         }
     }
 
     fn type_of(&self, column: &SinkColumn, all: &[SinkColumn]) -> Option<String> {
-        // Keys that differ in case or in spaces at their end stay different.
+        // Keys that differ only in case or trailing spaces must remain distinct.
         let collation = match self.connection.flavor() {
             Flavor::MariaDb => "utf8mb4_nopad_bin",
             Flavor::MySql if self.connection.version() >= (8, 0, 17) => "utf8mb4_0900_bin",
@@ -63,7 +65,7 @@ impl SinkDialect for MySql {
         schema: &Schema,
         kind: &str,
     ) -> Result<Option<String>, ConnectError> {
-        // A default that MySQL does not have, such as infinity, must not keep all rows out.
+        // A default that MySQL cannot represent, such as infinity, must not block all writes.
         let default = literals::literal(value, schema, kind).ok().flatten();
         Ok(default.map(|sql| if types::is_large(kind) { format!("({sql})") } else { sql }))
     }
@@ -85,7 +87,8 @@ impl SinkDialect for MySql {
     }
 
     async fn begin_session(&mut self, config: &SinkConfig) -> Result<(), MySqlError> {
-        // Without the strict mode the server cuts long texts. Without the other, a key of 0 would get the next number.
+        // Without strict mode, the server truncates long strings. Without NO_AUTO_VALUE_ON_ZERO, a
+        // key of 0 would be auto-incremented.
         let has_key = matches!(config.key_mode, KeyMode::RecordKey | KeyMode::RecordValue);
         let zero = if has_key { ",NO_AUTO_VALUE_ON_ZERO" } else { "" };
         self.run(&format!("SET SESSION sql_mode = 'STRICT_ALL_TABLES{zero}'")).await
@@ -99,7 +102,7 @@ impl SinkDialect for MySql {
         let column = |row: &Row| {
             let is_filled =
                 matches!(row.get(DEFAULT), Some(Some(_))) || !cell(row, EXTRA).is_empty();
-            // The primary key cannot be let be null.
+            // A primary key column cannot be made nullable.
             let is_required = cell(row, NULL) == "NO" && !is_filled && cell(row, KEY) != "PRI";
             (
                 cell(row, NAME).to_owned(),
@@ -115,10 +118,10 @@ impl SinkDialect for MySql {
         table: &str,
         column: &str,
     ) -> Result<String, MySqlError> {
-        // The statement takes the whole definition of the column.
+        // MODIFY requires the full column definition.
         let rows = self.connection.query(&format!("SHOW FULL COLUMNS FROM {table}")).await?;
         let found = rows.iter().find(|row| cell(row, NAME).eq_ignore_ascii_case(column));
-        // For a column that was dropped just now, the server's refusal has the writer look again.
+        // If the column was just dropped, the statement fails and the writer reloads the metadata.
         let (kind, collation, comment) = found.map_or(("INT", "", ""), |row| {
             (cell(row, TYPE), cell(row, COLLATION), cell(row, COMMENT))
         });
@@ -150,8 +153,9 @@ impl SinkDialect for MySql {
         if !run.columns.iter().any(is_instant) {
             return self.write_rows(quotes, run).await;
         }
-        // In a zone with daylight saving time, no string stands for an instant in the repeated hour. The zone's current offset has
-        // no such hour, and gives `NOW()` in defaults and triggers the same value.
+        // In a zone with daylight saving time, a string cannot identify an instant in the repeated
+        // hour. The zone's current fixed offset has no such hour, and gives `NOW()` the same value
+        // in defaults and triggers.
         let broken = |error| Failure::broken(error, "cannot set the session's time zone");
         self.run(USE_CURRENT_OFFSET).await.map_err(broken)?;
         let written = self.write_rows(quotes, run).await;
@@ -162,7 +166,7 @@ impl SinkDialect for MySql {
 
 impl MySql {
     async fn write_rows(&mut self, quotes: Quotes, run: &Run) -> Result<(), Failure> {
-        // A statement has the values of rows, which do not belong in a status.
+        // Omit the statement, because row values must not appear in the task's status.
         let refused = |error: MySqlError| {
             Failure::refused(error, &format!("cannot write to {}", quotes.table(&run.table)))
         };
@@ -175,7 +179,8 @@ impl MySql {
                     (statements::update(quotes, run, &values), 1)
                 }
                 Action::Change => insert(quotes, run, &rows[..1], bytes_max),
-                // One by one, as a statement would choose its own order, against that of foreign keys.
+                // Delete row by row. A single statement would choose its own order and could
+                // violate foreign keys.
                 Action::Delete => (statements::delete(quotes, run, &values), 1),
                 Action::Insert | Action::Upsert => insert(quotes, run, rows, bytes_max),
             };
@@ -185,7 +190,7 @@ impl MySql {
         Ok(())
     }
 
-    /// True if the row of a key is there. It stays until the end of the transaction.
+    /// Returns true if a row with this key exists, and locks it until the transaction ends.
     async fn has_row(
         &mut self,
         quotes: Quotes,
@@ -203,7 +208,8 @@ fn values(row: &[Option<String>]) -> Vec<&str> {
     row.iter().map(|value| value.as_deref().unwrap_or("NULL")).collect()
 }
 
-/// Statement for as many rows as fit into so many bytes, one at least, and their count.
+/// Builds an `INSERT` for as many rows as fit in `bytes_max`, but at least one. Returns the
+/// statement and the row count.
 fn insert(
     quotes: Quotes,
     run: &Run,
@@ -233,7 +239,8 @@ fn insert(
     (sql, count)
 }
 
-/// An upsert does not name its key: it changes the first row that any unique index finds.
+/// Checks the unique indexes against the key. A MySQL upsert cannot specify its key: it updates the
+/// first row that any unique index matches.
 fn flaw(unique: &BTreeMap<&str, Vec<&str>>, columns: &[SinkColumn]) -> Option<String> {
     let column = |name: &&str| columns.iter().find(|column| column.name.eq_ignore_ascii_case(name));
     let is_key = |name: &&str| column(name).is_some_and(|column| column.is_key);
@@ -244,12 +251,13 @@ fn flaw(unique: &BTreeMap<&str, Vec<&str>>, columns: &[SinkColumn]) -> Option<St
     };
     if let Some((index, _)) = unique.iter().find(|(_, names)| is_of_others(names)) {
         return Some(format!(
-            "an upsert overwrites the row of another key if that has the same values in the unique index {index}"
+            "an upsert overwrites a row with a different key if that row has the same values \
+             in the unique index {index}"
         ));
     }
     let has_key = unique.values().any(|names| names.iter().all(is_key));
     (!has_key)
-        .then(|| "no unique index has the columns of the key: each upsert adds a row".to_owned())
+        .then(|| "there is no unique index on the key columns: each upsert adds a row".to_owned())
 }
 
 #[cfg(test)]

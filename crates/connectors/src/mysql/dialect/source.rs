@@ -1,7 +1,9 @@
-//! MySQL and MariaDB for the source: their tables, and columns with the types that Confluent's source gives them.
+//! The MySQL and MariaDB source dialect: lists tables and maps column types as Confluent's source
+//! does.
 //!
-//! The server sends and compares `TIMESTAMP` values in the session's zone, where the hour before a clock change is ambiguous.
-//! They are therefore read and compared as `UNIX_TIMESTAMP(column)`, which is the stored number.
+//! The server sends and compares `TIMESTAMP` values in the session's zone, where the hour before a
+//! clock change is ambiguous. They are therefore read and compared as `UNIX_TIMESTAMP(column)`,
+//! which is the stored number.
 
 use std::ops::Range;
 use std::str::FromStr;
@@ -83,7 +85,7 @@ impl SourceDialect for MySql {
 
     fn value(column: &SourceColumn<ColumnType>, sent: &[u8]) -> Result<Value, String> {
         read(column.form, &column.schema, sent).ok_or_else(|| {
-            format!("{} is no {}", String::from_utf8_lossy(sent), column.schema.kind.name())
+            format!("{} is not a valid {}", String::from_utf8_lossy(sent), column.schema.kind.name())
         })
     }
 
@@ -111,7 +113,7 @@ impl SourceDialect for MySql {
         let known = all.into_iter().filter_map(|column| {
             let schema = Schema { optional: column.is_nullable(), ..schema_of(&column)? };
             let selected = match column.kind {
-                // The server writes six digits of a FLOAT.
+                // The server prints only six digits of a FLOAT, so convert it to a double.
                 ColumnType::Float => format!("{} + 0e0", QUOTES.name(&column.name)),
                 ColumnType::Bit => format!("{} + 0", QUOTES.name(&column.name)),
                 // MariaDB converts the zero timestamp to null.
@@ -177,7 +179,7 @@ fn role_of(column: &Column) -> ColumnRole {
     }
 }
 
-/// Schema of a column's values; `None` for types that records leave out.
+/// Returns a column's schema, or `None` for types that are omitted from records.
 fn schema_of(column: &Column) -> Option<Schema> {
     let by_sign = |signed, unsigned| if column.is_unsigned() { unsigned } else { signed };
     Some(Schema::new(match column.kind {
@@ -189,7 +191,7 @@ fn schema_of(column: &Column) -> Option<Schema> {
         ColumnType::Float => SchemaType::Float32,
         ColumnType::Double => SchemaType::Float64,
         ColumnType::Decimal => {
-            // The length counts sign and point.
+            // The length includes the sign and the decimal point.
             let others = u32::from(!column.is_unsigned()) + u32::from(column.decimals > 0);
             let precision = i32::try_from(column.length.saturating_sub(others)).ok();
             return Some(decimal_schema(column.decimals.into(), precision));
@@ -217,7 +219,7 @@ fn read(form: ColumnType, schema: &Schema, sent: &[u8]) -> Option<Value> {
     fn number<T: FromStr>(sent: &[u8]) -> Option<T> {
         std::str::from_utf8(sent).ok()?.parse().ok()
     }
-    // A date with a part that is zero is null, or 1970 in a column that has no null.
+    // A date with a zero part becomes null, or the Unix epoch in a NOT NULL column.
     let date =
         |ms: Option<i64>| ms.or((!schema.optional).then_some(0)).map_or(Value::Null, Value::Date);
     let day = |day: Date| date(day.days().map(|days| i64::from(days) * DAY_MS));

@@ -4,14 +4,15 @@ use ottla_connect_api::data::{Schema, SchemaType, logical};
 
 use crate::jdbc::sink::SinkColumn;
 
-/// Characters of a text in a key.
+/// Maximum length of a string key column, in characters.
 const KEY_LENGTH: usize = 255;
-/// Characters of all texts in a key. InnoDB takes 3,072 bytes, four for a character, and some are left for numbers.
+/// Maximum total length of the string key columns, in characters. InnoDB allows 3,072 bytes at four
+/// bytes per character, and some room is left for numeric columns.
 const KEYS_LENGTH: usize = 720;
-/// Longest `BIT`.
+/// Maximum length of a `BIT` column.
 const BITS_MAX: u32 = 64;
 
-/// Types of Kafka Connect and of Debezium, with the column that a new table has for them.
+/// Column types for Kafka Connect's and Debezium's logical types.
 const NAMED: [(&str, &str); 18] = [
     (logical::DATE, "DATE"),
     (logical::TIME, "TIME(3)"),
@@ -25,7 +26,7 @@ const NAMED: [(&str, &str); 18] = [
     ("io.debezium.time.Timestamp", "DATETIME(3)"),
     ("io.debezium.time.MicroTimestamp", "DATETIME(6)"),
     ("io.debezium.time.NanoTimestamp", "DATETIME(6)"),
-    // A TIMESTAMP would end in 2038.
+    // The range of TIMESTAMP ends in 2038.
     ("io.debezium.time.ZonedTimestamp", "DATETIME(6)"),
     ("io.debezium.data.VariableScaleDecimal", "DECIMAL(65,30)"),
     ("io.debezium.data.Json", "JSON"),
@@ -34,16 +35,17 @@ const NAMED: [(&str, &str); 18] = [
     ("io.debezium.data.geometry.Geography", "GEOMETRY"),
 ];
 
-/// Name of Debezium's type for strings of bits.
+/// Name of Debezium's bit string type.
 pub const BITS: &str = "io.debezium.data.Bits";
 
-/// Type of a new column in a table with `all` columns. Texts in its key have this collation.
+/// Returns the SQL type for a new column. `all` lists every column of the table, and `collation`
+/// applies to string key columns.
 pub fn type_of(column: &SinkColumn, all: &[SinkColumn], collation: &str) -> Option<String> {
     let schema = &column.schema;
     if let Some(fixed) = fixed_type(schema) {
         return Some(fixed);
     }
-    // A key takes no TEXT or BLOB.
+    // TEXT and BLOB columns cannot be part of a key.
     let is_open_key = |one: &&SinkColumn| one.is_key && fixed_type(&one.schema).is_none();
     let length = KEY_LENGTH.min(KEYS_LENGTH / all.iter().filter(is_open_key).count().max(1));
     Some(match (schema.kind, column.is_key) {
@@ -58,7 +60,7 @@ pub fn type_of(column: &SinkColumn, all: &[SinkColumn], collation: &str) -> Opti
     })
 }
 
-/// Type that is the same within a key and beside it.
+/// Returns the SQL type if it is the same for key and non-key columns.
 fn fixed_type(schema: &Schema) -> Option<String> {
     if let Some((_, named)) = NAMED.iter().find(|(name, _)| schema.is(name)) {
         return Some((*named).to_owned());
@@ -83,12 +85,12 @@ fn fixed_type(schema: &Schema) -> Option<String> {
     Some(plain.to_owned())
 }
 
-/// A type without its length and attributes: `int` of `int(10) unsigned`.
+/// Strips the length and attributes from a type: `int(10) unsigned` becomes `int`.
 pub fn base(kind: &str) -> &str {
     kind.split(['(', ' ']).next().unwrap_or(kind)
 }
 
-/// True for a type whose defaults MySQL takes as expressions alone.
+/// Returns true if MySQL accepts a default for this type only as an expression.
 pub fn is_large(kind: &str) -> bool {
     ["longtext", "longblob", "json", "point", "geometry"].contains(&base(kind))
 }

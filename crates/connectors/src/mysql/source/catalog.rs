@@ -1,6 +1,7 @@
-//! Definitions of all tables at one place in the log. Pure.
+//! The definitions of all tables as of one binlog position. Pure.
 //!
-//! A table whose statement cannot be followed is forgotten: its next row then finds no definition, and none that is wrong.
+//! If a DDL statement cannot be applied, the table is removed from the catalog. Its next row then
+//! finds no definition rather than a wrong one.
 
 #[cfg(test)]
 mod tests;
@@ -23,7 +24,7 @@ pub struct Catalog {
     tables: BTreeMap<TableName, Arc<Definition>>,
 }
 
-/// A statement, as far as it is about one table or database.
+/// The part of a DDL statement that affects one table or database.
 #[derive(Clone, Debug)]
 pub struct SchemaChange {
     pub database: String,
@@ -36,21 +37,21 @@ pub struct TableChange {
     /// `CREATE`, `ALTER` or `DROP`.
     pub kind: &'static str,
     pub name: TableName,
-    /// Former name.
+    /// The table's name before a rename.
     pub previous: Option<TableName>,
-    /// `None` for a table that is dropped or not known.
+    /// `None` if the table was dropped or its definition is unknown.
     pub definition: Option<Arc<Definition>>,
 }
 
 impl SchemaChange {
-    /// A statement that changes no table's definition.
+    /// Creates a change that affects no table definition.
     pub fn of_database(database: &str, ddl: &str) -> SchemaChange {
         SchemaChange { database: database.to_owned(), ddl: ddl.to_owned(), table: None }
     }
 }
 
 impl Catalog {
-    /// A name as the server compares it.
+    /// Normalizes the case of a name as the server does for comparisons.
     pub fn folded(&self, name: &TableName) -> TableName {
         TableName { database: self.fold(&name.database), table: self.fold(&name.table) }
     }
@@ -63,7 +64,7 @@ impl Catalog {
         self.tables.get(&self.folded(name))
     }
 
-    /// Follows a statement with the text `ddl`, and gives its changes.
+    /// Applies a parsed statement whose text is `ddl`, and returns the resulting changes.
     pub fn apply(&mut self, statement: Statement, ddl: &str) -> Vec<SchemaChange> {
         let database = match statement {
             Statement::CreateTable { name, keeps, body } => {
@@ -105,7 +106,8 @@ impl Catalog {
         database.iter().map(|database| SchemaChange::of_database(database, ddl)).collect()
     }
 
-    /// Follows a statement about a database, and gives its name; none for the server.
+    /// Applies a database-level statement and returns the database name, which is empty for a
+    /// server-level statement.
     fn apply_to_database(&mut self, statement: Statement) -> Option<String> {
         let (name, charset) = match statement {
             Statement::ServerCharset(charset) => {
@@ -150,7 +152,7 @@ impl Catalog {
         let charset = charset.unwrap_or(&self.server_charset).as_deref();
         let changed = clauses.and_then(|clauses| altered(table, &clauses, charset));
         let warn = |reason: &String| {
-            tracing::warn!(table = %name, "cannot follow a change of a table, whose definition is unknown from now on: {reason}");
+            tracing::warn!(table = %name, "cannot apply a schema change, so the table's definition is now unknown: {reason}");
         };
         changed.inspect_err(warn).ok().map(Arc::new)
     }
@@ -169,7 +171,7 @@ impl Catalog {
         SchemaChange { database, ddl, table: Some(change) }
     }
 
-    /// Takes over the outcome of a change.
+    /// Stores the result of a table change.
     pub fn set(&mut self, change: &TableChange) {
         for name in change.previous.iter().chain([&change.name]) {
             self.tables.remove(&self.folded(name));
@@ -180,7 +182,7 @@ impl Catalog {
     }
 }
 
-/// Name of a table in SQL.
+/// Returns a table's quoted, qualified name.
 pub fn in_sql(name: &TableName) -> String {
     format!("{}.{}", quoted_name(&name.database), quoted_name(&name.table))
 }

@@ -1,7 +1,8 @@
-//! Changes between a copy that was broken off and the next one.
+//! Streams the changes made between an interrupted snapshot and the next snapshot.
 //!
-//! Topics have rows of the first copy, and the second would not tell of those that were deleted since. So the log between the
-//! two is read before the second one's rows. Offsets stay those of a copy meanwhile.
+//! The topics contain rows from the interrupted snapshot, and the new snapshot would not report the
+//! rows deleted since then. The binlog between the two snapshots is therefore read before the new
+//! snapshot's rows. Meanwhile, offsets still indicate that a snapshot is in progress.
 
 use ottla_connect_api::ConnectError;
 
@@ -12,17 +13,20 @@ use super::stream::Log;
 use crate::mysql::binlog::Body;
 
 impl Reader {
-    /// Adds the changes up to the place of a new copy, from the earliest copy behind which the log is still there.
+    /// Emits the changes up to the position of a new snapshot, starting at the earliest unfinished
+    /// snapshot whose binlog is still available.
     ///
     /// # Errors
-    /// A failure that may pass. Others must not keep the new copy from beginning, which is the way out of them.
+    /// Returns only retriable errors. Other errors must not block the new snapshot, which is how
+    /// the connector recovers from them.
     pub(super) async fn catch_up(&mut self, end: &Position) -> Result<(), ConnectError> {
         for start in self.unfinished_copies().await? {
             self.position = start;
             match self.read_up_to(end).await {
                 Err(error) if !error.is_retriable() => tracing::warn!(
                     connector = self.config.cdc.name,
-                    "rows that were deleted before the new copy may stay in the topics: {error}"
+                    "rows that were deleted before the new snapshot may stay in the topics: \
+                     {error}"
                 ),
                 outcome => return outcome,
             }
@@ -30,9 +34,10 @@ impl Reader {
         Ok(())
     }
 
-    /// Places of the copies that the offset is not behind, in their order. The history has them before any offset does.
+    /// Returns the positions of the snapshots that the offset has not passed, in order. The schema
+    /// history records them before any offset does.
     async fn unfinished_copies(&mut self) -> Result<Vec<Position>, ConnectError> {
-        // A connector without an offset begins afresh, whatever its history has.
+        // A connector without an offset starts from scratch, regardless of its schema history.
         if self.position.file.is_empty() {
             return Ok(Vec::new());
         }
@@ -53,14 +58,15 @@ impl Reader {
             return Ok(());
         }
         if !self.replay().await? {
-            return Err(ConnectError::connect("the schema history has nothing before them"));
+            return Err(ConnectError::connect("the schema history has no entries from before the interrupted snapshot"));
         }
         let mut stream = self.open(self.connect().await?).await?;
         let mut log = Log::new(self.dialect());
         let mut is_at_end = false;
         while !log.assembler.is_idle() || !(is_at_end || self.position.has_passed(end)) {
             let event = stream.next().await.map_err(|error| self.interrupted(error))?;
-            // The end may lie behind events of no transaction, which do not move the reader's place.
+            // The end position may follow events outside any transaction, which do not advance the
+            // reader's position.
             is_at_end |= log.assembler.file() == end.file
                 && u64::from(event.header.next_position) >= end.pos
                 && !matches!(event.body, Body::Rotate { .. });

@@ -1,4 +1,4 @@
-//! Rows and statements of the log, and the events that they become.
+//! Converts the rows and statements in the binlog to change events.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,10 +21,11 @@ use crate::cdc::envelope::Operation;
 use crate::mysql::binlog::{Change, Header, Rows, TableMap};
 use crate::mysql::client::failed;
 
-/// Tables by database and name, with their last map and their events; none for one that is not read.
+/// Each table's latest table map and event builder, by database and name. The builder is `None` if
+/// the table is not captured.
 pub type Tables = BTreeMap<String, BTreeMap<String, (Arc<TableMap>, Option<Arc<Table>>)>>;
 
-/// The place of an event in its transaction.
+/// The position of an event within its transaction.
 #[derive(Clone, Copy)]
 struct Origin<'a> {
     transaction: &'a Transaction,
@@ -43,7 +44,7 @@ impl Reader {
         for Item { index, header, content } in items {
             match content {
                 Content::Annotation(text) => log.annotation = Some(text),
-                // A rollback does not undo changes of definitions.
+                // A rollback does not undo DDL.
                 Content::Statement(statement, sql) => {
                     let origin = Origin { transaction, index, header: &header };
                     self.statement(log, origin, *statement, &sql).await?;
@@ -69,7 +70,7 @@ impl Reader {
         origin: Origin<'_>,
         rows: &Rows,
     ) -> Result<(), ConnectError> {
-        // All signals of an event are carried out before an offset is behind any of its rows.
+        // Execute all signals in an event before any offset advances past one of its rows.
         if origin.index > self.position.event || self.position.row == 0 {
             self.take_signals(log, rows).await?;
         }
@@ -158,7 +159,8 @@ impl Reader {
         Ok(())
     }
 
-    /// Adds the records of one row. Only the last one counts as its end: a crash between them repeats them all.
+    /// Adds the records for one row. Only the last record's offset points past the row, so a crash
+    /// between them repeats them all.
     fn add_change(
         &mut self,
         table: &Table,
@@ -179,7 +181,8 @@ impl Reader {
         }
     }
 
-    /// Events of the rows that follow a map; `None` where they have none.
+    /// Returns the event builder for the rows that follow a table map, or `None` if they are
+    /// skipped.
     async fn table_of(&mut self, map: &TableMap) -> Result<Option<Table>, ConnectError> {
         let name = self.catalog.folded(&TableName::new(&map.database, &map.table));
         if !self.config.has_table(&name) {
@@ -210,10 +213,11 @@ impl Reader {
         };
         let hint = match recovers {
             true => {
-                "the table has changed since, so recovery cannot help: remove the connector's offset for a new copy, or \
-                     leave these rows out by inconsistent.schema.handling.mode=warn"
+                "the table has changed since, so recovery cannot help: delete the connector's \
+                 offset to take a new snapshot, or skip these rows with \
+                 inconsistent.schema.handling.mode=warn"
             }
-            false => "snapshot.mode=recovery takes the table's present definition if that fits",
+            false => "snapshot.mode=recovery uses the table's current definition if it matches the rows",
         };
         let error = ConnectError::connect(format!(
             "Encountered change event for table {name} whose schema isn't known to this connector: {reason}; hint: {hint}"
@@ -221,7 +225,7 @@ impl Reader {
         self.leave_out(self.config.inconsistent, error).map(|()| None)
     }
 
-    /// Takes a table's present definition if it fits the map.
+    /// Adopts a table's current definition if it matches the table map.
     async fn recover_table(
         &mut self,
         name: &TableName,
@@ -246,7 +250,8 @@ impl Reader {
         Ok(checked)
     }
 
-    /// Fails, warns or does nothing for rows that cannot be read, as `event.processing.failure.handling.mode` says.
+    /// Fails, warns or silently skips unreadable rows, according to
+    /// `event.processing.failure.handling.mode`.
     pub(super) fn skip_unreadable(&self, mut error: ConnectError) -> Result<(), ConnectError> {
         if self.config.unreadable == Handling::Fail {
             error.message = format!("{}; {}=warn skips such rows", error.message, keys::UNREADABLE);
@@ -266,7 +271,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Follows a statement with the text `sql`.
+    /// Applies a parsed statement whose text is `sql`.
     async fn statement(
         &mut self,
         log: &mut Log,
@@ -286,7 +291,7 @@ impl Reader {
             Statement::Truncate(name) => return self.truncate(origin, &name),
             Statement::Rows => {
                 self.warn(
-                    "a session has logged a change of rows as a statement, which has no events",
+                    "a session logged row changes as a statement, so they produce no events",
                 );
                 return Ok(());
             }
@@ -298,7 +303,8 @@ impl Reader {
         log.tables.clear();
         self.follow_statement(&changes);
         self.follow_renames(&changes);
-        // Whatever the server tells, a reader that begins at this transaction has not passed the change.
+        // Whatever position the server reports, a reader that starts at this transaction must not
+        // treat the change as already applied.
         let pos = u64::from(origin.header.next_position).max(self.position.pos + 1);
         let place = Position { pos, is_copying: false, ..self.position.transaction_start() };
         self.record(&changes, &place).await?;
@@ -340,7 +346,7 @@ impl Reader {
         {
             return Ok(());
         }
-        // The event has no row, so it does without a definition.
+        // The event contains no row, so the definition is optional.
         let definition = self.catalog.table(&name).cloned().unwrap_or_default();
         let table = Table::new((&self.config, &self.sources), &name, &definition, None)?;
         let source = self.sources.of_table(&origin.transaction.source(origin.header, None), &table);

@@ -1,8 +1,8 @@
-//! Signals and incremental snapshots, as far as they are MySQL's: rows of the signalling table, the queries of a chunk, and its
-//! events.
+//! The MySQL-specific parts of signals and incremental snapshots: signaling table rows, chunk
+//! queries, and chunk events.
 //!
-//! A chunk is read by the definition that its table has at the reader's place. A later one is met in the log before the window
-//! closes, and has the chunk read again.
+//! A chunk is read using the table's definition at the reader's position. Any later schema change
+//! appears in the binlog before the window closes and causes the chunk to be read again.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -25,16 +25,17 @@ use crate::cdc::signals::{self, Database, Failure, Texts};
 use crate::mysql::binlog::{self, Change, Charset, Rows, json_text};
 use crate::mysql::client::{Connection, MySqlError, failed, quoted_name, quoted_text};
 
-/// Settings of the connection for chunks. Changes wait while a chunk does.
+/// Session settings for reading chunks. The lock timeout is short because streaming pauses while a
+/// chunk is read.
 const SESSION: [&str; 2] = [
     "SET SESSION autocommit = 1, lock_wait_timeout = 1",
     "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
 ];
-/// Codes of a column and of a table that do not exist.
+/// Error codes for a missing column and a missing table.
 const NO_COLUMN: u16 = 1054;
 const NO_TABLE: u16 = 1146;
 
-/// `None` is a value that has no place in events.
+/// `None` is a value that cannot be represented in an event.
 type Cell = Option<Value>;
 
 pub type Signals = signals::Signals<Cell, Table>;
@@ -53,7 +54,7 @@ impl incremental::Cell for Cell {
     }
 }
 
-/// The connection for chunks, with the parts of a reader that they need.
+/// The connection for reading chunks, and the reader state that it needs.
 struct Queries<'a> {
     connection: &'a mut Connection,
     config: &'a SourceConfig,
@@ -63,7 +64,7 @@ struct Queries<'a> {
 }
 
 impl Reader {
-    /// Carries out a signal or reads a chunk, and adds the rows that are ready.
+    /// Executes a signal or reads a chunk, then emits the rows that are ready.
     pub(super) async fn serve_signals(&mut self, log: &mut Log) -> Result<(), ConnectError> {
         let (signals, mut database) = self.signals_with(&mut log.queries).await?;
         signals.work(&mut database).await?;
@@ -81,7 +82,7 @@ impl Reader {
         while let Some(Row { layout, cells }) = self.signals.next_row() {
             let table = &layout.events;
             if let Some(place) = cells.iter().position(Option::is_none) {
-                let reason = "the value has no place in events";
+                let reason = "the value cannot be represented in an event";
                 self.signals.leave_out(&table.unread(&table.columns[place], reason));
                 continue;
             }
@@ -93,7 +94,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Takes rows of the log if they are those of the signalling table.
+    /// Handles a rows event if it belongs to the signaling table.
     pub(super) async fn take_signals(
         &mut self,
         log: &mut Log,
@@ -123,7 +124,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Tells a chunk that waits of a change of a row.
+    /// Applies a row change to the buffered chunk.
     pub(super) fn follow_row(
         &mut self,
         table: &Table,
@@ -150,21 +151,23 @@ impl Reader {
         });
     }
 
-    /// Has a chunk read again if its table was emptied, or has another definition.
+    /// Discards the buffered chunk of a table that was truncated or altered, so that it is read
+    /// again.
     pub(super) fn follow_table(&mut self, name: &TableName) {
         if self.signals.holds(&name.database, &name.table) {
             self.signals.interrupt();
         }
     }
 
-    /// The same for the tables of a statement.
+    /// Calls `follow_table` for every table that a statement changed.
     pub(super) fn follow_statement(&mut self, changes: &[SchemaChange]) {
         for table in changes.iter().filter_map(|change| change.table.as_ref()) {
             table.previous.iter().chain([&table.name]).for_each(|name| self.follow_table(name));
         }
     }
 
-    /// The signals, and the database as they need it. Its connection is opened at the first signal.
+    /// Returns the signal state and the database handle that it needs. The connection is opened on
+    /// first use.
     async fn signals_with<'a>(
         &'a mut self,
         queries: &'a mut Option<Connection>,
@@ -174,7 +177,7 @@ impl Reader {
             None => {
                 let mut connection = self.connect().await?;
                 for sql in SESSION {
-                    connection.execute(sql).await.map_err(failed("cannot connect for signals"))?;
+                    connection.execute(sql).await.map_err(failed("cannot set up the connection for signals"))?;
                 }
                 connection
             }
@@ -188,7 +191,7 @@ impl Reader {
 impl Queries<'_> {
     async fn layout(&mut self, name: TableName) -> Result<Layout<Table>, Failure> {
         if !self.config.has_table(&name) {
-            return Err(Failure::Refused("the filters leave the table out".to_owned()));
+            return Err(Failure::Refused("the table is excluded by the filters".to_owned()));
         }
         self.connection.execute("START TRANSACTION READ ONLY").await.map_err(failure)?;
         let definition = match self.catalog.table(&name) {
@@ -204,7 +207,7 @@ impl Queries<'_> {
         );
         match self.connection.query(&probe).await {
             Ok(_) => {}
-            // The log will bring the statement that has changed it.
+            // The statement that changed the column is still to come in the binlog.
             Err(error) if error.code() == NO_COLUMN => {
                 return Err(Failure::Later(error.to_string()));
             }
@@ -222,13 +225,14 @@ impl Queries<'_> {
         Ok(Layout { from, names, columns, key, compares_rows: false, events: table })
     }
 
-    /// Definition of a table that the history has left out, or that the log is still to bring.
+    /// Queries the definition of a table that the schema history omits or whose creation has not
+    /// been streamed yet.
     async fn present_definition(&mut self, name: &TableName) -> Result<Arc<Definition>, Failure> {
         let sql = server::creation(self.connection, name).await.map_err(failure)?;
         let mut catalog = Catalog::default();
         catalog.folds_case = self.catalog.folds_case;
         catalog.apply(Statement::parse(&sql, &name.database, self.dialect), &sql);
-        let unknown = || Failure::Refused("its definition is not understood".to_owned());
+        let unknown = || Failure::Refused("its definition cannot be parsed".to_owned());
         catalog.table(name).cloned().ok_or_else(unknown)
     }
 }
@@ -281,7 +285,7 @@ impl Database<Cell, Table> for Queries<'_> {
     }
 
     fn place(&mut self) -> BoxFuture<'_, Result<u64, Failure>> {
-        let reason = "it needs a signalling table, and signal.data.collection names none";
+        let reason = "it requires a signaling table, but signal.data.collection does not name one";
         Box::pin(std::future::ready(Err(Failure::Refused(reason.to_owned()))))
     }
 }
@@ -290,7 +294,8 @@ fn names(table: &Table) -> Vec<String> {
     table.columns.iter().map(|column| column.name.clone()).collect()
 }
 
-/// Rows of the signalling table as texts. The filters may leave it out, and the history may lack it.
+/// Decodes rows of the signaling table as strings. The table may be excluded by the filters and
+/// missing from the schema history.
 fn signal_rows(rows: &Rows, definition: Option<&Definition>) -> Result<Vec<Vec<Cell>>, MySqlError> {
     let text = |(place, cell): (usize, &binlog::Value<'_>)| {
         let charset = definition.and_then(|known| known.columns.get(place)?.charset.as_deref());
@@ -308,7 +313,8 @@ fn signal_rows(rows: &Rows, definition: Option<&Definition>) -> Result<Vec<Vec<C
     Ok(texts)
 }
 
-/// A column as part of a key: comparisons have to agree with `ORDER BY`, and lose no digit.
+/// Returns the SQL for using a column in a key. Comparisons must agree with `ORDER BY` and must not
+/// lose precision.
 fn order(column: &definition::Column) -> Option<Order> {
     use DataType::{
         Binary, Bit, Blob, Boolean, Char, Date, DateTime, Decimal, Enum, Inet4, Inet6, Integer,
@@ -327,12 +333,13 @@ fn order(column: &definition::Column) -> Option<Order> {
     Some(Order { name, text, literal })
 }
 
-/// A number in SQL. Its text is from an offset, which users can set.
+/// Formats a numeric literal. The input is checked because it comes from an offset, which users can
+/// modify.
 fn number(text: &str) -> String {
     if text.parse::<f64>().is_ok_and(f64::is_finite) { text.to_owned() } else { quoted_text(text) }
 }
 
-/// Bytes in SQL, from their hexadecimal digits.
+/// Formats hexadecimal digits as a binary literal.
 fn bytes(digits: &str) -> String {
     format!("X'{}'", digits.replace(|digit: char| !digit.is_ascii_hexdigit(), ""))
 }
@@ -340,7 +347,7 @@ fn bytes(digits: &str) -> String {
 fn failure(error: MySqlError) -> Failure {
     match error.code() {
         0 => Failure::Lost(error.into_connect("cannot read a chunk of an incremental snapshot")),
-        // Waiting for them would hold up the other tables.
+        // Waiting for a missing table or column would block the other tables.
         NO_COLUMN | NO_TABLE => Failure::Refused(error.to_string()),
         _ if error.is_transient() => Failure::Later(error.to_string()),
         _ => Failure::Refused(error.to_string()),

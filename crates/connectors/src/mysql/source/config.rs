@@ -14,29 +14,29 @@ use crate::cdc::filters::Names;
 use crate::cdc::forms::{BinaryMode, DecimalMode, TimeMode};
 use crate::mysql::client::Server;
 
-/// The server's own databases.
+/// The server's system databases.
 const BUILT_IN: [&str; 4] = ["information_schema", "mysql", "performance_schema", "sys"];
 
-/// When tables are read as a whole.
+/// When to take a snapshot of the tables.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SnapshotMode {
-    /// At the first start.
+    /// On the first start.
     Initial,
-    /// At the first start, and nothing afterwards.
+    /// On the first start, without streaming changes afterward.
     InitialOnly,
-    /// At each start.
+    /// On every start.
     Always,
-    /// At the first start, and when changes or the history are lost.
+    /// On the first start, and whenever the binlog position or the schema history is lost.
     WhenNeeded,
-    /// Their definitions alone.
+    /// Reads only the table definitions.
     NoData,
-    /// Their definitions, where the history lacks them. The offset stays.
+    /// Reads the definitions that are missing from the schema history, and keeps the offset.
     Recovery,
-    /// Not at all: the oldest log of the server has everything.
+    /// Never. The binlog is assumed to be complete and is read from its oldest file.
     Never,
 }
 
-/// Time for which a copy has writers wait.
+/// How long a snapshot blocks writers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Locking {
     Minimal,
@@ -44,7 +44,7 @@ pub enum Locking {
     None,
 }
 
-/// Treatment of rows that get no events.
+/// How to handle rows that cannot be converted to events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Handling {
     Fail,
@@ -88,7 +88,7 @@ pub struct SourceConfig {
     pub snapshot_mode: SnapshotMode,
     pub locking: Locking,
     pub modes: Modes,
-    /// Servers whose transactions count, and those whose do not.
+    /// Patterns for the included and the excluded GTID sources.
     sources: (Names, Names),
     pub filters_rows_by_source: bool,
     pub inconsistent: Handling,
@@ -96,10 +96,10 @@ pub struct SourceConfig {
 }
 
 impl SourceConfig {
-    /// Reads the properties of the connector with this name in events.
+    /// Reads a connector's properties. `connector` is the connector name used in events.
     ///
     /// # Errors
-    /// One is invalid.
+    /// A setting is invalid.
     pub fn new(
         properties: &Properties,
         connector: &'static str,
@@ -147,12 +147,12 @@ impl SourceConfig {
     }
 
     fn ignores(&self, database: &str) -> bool {
-        // These two have no rows in the log.
+        // `information_schema` and `performance_schema` never appear in the binlog.
         let is_virtual = database.ends_with("_schema");
         BUILT_IN.contains(&database) && (self.ignores_built_in || is_virtual)
     }
 
-    /// True for a table that is read.
+    /// Returns true if the table is captured.
     pub fn has_table(&self, name: &TableName) -> bool {
         !self.ignores(&name.database) && self.cdc.filter.has_table(&name.database, &name.table)
     }
@@ -167,18 +167,19 @@ impl SourceConfig {
         })
     }
 
-    /// True for a database whose definitions are kept.
+    /// Returns true if the schema history stores this database's definitions.
     pub fn keeps_database(&self, database: &str) -> bool {
         let keeps_all = !self.keeps_only_databases && !self.keeps_only_tables;
         !self.ignores(database) && (keeps_all || self.cdc.filter.has_schema(database))
     }
 
-    /// True for a table whose definition is kept: it may be read later, or get the name of one that is.
+    /// Returns true if the schema history stores this table's definition. An uncaptured table may
+    /// be captured later, or be renamed to a captured name.
     pub fn keeps_table(&self, name: &TableName) -> bool {
         self.keeps_database(&name.database) && (!self.keeps_only_tables || self.has_table(name))
     }
 
-    /// True for a change that the history has.
+    /// Returns true if the change belongs in the schema history.
     pub fn keeps(&self, change: &SchemaChange) -> bool {
         match &change.table {
             Some(table) => {
@@ -188,7 +189,7 @@ impl SourceConfig {
         }
     }
 
-    /// True if the transactions of this UUID or domain count.
+    /// Returns true if transactions from this server UUID or domain are included.
     pub fn has_source(&self, source: &str) -> bool {
         let (include, exclude) = &self.sources;
         (include.is_empty() || include.has(source)) && !exclude.has(source)
@@ -211,7 +212,7 @@ fn server(settings: &Settings, properties: &Properties) -> Result<Server, Connec
     Ok(server)
 }
 
-/// Statements between semicolons; one within a statement is doubled.
+/// Splits statements at semicolons. A doubled semicolon is a literal semicolon.
 fn statements(text: &str) -> Vec<String> {
     let text = text.replace(";;", "\0");
     let statements = text.split(';').map(str::trim).filter(|sql| !sql.is_empty());

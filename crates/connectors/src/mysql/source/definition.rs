@@ -1,4 +1,4 @@
-//! Definitions of tables, with types as their statements and Debezium's history name them. Pure.
+//! Table definitions, with the type names used in DDL and in Debezium's schema history. Pure.
 
 use std::fmt;
 
@@ -24,23 +24,24 @@ impl fmt::Display for TableName {
 /// Columns and keys of a table.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Definition {
-    /// Character set of new columns.
+    /// Default character set for new columns.
     pub charset: Option<String>,
     pub columns: Vec<Column>,
-    /// The primary key and the unique ones.
+    /// The primary key and the unique keys.
     pub keys: Vec<Key>,
 }
 
-/// Name of the primary key among the indexes.
+/// Index name of the primary key.
 pub const PRIMARY: &str = "PRIMARY";
 
 /// A unique index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Key {
     pub name: String,
-    /// None for an index of expressions.
+    /// Empty for a functional index.
     pub columns: Vec<String>,
-    /// MariaDB may keep a hash of its values in a hidden column, which rows in the log have at their end.
+    /// Whether MariaDB may store a hash of the key in a hidden column, which appears at the end of
+    /// binlog rows.
     pub is_hashed: bool,
 }
 
@@ -50,25 +51,26 @@ pub struct Column {
     /// Such as `INT UNSIGNED`.
     pub type_name: String,
     pub data_type: DataType,
-    /// Number of the type in `java.sql.Types`.
+    /// The type's code in `java.sql.Types`.
     pub jdbc_type: i32,
     pub charset: Option<String>,
-    /// Characters, bytes, bits, digits, or digits behind the second.
+    /// Length in characters, bytes, bits, digits or fractional-second digits, depending on the
+    /// type.
     pub length: Option<u32>,
     pub scale: Option<u32>,
     pub is_optional: bool,
     pub is_auto_increment: bool,
-    /// A literal without its quotes; binary digits for bits.
+    /// The default as an unquoted literal, or as binary digits for a `BIT` column.
     pub default: Option<String>,
     /// Values of `ENUM` and `SET`.
     pub labels: Vec<String>,
 }
 
-/// Types that differ in events or in the log.
+/// The column types that are represented differently in events or in the binlog.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DataType {
     Boolean,
-    /// With its bytes.
+    /// An integer of the given size in bytes.
     Integer(u8),
     Float,
     Double,
@@ -96,11 +98,11 @@ pub enum DataType {
     Inet6,
 }
 
-/// Numbers in `java.sql.Types` of `NCHAR` and `NVARCHAR`, and of types that have none.
+/// The `java.sql.Types` codes for `NCHAR` and `NVARCHAR`, and for types without a specific code.
 const NATIONAL: [i32; 2] = [-15, -9];
 const OTHER: i32 = 1111;
 
-/// Names of types with their numbers in `java.sql.Types`.
+/// Type names and their `java.sql.Types` codes.
 const TYPES: [(&str, DataType, i32); 36] = [
     ("BOOL,BOOLEAN", DataType::Boolean, 16),
     ("TINYINT,INT1", DataType::Integer(1), -6),
@@ -140,16 +142,16 @@ const TYPES: [(&str, DataType, i32); 36] = [
     ("INET6", DataType::Inet6, OTHER),
 ];
 
-/// Most bits of precision that a `FLOAT(p)` of four bytes has.
+/// Largest precision for which `FLOAT(p)` takes four bytes.
 const FLOAT_BITS_MAX: u32 = 24;
 
-/// All names of types.
+/// Returns all type names.
 pub fn type_names() -> impl Iterator<Item = &'static str> {
     TYPES.iter().flat_map(|(names, ..)| names.split(','))
 }
 
 impl Column {
-    /// An optional column; `None` for a type that is not known.
+    /// Creates a nullable column. Returns `None` if the type is unknown.
     pub fn new(
         name: &str,
         type_name: &str,
@@ -185,7 +187,7 @@ impl Column {
         })
     }
 
-    /// True for this name, in any case.
+    /// Returns true if the column has this name, ignoring case.
     pub fn is(&self, name: &str) -> bool {
         is_same(&self.name, name)
     }
@@ -194,13 +196,14 @@ impl Column {
         self.type_name.ends_with("UNSIGNED") || self.type_name.ends_with("ZEROFILL")
     }
 
-    /// True for a type with a character set.
+    /// Returns true if the column's type has a character set.
     pub fn has_characters(&self) -> bool {
         use DataType::{Char, Enum, Set, Text, VarChar};
         matches!(self.data_type, Char | VarChar | Text | Enum | Set)
     }
 
-    /// The type that the server makes of it: texts in the character set `binary` are bytes.
+    /// Returns the type that the server actually stores: string types with the `binary` character
+    /// set become binary types.
     pub fn stored_type(&self) -> DataType {
         match (self.data_type, self.charset.as_deref()) {
             (DataType::Char, Some("binary")) => DataType::Binary,
@@ -211,7 +214,7 @@ impl Column {
     }
 }
 
-/// True for two names of one column or index.
+/// Compares two column or index names, ignoring case.
 pub fn is_same(left: &str, right: &str) -> bool {
     left.chars().flat_map(char::to_lowercase).eq(right.chars().flat_map(char::to_lowercase))
 }
@@ -221,7 +224,8 @@ impl Definition {
         self.columns.iter().find(|column| column.is(name))
     }
 
-    /// Columns of the key of events: the primary one, else a unique one, if possible without null.
+    /// Returns the columns of the record key: the primary key, or else a unique key, preferably
+    /// without nullable columns.
     pub fn key(&self) -> &[String] {
         let is_optional = |name: &String| self.column(name).is_none_or(|found| found.is_optional);
         let keys = self.keys.iter().filter(|key| !key.columns.is_empty());

@@ -1,4 +1,4 @@
-//! Rows as Debezium's events, and their field `source`. Pure.
+//! Converts rows to Debezium events and builds their `source` field. Pure.
 
 use std::sync::Arc;
 
@@ -18,23 +18,23 @@ use crate::mysql::client::quoted_name;
 /// Class of the error for a column whose character set is not supported.
 pub const UNSUPPORTED_COLUMN: &str = "java.io.UnsupportedEncodingException";
 
-/// Place of an event in a copy or in the log.
+/// The position of an event in a snapshot or in the binlog.
 #[derive(Clone, Copy)]
 pub struct Source<'a> {
     pub time_us: i64,
-    /// Place in a copy, or `false`.
+    /// Marker for the row's position in a snapshot, or `false`.
     pub snapshot: &'static str,
     pub server_id: u32,
     pub gtid: Option<&'a str>,
     pub file: &'a str,
     pub pos: u64,
-    /// Index of the row in its event of the log.
+    /// Index of the row within its binlog event.
     pub row: u64,
     pub thread: Option<u32>,
     pub query: Option<&'a str>,
 }
 
-/// Maker of the field `source`.
+/// Builds the `source` field.
 pub struct Sources {
     connector: &'static str,
     server: String,
@@ -57,12 +57,12 @@ impl Sources {
         Sources { connector: config.connector, server: config.cdc.name.clone(), schema }
     }
 
-    /// The field of an event of a table.
+    /// Builds the `source` field for an event of `table`.
     pub fn of_table(&self, source: &Source<'_>, table: &Table) -> Value {
         self.value(source, &table.events.schema, Some(&table.events.name))
     }
 
-    /// The field of any event.
+    /// Builds the `source` field for any event.
     pub fn value(&self, source: &Source<'_>, database: &str, table: Option<&str>) -> Value {
         let text = |text: Option<&str>| text.map_or(Value::Null, |text| Value::String(text.into()));
         let origin = Origin {
@@ -87,7 +87,7 @@ impl Sources {
     }
 }
 
-/// A column that events have.
+/// A column that appears in events.
 pub struct ReadColumn {
     pub name: String,
     /// Index among all columns of the table.
@@ -95,20 +95,21 @@ pub struct ReadColumn {
     pub kind: Kind,
 }
 
-/// A table with its events, and the way from its cells to their values.
+/// A table's event builder and column converters.
 pub struct Table {
     pub events: TableEvents,
-    /// In the order of a row's values.
+    /// The columns, in the order of a row's values.
     pub columns: Vec<ReadColumn>,
     /// Labels that may have lost characters, by column index and label index. Empty if the log has the labels.
     pub uncertain_labels: Vec<(usize, usize)>,
 }
 
 impl Table {
-    /// Events of a table. `map` is the one that precedes its rows, if they are from the log.
+    /// Creates the event builder for a table. `map` is the table map that precedes the rows, if
+    /// they come from the binlog.
     ///
     /// # Errors
-    /// A column that has to be masked cannot be, or has a character set that is not served.
+    /// A configured mask cannot be applied, or a column has an unsupported character set.
     pub fn new(
         (config, sources): (&SourceConfig, &Sources),
         name: &TableName,
@@ -128,7 +129,7 @@ impl Table {
         for (index, column) in shown.into_iter().chain(in_key) {
             let collation = map.and_then(|map| map.columns.get(index)?.collation);
             let kind = Kind::new(column, collation, config.modes).map_err(|reason| {
-                let hint = "convert it to utf8mb4, or name it in column.exclude.list";
+                let hint = "convert it to utf8mb4, or add it to column.exclude.list";
                 ConnectError::of_class(
                     UNSUPPORTED_COLUMN,
                     format!("column {name}.{}: {reason}; hint: {hint}", column.name),
@@ -154,7 +155,7 @@ impl Table {
         Ok(Table { events, columns, uncertain_labels })
     }
 
-    /// Expressions whose texts [`of_texts`](Self::of_texts) reads.
+    /// Returns the select expressions whose results [`of_texts`](Self::of_texts) parses.
     pub fn expressions(&self) -> Vec<String> {
         self.columns
             .iter()
@@ -162,10 +163,10 @@ impl Table {
             .collect()
     }
 
-    /// Values of a row of a query. Texts behind those of the columns are not taken.
+    /// Converts a row of a query result. Extra trailing values are not consumed.
     ///
     /// # Errors
-    /// A value has no place in events.
+    /// A value cannot be represented in an event.
     pub fn of_texts<'a>(
         &self,
         texts: impl Iterator<Item = Option<&'a [u8]>>,
@@ -173,29 +174,31 @@ impl Table {
         let mut values = Vec::with_capacity(self.columns.len());
         for (column, text) in self.columns.iter().zip(texts) {
             let value = text.map_or(Some(Value::Null), |text| column.kind.of_text(text));
-            values.push(value.ok_or_else(|| self.unread(column, "the value is not of its type"))?);
+            values.push(value.ok_or_else(|| self.unread(column, "the value is not valid for the column's type"))?);
         }
         match self.columns.get(values.len()) {
-            Some(column) => Err(self.unread(column, "the row ends before it")),
+            Some(column) => Err(self.unread(column, "the row has no value for this column")),
             None => Ok(values),
         }
     }
 
-    /// Values of a row of the log, which has a cell for each column of the table.
+    /// Converts a binlog row, which has a cell for each table column.
     ///
     /// # Errors
-    /// A value is missing, or has no place in events.
+    /// A value is missing or cannot be represented in an event.
     pub fn of_log(&self, cells: &[Cell<'_>]) -> Result<Vec<Value>, ConnectError> {
         let mut values = Vec::with_capacity(self.columns.len());
         for column in &self.columns {
             let cell = cells.get(column.index).copied().unwrap_or(Cell::Absent);
             let reason = || match cell {
                 Cell::Absent => {
-                    "the log lacks its value: a session had another binlog_row_image than FULL"
+                    "the binary log lacks its value: a session used a binlog_row_image other \
+                     than FULL"
                 }
                 _ => {
-                    "the value does not fit its definition; hint: snapshot.mode=recovery with a new \
-                      schema.history.internal.kafka.topic reads definitions anew"
+                    "the value does not match the column's definition; hint: to reload the \
+                     definitions, use snapshot.mode=recovery with a new \
+                     schema.history.internal.kafka.topic"
                 }
             };
             values.push(column.kind.of_log(cell).ok_or_else(|| self.unread(column, reason()))?);
@@ -203,7 +206,7 @@ impl Table {
         Ok(values)
     }
 
-    /// Failure of a value.
+    /// Returns the error for a value that cannot be converted.
     pub fn unread(&self, column: &ReadColumn, reason: &str) -> ConnectError {
         let TableEvents { schema, name, .. } = &self.events;
         ConnectError::data(format!("column {schema}.{name}.{}: {reason}", column.name))
@@ -218,7 +221,7 @@ mod tests {
     use super::*;
     use crate::cdc::envelope::Operation;
 
-    /// Key and row of an event, as Java prints them.
+    /// Formats an event's key and row as Java does.
     fn event(settings: &[(&str, &str)], columns: &str, texts: &[&str]) -> String {
         let (config, sql) =
             (config(settings).expect("valid"), format!("CREATE TABLE t ({columns})"));

@@ -1,4 +1,4 @@
-//! The topic of the schema history: one partition, kept for ever.
+//! The schema history topic, which has one partition and unlimited retention.
 
 use std::time::Duration;
 
@@ -13,11 +13,11 @@ use ottla_connect_api::json::Json;
 use super::config::HistoryConfig;
 use crate::mirror::internal_topics::create;
 
-/// Longest wait for records before the position is looked up again.
+/// Maximum time to wait for records before checking the position again.
 const POLL_TIMEOUT: Duration = Duration::from_millis(500);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The topic, and its writer from the first record on.
+/// The schema history topic and its producer, which is created on the first write.
 pub struct History {
     config: HistoryConfig,
     is_created: bool,
@@ -25,7 +25,7 @@ pub struct History {
 }
 
 fn unfit(error: impl std::fmt::Display) -> ConnectError {
-    ConnectError::config(format!("invalid settings of the schema history: {error}"))
+    ConnectError::config(format!("invalid schema history settings: {error}"))
 }
 
 impl History {
@@ -33,7 +33,7 @@ impl History {
         History { config, is_created: false, producer: None }
     }
 
-    /// Gives each record to `apply`, in their order.
+    /// Passes each record to `apply`, in order.
     ///
     /// # Errors
     /// The topic cannot be read.
@@ -47,11 +47,12 @@ impl History {
             let end = consumer.end_offsets(&only).await?.first().map_or(0, |(_, end)| *end);
             while consumer.position(&only[0]).await? < end {
                 for record in consumer.poll(POLL_TIMEOUT).await? {
-                    // A record that is none leaves a table unknown, or unfit for its rows.
+                    // Skipping an invalid record leaves a table unknown, or with a definition that
+                    // does not match its rows.
                     match Json::parse(record.value.as_deref().unwrap_or_default()) {
                         Ok(json) => apply(&json),
                         Err(error) => {
-                            tracing::warn!(offset = record.offset, %error, "record of the schema history skipped");
+                            tracing::warn!(offset = record.offset, %error, "skipped an invalid schema history record");
                         }
                     }
                 }
@@ -59,15 +60,15 @@ impl History {
             Ok(())
         };
         let read = read.await;
-        // It has nothing to commit.
+        // Errors can be ignored because the consumer has nothing to commit.
         let _ = consumer.close(CLOSE_TIMEOUT).await;
         read.map_err(|error: Error| self.failed("read", &error))
     }
 
-    /// Appends records, and waits until the brokers have them.
+    /// Appends records and waits until they are acknowledged.
     ///
     /// # Errors
-    /// One of them could not be written.
+    /// A record could not be written.
     pub async fn write(&mut self, records: Vec<Json>) -> Result<(), ConnectError> {
         if records.is_empty() {
             return Ok(());
@@ -95,7 +96,7 @@ impl History {
         Ok(())
     }
 
-    /// Creates the topic, which a broker that creates topics by itself would let expire.
+    /// Creates the topic explicitly, because the records of an auto-created topic would expire.
     async fn create(&mut self) -> Result<(), ConnectError> {
         if self.is_created {
             return Ok(());
@@ -118,7 +119,7 @@ impl History {
 
     fn failed(&self, action: &str, error: &Error) -> ConnectError {
         let topic = &self.config.topic;
-        let message = format!("cannot {action} topic {topic}, the schema history: {error}");
+        let message = format!("cannot {action} the schema history topic {topic}: {error}");
         let is_refusal = error.code().is_some() && !error.is_retriable();
         if is_refusal { ConnectError::connect(message) } else { ConnectError::retriable(message) }
     }

@@ -1,4 +1,4 @@
-//! Keys of the source with Debezium's names and defaults, and their checks. Pure.
+//! Definitions and validators of the source's settings, with Debezium's names and defaults. Pure.
 
 use ottla_connect_api::config::{ConfigDef, ConfigType, ConfigValue, Importance, checks, invalid};
 
@@ -33,7 +33,7 @@ const SNAPSHOT_MODES: [&str; 9] = [
 fn server_id(name: &str, value: &ConfigValue) -> Result<(), String> {
     match value {
         ConfigValue::Number(id) if *id == 0 || u32::try_from(*id).is_err() => {
-            Err(invalid(name, &id.to_string(), "it is a number from 1 to 4294967295"))
+            Err(invalid(name, &id.to_string(), "expected a number from 1 to 4294967295"))
         }
         _ => Ok(()),
     }
@@ -48,7 +48,7 @@ fn handling(name: &str, value: &ConfigValue) -> Result<(), String> {
     checks::one_of(name, value, &["fail", "warn", "skip", "ignore"])
 }
 
-/// All keys.
+/// Returns the definitions of all settings.
 pub fn definition() -> ConfigDef {
     use ConfigType::{Boolean, Int, Long, String};
     let needed = |name, documentation| {
@@ -57,77 +57,87 @@ pub fn definition() -> ConfigDef {
     let own = [
         needed("database.hostname", "Name or address of the database server."),
         key("database.port", Int, "Port of the database server.").or("3306"),
-        needed("database.user", "User, who needs the rights SELECT, RELOAD, REPLICATION SLAVE and REPLICATION CLIENT."),
-        text("database.password", "Password of the user.").or("").importance(Importance::High),
-        key("database.server.id", Long, "Number of the connector as a replica, which no other replica of the server has.")
+        needed("database.user", "Database user, which needs the SELECT, RELOAD, REPLICATION SLAVE and REPLICATION \
+             CLIENT privileges."),
+        text("database.password", "Password of the database user.").or("").importance(Importance::High),
+        key("database.server.id", Long, "Server ID of the connector, which must be unique among the server's replicas.")
             .importance(Importance::High)
             .check(server_id),
-        low("database.ssl.mode", String, "Encryption: disabled, preferred, required, verify_ca or verify_identity, or MariaDB's names for them.")
+        low("database.ssl.mode", String, "TLS mode: disabled, preferred, required, verify_ca or verify_identity, or their \
+             MariaDB equivalents.")
             .or("preferred")
             .check(ssl_mode),
-        low("database.ssl.keystore", String, "File with the client's key and certificate.").or_null(),
+        low("database.ssl.keystore", String, "Key store file with the client's key and certificate.").or_null(),
         low("database.ssl.keystore.password", String, "Password of the key store.").or_null(),
-        low("database.ssl.truststore", String, "File with the certificates of authorities.").or_null(),
+        low("database.ssl.truststore", String, "Trust store file with the CA certificates.").or_null(),
         low("database.ssl.truststore.password", String, "Password of the trust store.").or_null(),
-        low("connect.timeout.ms", Int, "Longest wait for a connection.").or("30000").check(checks::at_least_one),
-        needed(HISTORY_TOPIC, "Topic that keeps the definitions of tables for ever; it is created if it is missing."),
+        low("connect.timeout.ms", Int, "Connection timeout.").or("30000").check(checks::at_least_one),
+        needed(HISTORY_TOPIC, "Topic that stores the schema history with unlimited retention. It is created if it \
+             does not exist."),
         needed(
             HISTORY_SERVERS,
-            "Brokers that have this topic; keys behind schema.history.internal.producer. and .consumer. are further settings of its clients.",
+            "Bootstrap servers for the schema history topic. Settings with the prefix \
+             schema.history.internal.producer. or schema.history.internal.consumer. are passed \
+             to its clients.",
         ),
-        low("schema.history.internal", String, "Kind of the schema history, which is always a topic.")
+        low("schema.history.internal", String, "Schema history implementation. Only a Kafka topic is supported.")
             .or(HISTORY)
             .check(|name, value| checks::one_of(name, value, &[HISTORY])),
-        low(ONLY_TABLES, Boolean, "Keep and publish the definitions of those tables alone that are read.").or("false"),
-        low(ONLY_DATABASES, Boolean, "Keep and publish definitions in those databases alone that are read.").or("false"),
-        key("include.schema.changes", Boolean, "Write changes of definitions to the topic PREFIX.").or("true"),
-        low("include.query", Boolean, "Events have the statement of their change, with all its values, where the server logs it.")
+        low(ONLY_TABLES, Boolean, "Store and publish schema changes only for captured tables.").or("false"),
+        low(ONLY_DATABASES, Boolean, "Store and publish schema changes only for captured databases.").or("false"),
+        key("include.schema.changes", Boolean, "Publish schema changes to the topic PREFIX.").or("true"),
+        low("include.query", Boolean, "Include the original SQL statement, with all its values, in change events if the \
+             server logs it.")
             .or("false"),
-        list("database.include.list", "Databases to read: regular expressions."),
-        list("database.exclude.list", "Databases to leave out: regular expressions."),
-        low("table.ignore.builtin", Boolean, "Leave out the server's own databases.").or("true"),
-        text("snapshot.mode", "When tables are read as a whole; recovery reads definitions that the history lacks.")
+        list("database.include.list", "Databases to capture, as regular expressions."),
+        list("database.exclude.list", "Databases to exclude, as regular expressions."),
+        low("table.ignore.builtin", Boolean, "Exclude the server's system databases.").or("true"),
+        text("snapshot.mode", "When to take a snapshot of the tables. With recovery, only definitions missing from \
+             the schema history are read.")
             .or("initial")
             .check(|name, value| checks::one_of(name, value, &SNAPSHOT_MODES)),
-        text(LOCKING, "Writers wait while the copy reads definitions (minimal), until it ends (extended), or not at all (none).")
+        text(LOCKING, "How long a snapshot blocks writers: while it reads the table definitions (minimal), \
+             until it ends (extended), or not at all (none).")
             .or("minimal")
             .check(|name, value| checks::one_of(name, value, &["minimal", "extended", "none"])),
-        text("time.precision.mode", "Form of dates and times.")
+        text("time.precision.mode", "How dates and times are represented.")
             .or("adaptive_time_microseconds")
             .check(|name, value| checks::one_of(name, value, &["adaptive_time_microseconds", "microseconds", "connect"])),
-        low("bigint.unsigned.handling.mode", String, "Form of BIGINT UNSIGNED; with long, values from 2^63 on are negative.")
+        low("bigint.unsigned.handling.mode", String, "How BIGINT UNSIGNED is represented. With long, values of 2^63 and above become negative.")
             .or("long")
             .check(|name, value| checks::one_of(name, value, &["long", "precise"])),
-        list("gtid.source.includes", "Servers whose transactions count, by UUID or domain: regular expressions."),
-        list("gtid.source.excludes", "Servers whose transactions do not count: regular expressions."),
-        low("gtid.source.filter.dml.events", Boolean, "Leave out the rows of transactions that do not count.").or("true"),
-        low(INCONSISTENT, String, "Rows of a table whose definition is unknown or does not fit: fail, warn or skip.")
+        list("gtid.source.includes", "GTID sources to include, as regular expressions that match a server UUID or domain."),
+        list("gtid.source.excludes", "GTID sources to exclude, as regular expressions."),
+        low("gtid.source.filter.dml.events", Boolean, "Skip row changes from excluded GTID sources.").or("true"),
+        low(INCONSISTENT, String, "How to handle rows whose table definition is unknown or does not match: fail, warn or \
+             skip.")
             .or("fail")
             .check(handling),
-        low(UNREADABLE, String, "Rows of the log that have no place in an event: fail, warn or skip.")
+        low(UNREADABLE, String, "How to handle binlog rows that cannot be converted to events: fail, warn or skip.")
             .or("fail")
             .check(handling),
-        low("read.only", Boolean, "Incremental snapshots without writes to the signalling table; refused.")
+        low("read.only", Boolean, "Run incremental snapshots without writing to the signaling table. Not supported.")
             .or("false")
             .check(|name, value| match value.to_string().as_str() {
-                "true" => Err(invalid(name, "true", "not served: incremental snapshots mark their chunks in the table of signal.data.collection")),
+                "true" => Err(invalid(name, "true", "not supported: incremental snapshots write watermarks to the table in \
+                     signal.data.collection")),
                 _ => Ok(()),
             }),
-        low("topic.naming.strategy", String, "Names of topics: PREFIX.DATABASE.TABLE.")
+        low("topic.naming.strategy", String, "Topic naming strategy. Only PREFIX.DATABASE.TABLE is supported.")
             .or(NAMING)
             .check(|name, value| checks::one_of(name, value, &[NAMING])),
     ];
     ConfigDef::new(own.into_iter().chain(common()))
 }
 
-/// Property of the JDBC driver that a key passes on.
+/// Returns the JDBC driver property that a setting passes through, if any.
 pub fn driver_property(key: &str) -> Option<&str> {
     let name = key.strip_prefix("database.").or_else(|| key.strip_prefix("driver."))?;
     let is_own = ["user", "password"].contains(&name) || name.starts_with("ssl.");
     (!is_own && is_driver_key(&format!("connection.{name}"))).then_some(name)
 }
 
-/// True for a key whose name has a part that is the user's.
+/// Returns true if the setting's name contains a user-defined part.
 pub fn is_open_key(name: &str) -> bool {
     keys::is_open_key(name)
         || [HISTORY_PRODUCER, HISTORY_CONSUMER].iter().any(|prefix| name.starts_with(prefix))

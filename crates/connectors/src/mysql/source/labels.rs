@@ -180,7 +180,8 @@ impl Reader {
     }
 }
 
-/// Returns those of the labels that occur in the rows, in order. Unreadable rows are reported where they are converted.
+/// Returns the labels that occur in the rows, sorted. Unreadable rows are reported when they are
+/// converted.
 fn used_labels(rows: &Rows, labels: &[LabelId]) -> Vec<LabelId> {
     let mut used = BTreeSet::new();
     let mut images = rows.images();

@@ -1,21 +1,28 @@
-//! `BinlogSource`: tables of MySQL and MariaDB and their changes from the binary log, as Debezium's events.
+//! `BinlogSource`: captures MySQL and MariaDB tables and their binlog changes as Debezium events.
 //!
-//! The log has rows without names of columns. So the source keeps the definitions of all tables, follows the statements that
-//! change them, and has a topic with their history for its next start.
+//! By default, binlog rows carry no column names. The source therefore tracks the definitions of
+//! all tables, applies the DDL statements that it reads, and stores the results in a schema history
+//! topic. A schema change is written to that topic before any offset advances past it, so a restart
+//! can rebuild the definitions as of the committed offset.
 //!
 //! # Layout
-//! - `keys`, `config`: pure: settings; the rest of them is in `cdc`
-//! - `reader`: connections, batches, and the choice between copy and changes
-//! - `server`: settings, place and tables of the server; `snapshot`: first copy of all tables
-//! - `catch_up`: changes between a copy that was broken off and the next one
-//! - `stream`: follows the binary log; `resume`: continues from an offset, also after a failover
-//! - `transaction`: pure: holds events until their transaction ends; `reread`: fetches transactions that were not held
-//! - `changes`: rows and statements of committed transactions; `labels`: `ENUM` and `SET` labels that the server prints as `?`
-//! - `chunks`: signals, and tables that they have read again
-//! - `history`: the topic of the schema history; `recorded`: pure: its records
-//! - `ddl`, `definition`, `catalog`: pure: statements, and the definitions that they leave
-//! - `table_map`: pure: a definition beside what the log says of its table
-//! - `position`, `events`, `schema_events`, `types`: pure: offsets, events and their values
+//! - `keys`, `config` (pure): settings, in addition to the shared settings in `cdc`
+//! - `reader`: connections, batches, and the choice between snapshotting and streaming
+//! - `server`: queries for the server's settings, binlog position and tables
+//! - `snapshot`: the initial snapshot
+//! - `catch_up`: changes between an interrupted snapshot and the next snapshot
+//! - `stream`: streams the binary log
+//! - `resume`: resumes from an offset, including after a failover
+//! - `transaction` (pure): buffers events until their transaction ends
+//! - `reread`: fetches transactions that were not buffered
+//! - `changes`: rows and statements of committed transactions
+//! - `labels`: `ENUM` and `SET` labels that the server prints as `?`
+//! - `chunks`: signals and incremental snapshots
+//! - `history`: the schema history topic
+//! - `recorded` (pure): schema history records
+//! - `ddl`, `definition`, `catalog` (pure): DDL statements and the resulting table definitions
+//! - `table_map` (pure): checks a definition against the binlog's table map
+//! - `position`, `events`, `schema_events`, `types` (pure): offsets, events and their values
 
 pub(crate) mod catalog;
 mod catch_up;
@@ -56,15 +63,15 @@ use self::position::Position;
 use self::reader::{Batch, Reader};
 use crate::cdc::signals::Lists;
 
-/// Batches that wait for the worker.
+/// Maximum number of batches queued for the worker.
 const BATCHES_MAX: usize = 1;
 
-/// One of Debezium's two connectors. They differ in their names alone: each reads both servers.
+/// Debezium's MySQL or MariaDB connector. They differ only in name: each supports both servers.
 #[derive(Clone, Copy, Debug)]
 pub struct BinlogSource {
     class: &'static str,
     task_class: &'static str,
-    /// Name in events.
+    /// Connector name used in events.
     name: &'static str,
 }
 
@@ -114,7 +121,7 @@ impl Connector for BinlogSource {
         config: &Properties,
         _tasks_max: usize,
     ) -> Result<Vec<Properties>, ConnectError> {
-        // A log has one order.
+        // The binlog must be read sequentially, so there is only one task.
         Ok(vec![config.clone()])
     }
 }
@@ -142,7 +149,8 @@ impl SourceConnector for BinlogSource {
     }
 
     fn exactly_once(&self, config: &Properties) -> Option<bool> {
-        // A first copy that was broken off begins anew, as Debezium's does. Without locks it may have later changes already.
+        // An interrupted initial snapshot starts over, as in Debezium. Without locks, a snapshot
+        // may already include later changes.
         Some(config.get(keys::LOCKING).is_none_or(|mode| mode.trim() != "none"))
     }
 
@@ -159,17 +167,17 @@ fn read_offset(offset: &Json) -> Result<Position, ConnectError> {
 struct BinlogTask {
     partition: Json,
     batches: mpsc::Receiver<Result<Batch, ConnectError>>,
-    /// Offset after the records that were handed over last.
+    /// Offset reached after the last records were returned.
     passed: Option<Json>,
     lists: Lists,
-    /// Ends with the task.
+    /// Aborts the reader when the task is dropped.
     _background: JoinSet<()>,
 }
 
 impl SourceTask for BinlogTask {
     fn poll(&mut self) -> BoxFuture<'_, Result<Vec<SourceRecord>, ConnectError>> {
         Box::pin(async move {
-            let ended = || ConnectError::connect("reading the database ended unexpectedly");
+            let ended = || ConnectError::connect("the database reader stopped unexpectedly");
             let Batch { records, passed } = self.batches.recv().await.ok_or_else(ended)??;
             self.passed = passed;
             Ok(records)

@@ -1,4 +1,4 @@
-//! Places in the binary log, as Debezium's offsets. Pure.
+//! Binlog positions, stored in Debezium's offset format. Pure.
 
 use std::fmt::Write as _;
 
@@ -7,33 +7,34 @@ use ottla_connect_api::json::Json;
 use super::transaction::Transaction;
 use crate::mysql::binlog::{Gtid, GtidSet};
 
-/// Member of a short offset that has the others as text.
+/// Field of a compact offset that holds the other fields, serialized as a string.
 const SHORT: &str = "";
 
-/// The beginning of a transaction, and how much of it was read: a reader that began inside would lack its table maps.
+/// The start of a transaction and how much of it has been read. A reader cannot start
+/// mid-transaction because it would miss the table maps.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Position {
     pub file: String,
     pub pos: u64,
-    /// Transactions before this one; `None` where they are not counted.
+    /// GTIDs of the preceding transactions, or `None` if GTIDs are not tracked.
     pub gtids: Option<GtidSet>,
     /// The transaction that `event` and `row` refer to. Debezium's offsets lack it.
     pub gtid: Option<Gtid>,
     /// `event` includes MariaDB's annotations, which the server sends only with `include.query=true`.
     pub has_annotations: bool,
-    /// Events to pass over, from `BEGIN` on.
+    /// Number of events to skip, counted from `BEGIN`.
     pub event: u64,
-    /// Rows to pass over in the next event.
+    /// Number of rows to skip in the next event.
     pub row: u64,
     pub seconds: i64,
-    /// Zero in a copy.
+    /// Zero during a snapshot.
     pub server_id: u32,
-    /// The copy of all tables has not ended.
+    /// Whether the initial snapshot is still incomplete.
     pub is_copying: bool,
 }
 
 impl Position {
-    /// Reads an offset; `None` if it is none of this source.
+    /// Parses an offset. Returns `None` if it is not a valid offset of this source.
     pub fn from_json(offset: &Json) -> Option<Position> {
         let number = |name: &str| match offset.get(name) {
             None | Some(Json::Null) => Some(0),
@@ -60,21 +61,21 @@ impl Position {
         })
     }
 
-    /// The offset.
+    /// Returns the full offset.
     pub fn to_json(&self) -> Json {
         written_out(self.short())
     }
 
-    /// The offset in a form that costs a record little: see [`written_out`].
+    /// Returns a compact offset that is cheap to attach to each record; see [`written_out`].
     pub fn short(&self) -> Json {
         short(&self.head(), self.event, self.row)
     }
 
-    /// Text of the members that all offsets of a transaction share.
+    /// Serializes the fields shared by all offsets of a transaction.
     pub fn head(&self) -> String {
         let (seconds, file, pos) = (self.seconds, Json::from(self.file.as_str()), self.pos);
         let mut head = format!(r#"{{"ts_sec":{seconds},"file":{file},"pos":{pos}"#);
-        // Writing to a text does not fail.
+        // Writing to a string cannot fail.
         if let Some(gtids) = self.known_gtids() {
             let _ = write!(head, r#","gtids":"{gtids}""#);
         }
@@ -93,7 +94,7 @@ impl Position {
         head
     }
 
-    /// Transactions before this place, if a reader can begin behind them.
+    /// Returns the GTIDs before this position, if a reader can resume from them.
     pub fn known_gtids(&self) -> Option<&GtidSet> {
         self.gtids.as_ref().filter(|gtids| !gtids.is_empty())
     }
@@ -131,15 +132,17 @@ impl Position {
         self.row = 0;
     }
 
-    /// True if this file and position lie behind the own ones, in the same series of files.
+    /// Returns true if this position precedes `file` and `pos` in the same series of binlog files.
     pub fn is_before(&self, file: &str, pos: u64) -> bool {
         let ((series, own), (other_series, other)) = (numbered(&self.file), numbered(file));
         series == other_series && (own, self.pos) < (other, pos)
     }
 
-    /// True if a reader that begins here will not meet the change that the history has at `recorded`.
+    /// Returns true if a reader that starts here will not encounter the schema change stored at
+    /// `recorded`.
     ///
-    /// A change in the log is recorded with the position behind it and the transactions before it.
+    /// A change from the binlog is recorded with the file position after it and the GTIDs before
+    /// it.
     pub fn has_passed(&self, recorded: &Position) -> bool {
         match (self.known_gtids(), recorded.known_gtids()) {
             (Some(own), Some(before)) => {
@@ -151,20 +154,21 @@ impl Position {
     }
 }
 
-/// Series and number of a file.
+/// Splits a file name into its base name and sequence number.
 fn numbered(file: &str) -> (&str, u64) {
     let (series, number) = file.rsplit_once('.').unwrap_or((file, ""));
     (series, number.parse().unwrap_or(0))
 }
 
-/// Short offset behind so many events and rows of the transaction with this [head](Position::head).
+/// Returns the compact offset after `event` events and `row` rows of the transaction with this
+/// [head](Position::head).
 pub fn short(head: &str, event: u64, row: u64) -> Json {
     let mut text = String::with_capacity(head.len() + 32);
     text.push_str(head);
     for (name, count) in [(r#","event":"#, event), (r#","row":"#, row)] {
         if count > 0 {
             text.push_str(name);
-            // Writing to a text does not fail.
+            // Writing to a string cannot fail.
             let _ = write!(text, "{count}");
         }
     }
@@ -172,7 +176,7 @@ pub fn short(head: &str, event: u64, row: u64) -> Json {
     Json::Object(vec![(SHORT.to_owned(), Json::String(text))])
 }
 
-/// An offset as it is committed. Members that were added to a short one stay.
+/// Expands a compact offset for committing, keeping any fields that were added to it.
 pub fn written_out(offset: Json) -> Json {
     let Json::Object(members) = offset else { return offset };
     let expanded = |(name, value): (String, Json)| match value {
@@ -237,7 +241,7 @@ mod tests {
             (r#""b.9","pos":50"#, r#""b.9","pos":50"#, true),
             (r#""b.9","pos":50"#, r#""b.10","pos":4"#, false),
             (r#""b.9","pos":50"#, r#""old.10","pos":4"#, true),
-            // Debezium's offset behind a change lacks that change's own transaction.
+            // Debezium's offset after a change does not include that change's GTID.
             (r#""b.9","pos":50,"gtids":"0-1-5""#, r#""b.9","pos":50,"gtids":"0-1-5""#, false),
             (r#""b.1","pos":4,"gtids":"0-2-6""#, r#""b.9","pos":50,"gtids":"0-1-5""#, true),
             (

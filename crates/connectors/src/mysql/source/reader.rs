@@ -1,6 +1,7 @@
-//! Reads a server for as long as its task runs: tables first, then their changes.
+//! Reads from a server for the lifetime of a task: first a snapshot, then the changes.
 //!
-//! Connections come and go; what was read stays known, so that a new one continues where the last one ended.
+//! The reader's position outlives its connections, so a new connection resumes where the previous
+//! one ended.
 
 use std::time::Duration;
 
@@ -24,19 +25,20 @@ use super::server::{self, Facts};
 use crate::cdc::attempts::{Attempts, SnapshotFailures, now_ns};
 use crate::mysql::client::{Connection, failed};
 
-/// Bytes of rows from which on a batch is full.
+/// A batch is full once its rows reach this size.
 const BATCH_BYTES_MAX: usize = 4 << 20;
-/// Least time between two offsets that no record has.
+/// Minimum interval between offset updates that carry no records.
 const PASS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Records for the worker.
 pub struct Batch {
     pub records: Vec<SourceRecord>,
-    /// Offset in a log that has held nothing for this connector since its last record.
+    /// The offset reached, if the binlog has contained nothing for this connector since its last
+    /// record.
     pub passed: Option<Json>,
 }
 
-/// The server as far as it was read.
+/// Reads one server and tracks its progress.
 pub struct Reader {
     pub(super) config: SourceConfig,
     out: mpsc::Sender<Result<Batch, ConnectError>>,
@@ -46,9 +48,10 @@ pub struct Reader {
     pub(super) catalog: Catalog,
     pub(super) sources: Sources,
     schema_events: SchemaEvents,
-    /// Place behind everything that was read; one in a copy until there is another.
+    /// Position after everything read so far. Marked as a snapshot position until a snapshot has
+    /// completed.
     pub(super) position: Position,
-    /// Place behind the last batch, and the time at which that was handed over.
+    /// Position after the last batch, and the time that batch was sent.
     handed: (Position, Instant),
     batch: Vec<SourceRecord>,
     pub(super) batch_bytes: usize,
@@ -90,14 +93,15 @@ impl Reader {
         }
     }
 
-    /// Reads until the task ends or fails for good.
+    /// Reads until the task stops or fails permanently.
     pub async fn run(mut self) {
         let mut attempts = Attempts::begin();
         while let Err(error) = self.read().await {
-            // The next start meets the failure again, and nothing before it.
+            // Flush first, so that a restart resumes at the failure without repeating earlier
+            // records.
             self.hand_over_all().await;
             if let Err(error) = attempts.pause(&self.config.cdc, error).await {
-                // The task may have ended at the same time.
+                // The task may already have stopped.
                 let _ = self.out.send(Err(error)).await;
                 return;
             }
@@ -124,7 +128,8 @@ impl Reader {
         match mode {
             SnapshotMode::Recovery if self.position.is_copying => {
                 return Err(ConnectError::config(
-                    "snapshot.mode=recovery needs an offset behind a whole copy, and the connector has none",
+                    "snapshot.mode=recovery needs an offset from after a completed snapshot, \
+                     but the connector has none",
                 ));
             }
             SnapshotMode::Never if self.position.is_copying => {
@@ -144,7 +149,7 @@ impl Reader {
             queries.close().await;
             tracing::info!(
                 connector = self.config.cdc.name,
-                "all tables are copied, and snapshot.mode asks for no changes"
+                "the snapshot is complete, and snapshot.mode disables streaming"
             );
             return std::future::pending().await;
         }
@@ -156,7 +161,8 @@ impl Reader {
         self.catalog.folds_case = self.facts.folds_case;
     }
 
-    /// Takes the definitions that the history has for the reader's place. Returns false if it has none.
+    /// Loads the definitions as of the reader's position from the schema history. Returns false if
+    /// there are none.
     pub(super) async fn replay(&mut self) -> Result<bool, ConnectError> {
         self.forget_definitions();
         let (partition, dialect) = (self.config.cdc.partition(), self.dialect());
@@ -168,7 +174,7 @@ impl Reader {
         Ok(is_found)
     }
 
-    /// Brings the definitions to the place of the offset.
+    /// Restores the table definitions as of the offset.
     async fn restore(&mut self, queries: &mut Connection) -> Result<(), ConnectError> {
         let is_found = self.replay().await?;
         match self.config.snapshot_mode {
@@ -180,30 +186,32 @@ impl Reader {
                     "the schema history in topic {} is missing, or has nothing before the connector's offset",
                     self.config.history.topic
                 ),
-                "set snapshot.mode=recovery if no table was changed since, or snapshot.mode=when_needed for a new copy",
+                "set snapshot.mode=recovery if no table has been altered since, or \
+                 snapshot.mode=when_needed to take a new snapshot",
             )),
         }
     }
 
-    /// Failure of a reader that cannot go on from its place. With `when_needed` the next attempt makes a new copy.
+    /// Returns the error for a reader that cannot resume from its position. With `when_needed`, the
+    /// next attempt takes a new snapshot.
     pub(super) fn lost(&mut self, reason: &str, hint: &str) -> ConnectError {
-        // That copy is under way already.
+        // The new snapshot is already in progress.
         if self.position.is_copying {
             return ConnectError::connect(reason);
         }
         if self.config.snapshot_mode == SnapshotMode::WhenNeeded {
             self.position.is_copying = true;
-            return ConnectError::retriable(format!("{reason}: all tables are copied anew"));
+            return ConnectError::retriable(format!("{reason}: taking a new snapshot of all tables"));
         }
         ConnectError::connect(format!("{reason}; hint: {hint}"))
     }
 
-    /// Way in which the server reads statements by default.
+    /// Returns the server's default SQL dialect.
     pub(super) fn dialect(&self) -> Dialect {
         Dialect { is_mariadb: self.facts.is_mariadb, ..Dialect::default() }
     }
 
-    /// Writes changes of definitions to the history, before any offset is behind them.
+    /// Writes schema changes to the history. This must happen before any offset advances past them.
     pub(super) async fn record(
         &mut self,
         changes: &[SchemaChange],
@@ -217,7 +225,7 @@ impl Reader {
         self.history.write(records).await
     }
 
-    /// Adds the event of a change of definitions.
+    /// Adds a schema change event to the batch.
     pub(super) fn announce(&mut self, change: &SchemaChange, source: &Source<'_>) {
         if self.config.has_schema_events && self.config.keeps(change) {
             let event =
@@ -226,31 +234,33 @@ impl Reader {
         }
     }
 
-    /// Adds a record with a short offset, from which a reader would go on without a loss.
+    /// Adds a record with a compact offset from which a reader can resume without losing data.
     pub(super) fn add(&mut self, record: ConnectRecord, offset: Json) {
         let offset = self.signals.stamp(offset);
         self.batch.push(SourceRecord { record, partition: Json::Null, offset });
     }
 
-    /// True when the batch has its full size.
+    /// Returns true if the batch is full.
     pub(super) fn is_full(&self) -> bool {
         self.batch.len() >= self.config.cdc.batch_max || self.batch_bytes >= BATCH_BYTES_MAX
     }
 
-    /// Time at which the offset follows a log that has held nothing for this connector, as the server will purge it.
+    /// Returns when to advance the offset even without records, which is needed because the server
+    /// purges old binlogs.
     pub(super) fn pass_time(&self) -> Option<Instant> {
         let has_moved = self.handed.0 != self.position || self.signals.is_unsaved();
         has_moved.then(|| self.handed.1 + PASS_INTERVAL)
     }
 
-    /// Hands the batch over, and waits while the worker is busy. Without records it has the offset alone, now and then.
+    /// Sends the batch, waiting while the worker is busy. Without records, periodically sends only
+    /// the offset.
     pub(super) async fn hand_over(&mut self) {
         if !self.batch.is_empty() || self.pass_time().is_some_and(|time| time <= Instant::now()) {
             self.hand_over_all().await;
         }
     }
 
-    /// Hands over the batch, or the offset if that has moved.
+    /// Sends the batch, or only the offset if it has advanced.
     pub(super) async fn hand_over_all(&mut self) {
         if self.batch.is_empty() && self.pass_time().is_none() {
             return;
@@ -264,7 +274,7 @@ impl Reader {
         let records = std::mem::replace(&mut self.batch, next);
         (self.handed, self.batch_bytes) = ((self.position.clone(), Instant::now()), 0);
         if self.out.send(Ok(Batch { records, passed })).await.is_err() {
-            // The task has ended, and this reader is about to.
+            // The task has stopped, and this reader is about to be aborted.
             std::future::pending::<()>().await;
         }
     }

@@ -1,7 +1,7 @@
-//! Records of the schema history, as Debezium writes and reads them. Pure.
+//! Schema history records in Debezium's format. Pure.
 //!
-//! A record has a statement and the definitions that it has left. The definitions count: a change that is recorded twice
-//! then has the effect of one.
+//! A record holds a statement and the resulting table definitions. Replay uses the definitions
+//! rather than the statement, so recording a change twice is harmless.
 
 use std::sync::Arc;
 
@@ -12,10 +12,10 @@ use super::ddl::{Dialect, Statement, Token, tokens};
 use super::definition::{Column, Definition, Key, PRIMARY, TableName};
 use super::position::Position;
 
-/// Attribute of a table with its unique keys, of which Debezium keeps one.
+/// Table attribute that lists all unique keys. Debezium stores only one key.
 const KEYS: &str = "uniqueKeys";
 
-/// Record of a change.
+/// Builds the record for a schema change.
 pub fn record(partition: Json, position: &Position, change: &SchemaChange, now_ms: i64) -> Json {
     Json::object([
         ("source", partition),
@@ -27,13 +27,14 @@ pub fn record(partition: Json, position: &Position, change: &SchemaChange, now_m
     ])
 }
 
-/// Place of a record, if it is of this partition.
+/// Returns a record's position if the record belongs to this source partition.
 pub fn place(record: &Json, partition: &Json) -> Option<Position> {
     record.get("source").filter(|source| *source == partition)?;
     Position::from_json(record.get("position")?)
 }
 
-/// Applies a record if it is of this partition, and the reader at `position` has passed it. Returns whether it was.
+/// Applies a record if it belongs to this source partition and precedes `position`. Returns whether
+/// it was applied.
 pub fn replay(
     catalog: &mut Catalog,
     record: &Json,
@@ -46,7 +47,8 @@ pub fn replay(
     let changes = list(record, "tableChanges");
     changes.iter().filter_map(read_change).for_each(|change| catalog.set(&change));
     if changes.is_empty() {
-        // Statements about databases have no definitions, nor have the records of Debezium's first versions.
+        // Database-level statements carry no definitions, and neither do records from early
+        // Debezium versions.
         let ddl = text(record, "ddl").unwrap_or_default();
         let database = text(record, "databaseName").unwrap_or_default();
         catalog.apply(Statement::parse(ddl, database, dialect), ddl);
@@ -54,7 +56,7 @@ pub fn replay(
     true
 }
 
-/// A table's change, in the history and in events.
+/// Serializes a table change for the schema history and for events.
 pub fn table_change(change: &TableChange) -> Json {
     let id = |name: &TableName| {
         let quoted = |name: &str| name.replace('"', "\"\"");

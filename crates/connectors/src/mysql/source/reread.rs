@@ -32,7 +32,7 @@ impl Reader {
             let Some(again) = ended_transaction.or(assembler.current()) else { continue };
             if again.first != transaction.first || again.gtid != transaction.gtid {
                 return Err(ConnectError::retriable(format!(
-                    "the binary log has another transaction at {}:{start} than before",
+                    "the binary log now has a different transaction at {}:{start}",
                     transaction.file
                 )));
             }
@@ -113,7 +113,7 @@ impl Reader {
     pub(super) async fn connect_to_same_server(&self) -> Result<Connection, ConnectError> {
         let mut queries = self.connect().await?;
         if server::facts(&mut queries).await?.identity != self.facts.identity {
-            return Err(ConnectError::retriable("database.hostname now leads to another server"));
+            return Err(ConnectError::retriable("database.hostname now points to another server"));
         }
         Ok(queries)
     }

@@ -17,7 +17,7 @@ use crate::mysql::client::{Connection, MySqlError, failed};
 
 /// Time that a replica gets to apply the transactions that the connector has already read.
 const REPLICA_CATCH_UP_TIMEOUT: Duration = Duration::from_secs(300);
-/// The same for a server that does not appear to be a replica.
+/// The catch-up timeout for a server that does not appear to be a replica.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Reader {
@@ -46,7 +46,7 @@ impl Reader {
         Ok(Start::Gtids(gtids))
     }
 
-    /// Checks that MySQL has all transactions that were read, and returns those that it has purged.
+    /// Checks that MySQL has all transactions that were read, and returns its purged GTIDs.
     async fn check_mysql(
         &mut self,
         queries: &mut Connection,
@@ -71,7 +71,8 @@ impl Reader {
         Err(self.place_lost("it lacks transactions that the connector has read"))
     }
 
-    /// Waits for a replica that is behind the offset. MariaDB itself rejects an offset that is not in its log.
+    /// Waits for a replica that lags behind the offset. MariaDB itself rejects an offset that is
+    /// not in its log.
     async fn check_mariadb(
         &mut self,
         queries: &mut Connection,
@@ -149,15 +150,17 @@ impl Reader {
 
     pub(super) fn place_lost(&mut self, reason: &str) -> ConnectError {
         let offset = self.position.to_json();
-        let reason = format!("the server's binary log does not go on from {offset}: {reason}");
+        let reason = format!("the server's binary log cannot be resumed from {offset}: {reason}");
         self.lost(
             &reason,
-            "changes may be missing, and snapshot.mode=when_needed copies all tables anew",
+            "changes may be missing; set snapshot.mode=when_needed to take a new snapshot of \
+             all tables",
         )
     }
 }
 
-/// Returns true if MariaDB has logged `next` where `expected` should be. The transactions of a domain have one order.
+/// Returns true if MariaDB logged `next` where `expected` should be. The transactions of a domain
+/// are totally ordered.
 fn replaces(next: &Gtid, expected: &Gtid) -> bool {
     match (next, expected) {
         (Gtid::MariaDb { domain, .. }, Gtid::MariaDb { domain: expected_domain, .. }) => {

@@ -1,4 +1,4 @@
-//! Changes of definitions as Debezium's events, for the topic `PREFIX`. Pure.
+//! Debezium's schema change events, which go to the topic `PREFIX`. Pure.
 
 use std::sync::Arc;
 
@@ -37,7 +37,7 @@ impl SchemaEvents {
         }
     }
 
-    /// Event of a change.
+    /// Builds the event for a schema change.
     pub fn event(
         &self,
         change: &SchemaChange,
@@ -49,7 +49,7 @@ impl SchemaEvents {
             SchemaAndValue::new(Arc::clone(schema), value)
         };
         let table = change.table.as_ref();
-        // A table whose definition is not known is not dropped.
+        // Do not report a table as dropped just because its definition is unknown.
         let told = table.filter(|table| table.definition.is_some() || table.kind == "DROP");
         let changes = Json::Array(told.map(table_change).into_iter().collect());
         let database = Value::String(change.database.clone());
@@ -67,7 +67,7 @@ impl SchemaEvents {
     }
 }
 
-/// Value of a field, from the member of a history's record that has its name.
+/// Converts a field of a schema history record to the event field of the same name.
 fn value(schema: &Arc<Schema>, name: &str, json: &Json) -> Value {
     match (json, &schema.element) {
         (Json::Boolean(flag), _) => Value::Boolean(*flag),

@@ -1,4 +1,4 @@
-//! Settings, place and tables of a server, by queries.
+//! Queries for a server's settings, binlog position and tables.
 
 use std::collections::BTreeMap;
 
@@ -11,20 +11,21 @@ use crate::cdc::attempts::now_ns;
 use crate::mysql::binlog::GtidSet;
 use crate::mysql::client::{Connection, Flavor, MySqlError, Row, failed, quoted_text};
 
-/// Settings that the source needs, where a server has them.
+/// Required values of server variables. A variable that the server lacks is not checked.
 const NEEDED: [(&str, &str); 3] =
     [("log_bin", "ON"), ("binlog_format", "ROW"), ("binlog_row_image", "FULL")];
 /// Position of the first event in a file.
 pub const FIRST_POS: u64 = 4;
-/// Session settings: names in backticks, `CHAR` without padding, all rows of a query, and time for a worker that is busy.
+/// Session settings: backtick-quoted identifiers, unpadded `CHAR` values, no row limit, and
+/// timeouts that allow for a busy worker.
 const SESSION: &str = "SET SESSION sql_mode = '', sql_quote_show_create = 1, sql_select_limit = 18446744073709551615, \
                        sql_big_selects = 1, net_write_timeout = 86400, wait_timeout = 86400";
 
-/// Settings of a server that bear on reading it.
+/// Server settings that affect change capture.
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
     pub is_mariadb: bool,
-    /// Each transaction has a GTID.
+    /// Whether every transaction has a GTID.
     pub has_gtids: bool,
     /// `lower_case_table_names`
     pub folds_case: bool,
@@ -40,7 +41,7 @@ fn text(row: &Row, index: usize) -> String {
 
 async fn first_row(queries: &mut Connection, sql: &str) -> Result<Row, MySqlError> {
     let row = queries.query(sql).await?.into_iter().next();
-    row.ok_or_else(|| MySqlError::protocol(format!("{sql} has no answer")))
+    row.ok_or_else(|| MySqlError::protocol(format!("{sql} returned no rows")))
 }
 
 async fn by_name(
@@ -72,7 +73,7 @@ pub async fn configure_session(queries: &mut Connection) -> Result<(), MySqlErro
 /// Reads the server's settings.
 ///
 /// # Errors
-/// Its log lacks what events need.
+/// The binlog is disabled or does not contain full row images.
 pub async fn facts(queries: &mut Connection) -> Result<Facts, ConnectError> {
     let sql = "SHOW GLOBAL VARIABLES WHERE Variable_name RLIKE \
                '^(log_bin|binlog_format|binlog_row_.*|gtid_mode|lower_case_table_names|.*_server|server_id|server_uuid|hostname|port)$'";
@@ -80,7 +81,7 @@ pub async fn facts(queries: &mut Connection) -> Result<Facts, ConnectError> {
         by_name(queries, sql).await.map_err(failed("cannot read the server's settings"))?;
     let wrong = NEEDED.iter().filter_map(|(name, needed)| {
         let value = settings.get(*name).filter(|value| !value.eq_ignore_ascii_case(needed))?;
-        Some(format!("{name} is '{value}' and has to be '{needed}'"))
+        Some(format!("{name} is '{value}' but must be '{needed}'"))
     });
     let wrong: Vec<String> = wrong.collect();
     if !wrong.is_empty() {
@@ -91,7 +92,7 @@ pub async fn facts(queries: &mut Connection) -> Result<Facts, ConnectError> {
     let is_mariadb = queries.flavor() == Flavor::MariaDb;
     Ok(Facts {
         is_mariadb,
-        // With `ON_PERMISSIVE` some transactions have none.
+        // With `ON_PERMISSIVE`, some transactions have no GTID.
         has_gtids: is_mariadb || setting("gtid_mode") == "ON",
         folds_case: setting("lower_case_table_names") != "0",
         charset: setting("character_set_server"),
@@ -101,13 +102,13 @@ pub async fn facts(queries: &mut Connection) -> Result<Facts, ConnectError> {
 }
 
 fn copying(file: String, pos: &str, gtids: Option<GtidSet>) -> Result<Position, MySqlError> {
-    let pos = pos.parse().map_err(|_| MySqlError::protocol("the server names no position"))?;
+    let pos = pos.parse().map_err(|_| MySqlError::protocol("the server did not report a binary log position"))?;
     let seconds = now_ns() / 1_000_000_000;
     Ok(Position { file, pos, gtids, seconds, is_copying: true, ..Position::default() })
 }
 
-/// Begins a transaction that sees all tables as they are now, and gives the place in the log from which their changes go on.
-/// On MySQL that is exact while the tables are locked, and else a little earlier.
+/// Begins a consistent snapshot transaction and returns the binlog position from which to stream.
+/// On MySQL, the position is exact if the tables are locked, and slightly early otherwise.
 pub async fn begin_copy(queries: &mut Connection, facts: &Facts) -> Result<Position, MySqlError> {
     const BEGIN: &str = "START TRANSACTION WITH CONSISTENT SNAPSHOT";
     queries.execute("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ").await?;
@@ -120,12 +121,13 @@ pub async fn begin_copy(queries: &mut Connection, facts: &Facts) -> Result<Posit
     let name = if queries.version() >= (8, 2, 0) { "BINARY LOG" } else { "MASTER" };
     let status = first_row(queries, &format!("SHOW {name} STATUS")).await?;
     queries.execute(BEGIN).await?;
-    // The executed ones have those that the server has purged.
+    // The executed GTID set includes purged transactions.
     let gtids = facts.has_gtids.then(|| GtidSet::parse(&text(&status, 4))).transpose()?;
     copying(text(&status, 0), &text(&status, 1), gtids)
 }
 
-/// Transactions before a place in MariaDB's log. The server reads its file up to there, so nothing should be locked.
+/// Returns the GTIDs before a position in MariaDB's binlog. The server scans the file up to that
+/// position, so no locks should be held.
 pub async fn gtids_at(
     queries: &mut Connection,
     at: &Position,
@@ -135,7 +137,7 @@ pub async fn gtids_at(
     gtids.as_deref().map(GtidSet::parse).transpose()
 }
 
-/// Beginning of the oldest log.
+/// Returns the start of the oldest binlog file.
 pub async fn oldest(queries: &mut Connection) -> Result<Position, MySqlError> {
     let file = text(&first_row(queries, "SHOW BINARY LOGS").await?, 0);
     Ok(Position { file, pos: FIRST_POS, ..Position::default() })
@@ -177,7 +179,7 @@ pub async fn last_logged(queries: &mut Connection) -> Result<GtidSet, MySqlError
     GtidSet::parse(&text(&first_row(queries, "SELECT @@global.gtid_binlog_pos").await?, 0))
 }
 
-/// Transactions that MySQL has executed, and those of them that its log has no more.
+/// Returns the GTIDs that MySQL has executed, and the subset that it has purged from the binlog.
 pub async fn executed_and_purged(
     queries: &mut Connection,
 ) -> Result<(GtidSet, GtidSet), MySqlError> {
@@ -185,7 +187,7 @@ pub async fn executed_and_purged(
     Ok((GtidSet::parse(&text(&row, 0))?, GtidSet::parse(&text(&row, 1))?))
 }
 
-/// Databases by name, with character set and collation.
+/// Returns each database's character set and collation, by database name.
 pub async fn databases(
     queries: &mut Connection,
 ) -> Result<BTreeMap<String, [String; 2]>, MySqlError> {
@@ -195,7 +197,7 @@ pub async fn databases(
     Ok(rows.iter().map(|row| (text(row, 0), [text(row, 1), text(row, 2)])).collect())
 }
 
-/// All tables that the user sees, in order.
+/// Returns all tables visible to the user, sorted by name.
 pub async fn tables(queries: &mut Connection) -> Result<Vec<TableName>, MySqlError> {
     let sql = "SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES \
                WHERE TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED', 'SEQUENCE')";
@@ -205,7 +207,7 @@ pub async fn tables(queries: &mut Connection) -> Result<Vec<TableName>, MySqlErr
     Ok(names)
 }
 
-/// Statement that creates a table as it is now.
+/// Returns the `CREATE TABLE` statement for a table's current definition.
 pub async fn creation(queries: &mut Connection, name: &TableName) -> Result<String, MySqlError> {
     Ok(text(&first_row(queries, &format!("SHOW CREATE TABLE {}", in_sql(name))).await?, 1))
 }

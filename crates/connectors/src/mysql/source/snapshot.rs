@@ -1,4 +1,5 @@
-//! First copy of all tables, at one moment: the changes that follow begin exactly there.
+//! The initial snapshot: reads all tables as of one point in time, from which streaming then
+//! starts.
 
 use std::sync::Arc;
 
@@ -17,22 +18,23 @@ use crate::cdc::attempts::now_ns;
 use crate::cdc::envelope::{Operation, copy_marker};
 use crate::mysql::client::{Connection, MySqlError, failed, quoted_name};
 
-/// Codes of a right that the user lacks.
+/// Error codes for missing privileges.
 const DENIED: [u16; 4] = [1044, 1045, 1142, 1227];
 
-/// A row on its way: the marker of an event depends on the next one.
+/// A row that is held back because its snapshot marker depends on the next row.
 struct Waiting {
     table: Arc<Table>,
     row: Vec<Value>,
-    /// In its table, and of all rows.
+    /// Whether the row is the first of its table, and of the whole snapshot.
     is_first: (bool, bool),
 }
 
 impl Reader {
     /// Reads the definitions of all tables and, unless the mode says otherwise, their rows.
     pub(super) async fn snapshot(&mut self, queries: &mut Connection) -> Result<(), ConnectError> {
-        let unbegun = || failed("cannot begin a consistent copy");
-        // A transaction would end the locks of its own connection.
+        let unbegun = || failed("cannot begin a consistent snapshot");
+        // Lock on a separate connection, because starting a transaction releases the connection's
+        // table locks.
         let mut locks = self.lock(queries).await?;
         let mut position = server::begin_copy(queries, &self.facts).await.map_err(unbegun())?;
         let (tables, statements) = self.definitions(queries).await?;
@@ -48,7 +50,7 @@ impl Reader {
             self.forget_definitions();
         }
         let Position { file, pos, .. } = &position;
-        tracing::info!(connector = self.config.cdc.name, file, pos, "copy of all tables begins");
+        tracing::info!(connector = self.config.cdc.name, file, pos, "initial snapshot started");
         let mut changes = self.follow(statements);
         self.correct_snapshot_labels(queries, &mut changes).await?;
         self.record(&changes, &position).await?;
@@ -67,11 +69,12 @@ impl Reader {
         self.position.is_copying = false;
         drop(locks);
         self.hand_over_all().await;
-        tracing::info!(connector = self.config.cdc.name, "copy of all tables is complete");
-        queries.execute("COMMIT").await.map(drop).map_err(failed("cannot end the copy"))
+        tracing::info!(connector = self.config.cdc.name, "initial snapshot completed");
+        queries.execute("COMMIT").await.map(drop).map_err(failed("cannot finish the snapshot"))
     }
 
-    /// Takes today's definitions for those at the offset, whose history is lost.
+    /// Rebuilds a lost schema history, assuming that the current definitions also applied at the
+    /// offset.
     pub(super) async fn recover(&mut self, queries: &mut Connection) -> Result<(), ConnectError> {
         let (_, statements) = self.definitions(queries).await?;
         let changes = self.follow(statements);
@@ -83,7 +86,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Writes definitions to the history that count from the present place on.
+    /// Writes definitions to the schema history that apply from the current position onward.
     pub(super) async fn record_recovered(
         &mut self,
         changes: &[SchemaChange],
@@ -92,12 +95,13 @@ impl Reader {
         self.record(changes, &position).await
     }
 
-    /// A connection that keeps writers away from all tables or, where the server forbids that, from those that are read.
+    /// Returns a connection that blocks writes to all tables or, if the global lock is denied, to
+    /// the captured tables.
     async fn lock(&self, queries: &mut Connection) -> Result<Option<Connection>, ConnectError> {
         if self.config.locking == Locking::None {
             return Ok(None);
         }
-        let action = "cannot lock the tables, which snapshot.locking.mode=none does without";
+        let action = "cannot lock the tables (snapshot.locking.mode=none disables locking)";
         let mut locks = self.connect().await?;
         let patience = self.config.cdc.lock_patience.as_secs().max(1);
         let sql = format!("SET SESSION lock_wait_timeout = {patience}");
@@ -139,13 +143,14 @@ impl Reader {
         Ok(())
     }
 
-    /// Returns false for a table that `snapshot.include.collection.list` leaves out.
+    /// Returns false for a table that `snapshot.include.collection.list` excludes.
     fn is_copied(&self, name: &TableName) -> bool {
         let included = &self.config.cdc.first_copy;
         included.is_empty() || included.has(&name.to_string())
     }
 
-    /// Tables that are read, and statements with their databases that make all definitions anew, as Debezium writes them.
+    /// Returns the captured tables, and the statements that recreate all definitions as Debezium
+    /// writes them, each with its database.
     async fn definitions(
         &self,
         queries: &mut Connection,
@@ -158,7 +163,8 @@ impl Reader {
         if !idle.is_empty() {
             tracing::warn!(
                 connector = self.config.cdc.name,
-                "the server has no table for {}: nothing is copied by it, unless one is created",
+                "the server has no table for {}: nothing is captured until a matching table is \
+                 created",
                 idle.join(" and ")
             );
         }
@@ -191,7 +197,7 @@ impl Reader {
         Ok((tables, statements))
     }
 
-    /// Applies statements of this reader's own making.
+    /// Applies statements that the reader generated itself to the catalog.
     pub(super) fn follow(&mut self, statements: Vec<(String, String)>) -> Vec<SchemaChange> {
         let dialect = self.dialect();
         let changes =
@@ -234,7 +240,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Asks for the rows of a table; `None` for one that the copy leaves out.
+    /// Starts the query for a table's rows. Returns `None` if the snapshot excludes the table.
     async fn select(
         &self,
         queries: &mut Connection,
@@ -246,7 +252,7 @@ impl Reader {
         let action = format!("cannot read table {name}");
         let unknown = || {
             ConnectError::connect(format!(
-                "{action}: its definition is not understood, as the log says"
+                "{action}: its definition cannot be parsed; see the worker's log"
             ))
         };
         let definition = self.catalog.table(name).ok_or_else(unknown)?;
@@ -258,9 +264,9 @@ impl Reader {
         expressions.extend(expressions.is_empty().then(|| "1".to_owned()));
         match queries.select(&format!("SELECT {} FROM {rows}", expressions.join(", "))).await {
             Ok(_) => Ok(Some(Arc::new(table))),
-            // A column or table that the user's statement lacks will not come.
+            // Retrying does not help if the user's statement refers to a missing column or table.
             Err(error) if own.is_some() && error.state().starts_with("42") => {
-                Err(ConnectError::config(format!("{action} by its own SELECT: {error}")))
+                Err(ConnectError::config(format!("{action} with its custom SELECT: {error}")))
             }
             Err(error) => Err(error.into_connect(&action)),
         }
@@ -275,7 +281,7 @@ impl Reader {
     }
 }
 
-/// Origin of what a copy has read.
+/// Returns the source metadata for snapshot events.
 fn source(position: &Position) -> Source<'_> {
     Source {
         time_us: position.seconds * 1_000_000,

@@ -1,4 +1,4 @@
-//! The binary log and its transactions, which move the reader's place.
+//! Streams the binary log and advances the reader's position with each transaction.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::cdc::envelope::heartbeat;
 use crate::mysql::binlog::{Body, Dump, Event, Stream};
 use crate::mysql::client::{Connection, failed};
 
-/// Time after which a server that has nothing to send says so.
+/// Interval at which an idle server sends heartbeats.
 pub const SERVER_HEARTBEAT: Duration = Duration::from_secs(10);
 
 /// State that belongs to one connection to the binary log.
@@ -24,7 +24,7 @@ pub struct Log {
     pub tables: Tables,
     /// Text of the statement that caused the rows that are being converted.
     pub annotation: Option<String>,
-    /// Connection for signals, once there was one.
+    /// Connection for handling signals, opened on first use.
     pub queries: Option<Connection>,
 }
 
@@ -72,7 +72,7 @@ impl Reader {
         }
     }
 
-    /// Asks for the log from the reader's place on.
+    /// Requests the binlog from the reader's position onward.
     pub(super) async fn open(&mut self, mut queries: Connection) -> Result<Stream, ConnectError> {
         self.catalog.server_charset = Some(self.facts.charset.clone());
         let dump = Dump {
@@ -86,14 +86,14 @@ impl Reader {
         Ok(stream)
     }
 
-    /// Adds a heartbeat, and runs the statement that belongs to it.
+    /// Adds a heartbeat record and runs `heartbeat.action.query`.
     async fn beat(&mut self) {
         if let Some(sql) = &self.config.cdc.heartbeat_query {
             let run = async {
                 let mut queries = self.connect().await?;
                 let outcome = queries.query(sql).await;
                 queries.close().await;
-                outcome.map(drop).map_err(failed("the server has refused it"))
+                outcome.map(drop).map_err(failed("the server rejected the statement"))
             };
             if let Err(error) = run.await {
                 tracing::warn!(connector = self.config.cdc.name, %error, "heartbeat.action.query failed");
@@ -117,7 +117,8 @@ impl Reader {
                 self.position.file = file;
                 self.position.pos = position;
             }
-            // From the beginning of a file on, a reader that had only a position knows all transactions.
+            // At the start of a file, a reader that had only a file position learns all preceding
+            // GTIDs.
             Body::PreviousGtids(gtids) if self.facts.has_gtids => {
                 self.position.gtids.get_or_insert(gtids);
             }
@@ -132,7 +133,7 @@ impl Reader {
             }
             Body::Incident(text) => {
                 return Err(self.place_lost(&format!(
-                    "it has an incident, as changes were not logged ({text})"
+                    "it contains an incident event, so some changes were not logged ({text})"
                 )));
             }
             Body::Heartbeat { .. } => return Ok(()),
@@ -147,7 +148,8 @@ impl Reader {
         Ok(())
     }
 
-    /// Adds the events of what a transaction has made permanent, and moves the position past the transaction.
+    /// Adds the events for a transaction's committed changes, and moves the position past the
+    /// transaction.
     async fn complete(&mut self, log: &mut Log, ended: Ended) -> Result<(), ConnectError> {
         let Ended { transaction, outcome, end_pos } = ended;
         self.enter(&transaction)?;

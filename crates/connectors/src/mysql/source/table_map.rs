@@ -1,23 +1,24 @@
-//! A table's definition beside the table map that precedes its rows in the log. Pure.
+//! Checks a table's definition against the table map that precedes its rows in the binlog. Pure.
 //!
-//! A map always has the types of the columns, and with `binlog_row_metadata=FULL` their names and the key.
+//! A table map always has the column types. With `binlog_row_metadata=FULL`, it also has the column
+//! names and the primary key.
 
 use super::definition::{Column, DataType, Definition, Key, PRIMARY};
 use super::labels::prints_as;
 use crate::mysql::binlog::{TableColumn, TableMap};
 use crate::mysql::client::ColumnType;
 
-/// Collation of bytes.
+/// ID of the `binary` collation.
 const BINARY: u16 = 63;
-/// Number of `POINT` among the shapes.
+/// Geometry type code of `POINT`.
 const POINT: u8 = 1;
-/// Most bytes of a character.
+/// Maximum number of bytes per character.
 const CHARACTER_BYTES_MAX: u64 = 4;
 
-/// The definition of the rows that follow a map.
+/// Returns the definition for the rows that follow a table map.
 ///
 /// # Errors
-/// The reason why it is not known.
+/// Returns the reason why the definition is unknown.
 pub fn checked(known: Option<&Definition>, map: &TableMap) -> Result<Definition, String> {
     let known = known.ok_or("the schema history has no definition of it".to_owned());
     let fitting = known.clone().and_then(|known| difference(known, map).map_or(Ok(known), Err));
@@ -25,12 +26,12 @@ pub fn checked(known: Option<&Definition>, map: &TableMap) -> Result<Definition,
         Ok(known) => known.clone(),
         Err(reason) if map.has_names() => {
             let table = format!("{}.{}", map.database, map.table);
-            tracing::warn!(table, "columns of a table are taken from the binary log: {reason}");
+            tracing::warn!(table, "using the table's column metadata from the binary log: {reason}");
             described(known.ok(), map).ok_or(reason)?
         }
         Err(reason) => return Err(reason),
     };
-    // Settings of a session decide on it too, and a statement does not show them.
+    // Nullability also depends on session settings that the DDL statement does not show.
     for (column, logged) in definition.columns.iter_mut().zip(&map.columns) {
         column.is_optional = logged.is_nullable;
         if !logged.labels.is_empty() {
@@ -47,12 +48,12 @@ fn difference(known: &Definition, map: &TableMap) -> Option<String> {
         hidden.len() <= hashes && hidden.iter().all(|column| column.kind == ColumnType::LongLong)
     };
     if !map.columns.get(count..).is_some_and(are_hashes) {
-        return Some(format!("its rows have {logged} columns, and its definition has {count}"));
+        return Some(format!("its rows have {logged} columns, but its definition has {count}"));
     }
     let mut pairs = known.columns.iter().zip(&map.columns);
     let (column, _) = pairs.find(|(column, logged)| !fits(column, logged))?;
     Some(format!(
-        "its rows have another column in the place of {} {}",
+        "its rows have a different column in place of {} {}",
         column.name, column.type_name
     ))
 }
@@ -109,7 +110,8 @@ fn fits(column: &Column, logged: &TableColumn) -> bool {
     is_same_type && logged.name.as_ref().is_none_or(|name| column.is(name))
 }
 
-/// Definition by a map with names. Columns that are known and fit keep their defaults.
+/// Builds a definition from a table map that has column names. Known columns that match keep their
+/// defaults.
 fn described(known: Option<&Definition>, map: &TableMap) -> Option<Definition> {
     let column = |logged: &TableColumn| {
         let name = logged.name.as_deref()?;

@@ -1,11 +1,13 @@
-//! Groups the events of the binary log into transactions, and holds their content until their outcome is known. Pure.
+//! Groups binlog events into transactions and buffers their contents until the outcome is known.
+//! Pure.
 //!
-//! The log contains rows that never took effect. A transaction that used a temporary or a non-transactional table is logged even if
-//! it ends with `ROLLBACK`, or undoes some rows with `ROLLBACK TO`. An XA transaction is logged when it is prepared, and its outcome
-//! follows later as a transaction of its own.
+//! The binlog contains rows that never took effect. A transaction that used a temporary or
+//! non-transactional table is logged even if it ends with `ROLLBACK` or undoes some rows with
+//! `ROLLBACK TO`. An XA transaction is logged when it is prepared, and its outcome follows later as
+//! a separate transaction.
 //!
-//! Memory is bounded: of a transaction that is too large, only the position and the rolled-back ranges are kept, and the reader
-//! fetches its events a second time.
+//! Memory is bounded: if a transaction is too large, only its position and rolled-back ranges are
+//! kept, and the reader fetches its events a second time.
 
 #[cfg(test)]
 mod tests;
@@ -21,12 +23,13 @@ use super::definition::TableName;
 use super::events::Source;
 use crate::mysql::binlog::{self, Body, Event, Gtid, Header, Query, Rows, TableMap};
 
-/// Maximum size of the content that is held of one transaction, and of all prepared XA transactions together.
+/// Maximum number of bytes buffered for one transaction, and for all prepared XA transactions
+/// combined.
 pub const HELD_BYTES_MAX: usize = 16 << 20;
 /// Maximum number of tables for which the result of the filters is cached.
 const CACHED_TABLES_MAX: usize = 1024;
 
-/// A transaction, or a statement that stands alone.
+/// A transaction or a standalone statement.
 #[derive(Default)]
 pub struct Transaction {
     pub file: String,
@@ -36,7 +39,7 @@ pub struct Transaction {
     pub begin_pos: Option<u32>,
     /// The GTID and its text.
     pub gtid: Option<(Gtid, String)>,
-    /// The transaction has a `BEGIN` and ends with a commit, unlike a statement that stands alone.
+    /// Whether the transaction has a `BEGIN` and a commit, unlike a standalone statement.
     pub is_open: bool,
     /// `gtid.source.*` excludes its rows.
     pub is_excluded: bool,
@@ -71,7 +74,7 @@ pub enum Content {
     Unreadable(String),
 }
 
-/// The way in which a transaction ends. XA transactions are named by their XID.
+/// How a transaction ends. XA transactions are identified by their XID.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// Everything that was not rolled back takes effect.
@@ -90,7 +93,7 @@ pub struct Ended {
 }
 
 impl Transaction {
-    /// Takes the items that are held; `None` if they have to be read again.
+    /// Takes the buffered items. Returns `None` if they must be read again.
     pub fn take_items(&mut self) -> Option<Vec<Item>> {
         self.held_bytes = 0;
         (!self.is_released).then(|| std::mem::take(&mut self.items))
@@ -140,7 +143,7 @@ pub struct Assembler {
     current: Option<Transaction>,
     held_bytes_max: usize,
     dialect: Dialect,
-    /// Whether the rows of a table are needed, by the number of its map.
+    /// Whether a table's rows are needed, by table ID.
     filtered: HashMap<u64, (Arc<TableMap>, bool)>,
 }
 
@@ -266,7 +269,8 @@ impl Assembler {
                 transaction.savepoints.insert(name.to_lowercase(), transaction.index);
             }
             Statement::RollbackTo(name) => {
-                // The server also ignores accents in these names, so an unknown name stands for one that was logged.
+                // The server also ignores accents in these names, so an unknown name still refers
+                // to a logged savepoint.
                 let savepoints = &transaction.savepoints;
                 let start =
                     savepoints.get(&name.to_lowercase()).or_else(|| savepoints.values().max());
@@ -318,14 +322,15 @@ impl Assembler {
         Some(Ended { transaction: self.current.take()?, outcome, end_pos })
     }
 
-    /// Ends a transaction that has no last event. An open one was cut off by a crash of the server, which rolled it back.
+    /// Ends a transaction that has no final event. If it is open, a server crash interrupted it and
+    /// it was rolled back.
     fn abandon(&mut self) -> Option<Ended> {
         let transaction = self.current.take().filter(|transaction| !transaction.is_open)?;
         Some(Ended { transaction, outcome: Outcome::Final, end_pos: None })
     }
 }
 
-/// XA transactions that are prepared and wait for their outcome.
+/// Prepared XA transactions that are waiting for their outcome.
 #[derive(Default)]
 pub struct Prepared {
     by_xid: HashMap<String, Transaction>,
@@ -348,7 +353,8 @@ impl Prepared {
         Some(transaction)
     }
 
-    /// Adds transactions from an earlier part of the log. An XID can be reused, so those that are already known take precedence.
+    /// Adds transactions from an earlier part of the binlog. An XID can be reused, so existing
+    /// entries take precedence.
     pub fn add_earlier(&mut self, earlier: Prepared) {
         for (xid, transaction) in earlier.by_xid {
             if !self.by_xid.contains_key(&xid) {

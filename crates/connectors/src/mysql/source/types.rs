@@ -1,10 +1,11 @@
-//! Columns as Debezium's schemas and values. Pure.
+//! Maps columns to Debezium's schemas and values. Pure.
 //!
-//! The log has values in binary forms, a query has them as text. Both give the same value.
+//! The binlog has values in binary formats, whereas queries return them as text. Both must produce
+//! the same value.
 //!
 //! # Layout
-//! - `logged`: values of the log
-//! - `selected`: values of a query, and defaults
+//! - `logged`: values from the binlog
+//! - `selected`: values from queries, and column defaults
 
 mod logged;
 mod selected;
@@ -17,7 +18,7 @@ use super::definition::{Column, DataType};
 use crate::cdc::forms::{self, BinaryMode, DecimalMode, TimeMode, Unit, decimal_schema, named};
 use crate::mysql::binlog::Charset;
 
-/// Settings that choose between forms of a type.
+/// Settings that select how types are represented.
 #[derive(Clone, Copy, Debug)]
 pub struct Modes {
     pub decimal: DecimalMode,
@@ -27,7 +28,7 @@ pub struct Modes {
     pub is_unsigned_exact: bool,
 }
 
-/// Schema and form of a column's values.
+/// A column's schema and the conversion for its values.
 #[derive(Clone, Debug)]
 pub struct Kind {
     pub schema: Arc<Schema>,
@@ -41,17 +42,17 @@ enum Form {
         is_unsigned: bool,
     },
     Float,
-    /// With so many digits behind the point.
+    /// Holds the mode and the scale.
     Decimal(DecimalMode, i32),
-    /// In so many bytes; none for a flag.
+    /// Holds the size in bytes; zero for a boolean.
     Bits(usize),
     Date(Unit),
     Time(Unit),
     DateTime(Unit),
-    /// With so many digits behind the second.
+    /// Holds the number of fractional digits.
     Timestamp(usize),
     Text(Charset),
-    /// Filled with zeros up to this length.
+    /// Values are zero-padded to the given length.
     Binary(BinaryMode, usize),
     Enum(Vec<String>),
     Set(Vec<String>),
@@ -66,10 +67,11 @@ enum Form {
 }
 
 impl Kind {
-    /// Kind of a column. `collation` is that of its texts, if the log names it.
+    /// Creates the converter for a column. `collation` is the column's collation, if the binlog
+    /// provides it.
     ///
     /// # Errors
-    /// Its character set is not served.
+    /// The column's character set is not supported.
     pub fn new(column: &Column, collation: Option<u16>, modes: Modes) -> Result<Kind, String> {
         let (schema, form) = match column.stored_type() {
             DataType::Char | DataType::VarChar | DataType::Text => {

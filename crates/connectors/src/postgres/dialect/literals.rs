@@ -1,13 +1,15 @@
-//! Values for columns of `hstore` and of bit strings, whose text differs from that of the field's type. Pure.
+//! Formats values for `hstore` and bit string columns, whose syntax differs from that of the
+//! field's type. Pure.
 
 use ottla_connect_api::convert::check_json_size;
 use ottla_connect_api::data::{Schema, Value};
 use ottla_connect_api::json::Json;
 
-/// The longest bit string that PostgreSQL can declare. Debezium gives a larger length to one without a limit.
+/// Maximum declared length of a bit string. Debezium reports a larger length for an unbounded bit
+/// string.
 const BITS_MAX: usize = 83_886_080;
 
-/// The text of a value for a column of this type; `None` if the value goes there as it is.
+/// Formats a value for a column of this type. Returns `None` if it needs no special formatting.
 pub fn text(value: &Value, schema: &Schema, column: &str) -> Option<String> {
     // The catalog quotes `bit`, and names the schema of an extension that is not on the search path.
     match (column.rsplit('.').next()?.trim_matches('"'), value) {
@@ -31,7 +33,7 @@ pub fn text(value: &Value, schema: &Schema, column: &str) -> Option<String> {
     }
 }
 
-/// Debezium has the lowest byte first, and leaves out leading zeros.
+/// Formats a bit string. Debezium stores the least significant byte first and omits leading zeros.
 fn bits(bytes: &[u8], schema: &Schema) -> String {
     let digits: String = bytes.iter().rev().map(|byte| format!("{byte:08b}")).collect();
     let digits = digits.trim_start_matches('0');
@@ -42,7 +44,7 @@ fn bits(bytes: &[u8], schema: &Schema) -> String {
     "0".repeat(length.unwrap_or(1).saturating_sub(digits.len())) + digits
 }
 
-/// Joins keys and values; `None` if one of the pairs is not made of strings.
+/// Formats an `hstore` literal. Returns `None` if a key or value is not a string.
 fn hstore<'a>(pairs: impl Iterator<Item = Option<(&'a str, Option<&'a str>)>>) -> Option<String> {
     let quoted = |text: &str| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""));
     let pairs = pairs.map(|pair| {

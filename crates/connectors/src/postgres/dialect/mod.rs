@@ -1,9 +1,11 @@
-//! PostgreSQL for the JDBC connectors.
+//! The PostgreSQL dialect of the JDBC connectors.
 //!
 //! # Layout
-//! - `session`: the connection and its failures
-//! - `sink`: statements and the catalogue; `values`, `semantic`, `literals`: pure: types and texts of values, and of Debezium's
-//! - `source`: tables, and columns with Kafka Connect's types
+//! - `session`: the connection and its errors
+//! - `sink`: statements and catalog queries
+//! - `values`, `semantic`, `literals` (pure): column types and text formats for Connect's and
+//!   Debezium's types
+//! - `source`: lists tables and maps columns to Kafka Connect types
 
 mod literals;
 mod semantic;

@@ -1,11 +1,12 @@
-//! Times, numbers, shapes and vectors that Debezium's events name by types of their own, as PostgreSQL reads them. Pure.
+//! Formats Debezium's semantic types (times, decimals, geometries and vectors) for PostgreSQL.
+//! Pure.
 
 use ottla_connect_api::data::{Schema, Value, long_decimal};
 
 use crate::cdc::time;
 use crate::postgres::source::{shapes, vectors};
 
-/// Debezium's types with the column that a new table has for them.
+/// Column types for Debezium's semantic types.
 const TYPES: [(&str, &str); 18] = [
     ("io.debezium.data.VariableScaleDecimal", "DECIMAL"),
     ("io.debezium.time.Date", "DATE"),
@@ -20,7 +21,7 @@ const TYPES: [(&str, &str); 18] = [
     ("io.debezium.data.geometry.Point", "POINT"),
     ("io.debezium.data.geometry.Line", "LINE"),
     ("io.debezium.data.geometry.Circle", "CIRCLE"),
-    // Of PostGIS and pgvector.
+    // These types require PostGIS or pgvector.
     ("io.debezium.data.geometry.Geometry", "GEOMETRY"),
     ("io.debezium.data.geometry.Geography", "GEOGRAPHY"),
     ("io.debezium.data.DoubleVector", "VECTOR"),
@@ -28,7 +29,7 @@ const TYPES: [(&str, &str); 18] = [
     ("io.debezium.data.SparseDoubleVector", "SPARSEVEC"),
 ];
 
-/// Columns that take such a time as its number.
+/// Column types that receive a temporal value as its raw number.
 const NUMBERS: [&str; 8] = [
     "smallint",
     "integer",
@@ -40,13 +41,14 @@ const NUMBERS: [&str; 8] = [
     "character varying",
 ];
 
-/// Type of a new column for values with this schema.
+/// Returns the type of a new column for values with this schema.
 pub fn type_of(schema: &Schema) -> Option<&'static str> {
     let name = schema.name.as_deref()?;
     TYPES.iter().find(|(known, _)| *known == name).map(|(_, column)| *column)
 }
 
-/// Text of a value for a column of this type; `None` for values that have no type of Debezium, or go there as they are.
+/// Formats a value for a column of this type. Returns `None` if the value has no Debezium semantic
+/// type or needs no conversion.
 pub fn text(value: &Value, schema: &Schema, column: &str) -> Option<String> {
     let name = schema.name.as_deref()?.strip_prefix("io.debezium.")?;
     let number = match value {
@@ -69,7 +71,7 @@ pub fn text(value: &Value, schema: &Schema, column: &str) -> Option<String> {
         Value::String(text) if name == "time.ZonedTimestamp" && !NUMBERS.contains(&column) => {
             return Some(time::zoned_text(text));
         }
-        // Columns of arrays take it as an array.
+        // An array column receives a vector as a plain array.
         _ if name.ends_with("Vector") && !column.ends_with("[]") => return vectors::text(value),
         _ => return None,
     };
@@ -81,7 +83,7 @@ pub fn text(value: &Value, schema: &Schema, column: &str) -> Option<String> {
         "time.Time" => time::clock_text(number.checked_mul(1000)?),
         "time.MicroTime" => time::clock_text(number),
         "time.NanoTime" => time::clock_text(number / 1000),
-        // Infinity is the first or last number.
+        // The smallest and largest values represent infinity.
         "time.Timestamp" => time::timestamp_text(number.saturating_mul(1000)),
         "time.MicroTimestamp" => time::timestamp_text(number),
         "time.NanoTimestamp" => time::timestamp_text(number.div_euclid(1000)),
@@ -116,7 +118,7 @@ mod tests {
             ("MicroDuration", 5, "5 microseconds"),
         ] {
             assert_eq!(text(name, number, "its own").as_deref(), Some(expected), "{name}");
-            // Tables of former versions have numbers.
+            // Tables created by earlier versions have numeric columns.
             assert_eq!(text(name, number, "bigint"), None);
         }
     }

@@ -1,4 +1,4 @@
-//! A connection of the JDBC connectors to PostgreSQL, and its failures.
+//! The JDBC connectors' connection to PostgreSQL, and its error classification.
 
 use ottla_connect_api::ConnectError;
 
@@ -11,7 +11,7 @@ use crate::postgres::source::types::PgTypes;
 /// A connection to PostgreSQL.
 pub struct Postgres {
     pub(super) connection: Connection,
-    /// Empty until the source needs them.
+    /// The database's types, loaded when the source first needs them.
     pub(super) types: PgTypes,
 }
 
@@ -38,7 +38,8 @@ impl Dialect for Postgres {
 
 impl DatabaseError for PgError {
     fn is_of_row(&self) -> bool {
-        // Values that do not fit, constraints, checks of views, and what triggers raise.
+        // Invalid values, constraint violations, view check options, and exceptions raised by
+        // triggers.
         ["22", "23", "44", "P0"].iter().any(|class| self.code().starts_with(class))
     }
 

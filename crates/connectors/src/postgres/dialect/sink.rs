@@ -1,4 +1,5 @@
-//! PostgreSQL for the sink: one statement with parameters for a run of rows, and the columns that tables have.
+//! The PostgreSQL sink dialect: one parameterized statement per run of rows, and the query for a
+//! table's columns.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +15,7 @@ use crate::postgres::connection::Row;
 use crate::postgres::error::PgError;
 use crate::postgres::source::catalog::literal;
 
-/// Code for null in a column that takes none.
+/// SQLSTATE for a null value in a `NOT NULL` column.
 const NOT_NULL_VIOLATION: &str = "23502";
 
 impl SinkDialect for Postgres {
@@ -83,7 +84,8 @@ impl SinkDialect for Postgres {
         _table: &str,
         _columns: &[SinkColumn],
     ) -> Result<Option<String>, PgError> {
-        // The statement names the key, and fails where no index has it or another one objects.
+        // ON CONFLICT specifies the key, so the statement fails if no index matches it or if
+        // another unique index is violated.
         Ok(None)
     }
 
@@ -97,7 +99,7 @@ impl SinkDialect for Postgres {
     }
 }
 
-/// Statement for each row of a run.
+/// Builds the statement that is executed for each row of a run.
 fn statement(quotes: Quotes, run: &Run) -> String {
     let places: Vec<String> = (1..=run.columns.len()).map(|index| format!("${index}")).collect();
     let places: Vec<&str> = places.iter().map(String::as_str).collect();
@@ -122,7 +124,7 @@ fn statement(quotes: Quotes, run: &Run) -> String {
     }
 }
 
-/// End of an upsert.
+/// Builds the `ON CONFLICT` clause of an upsert.
 fn conflict(quotes: Quotes, run: &Run) -> String {
     let (keys, others) = run.keys_and_others();
     let keys = statements::list(quotes, keys);

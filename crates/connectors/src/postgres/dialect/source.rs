@@ -1,4 +1,4 @@
-//! PostgreSQL for the source: its tables, and columns with Kafka Connect's types.
+//! The PostgreSQL source dialect: lists tables and maps columns to Kafka Connect types.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use crate::postgres::source::types::{
     BinaryMode, DecimalMode, Kind, Modes, PgTypes, TimeMode, numeric,
 };
 
-/// Ids of `timestamp` and `timestamptz`, which have the same form here.
+/// OIDs of `timestamp` and `timestamptz`, which this source represents in the same way.
 const TIMESTAMP: u32 = 1114;
 const TIMESTAMPTZ: u32 = 1184;
 
@@ -150,10 +150,10 @@ fn role_of(types: &PgTypes, id: u32, modifier: i32) -> ColumnRole {
     }
 }
 
-/// Digits of the longest whole number.
+/// Maximum number of digits that always fit in a 64-bit integer.
 const DIGITS_MAX: i32 = 18;
 
-/// Name of the type whose numbers stand for those of a numeric column.
+/// Returns the name of the primitive type that a `numeric` column is mapped to, if any.
 fn number_type(modifier: i32, numbers: Numbers) -> Option<&'static str> {
     let (precision, scale) = numeric(modifier)?;
     let digits = precision - scale.min(0);
@@ -165,7 +165,7 @@ fn number_type(modifier: i32, numbers: Numbers) -> Option<&'static str> {
     };
     match digits {
         _ if is_whole && !fits => None,
-        // Debezium's types have none of one byte, and neither has PostgreSQL.
+        // Neither the Debezium type mapping nor PostgreSQL has a one-byte integer.
         ..=4 if is_whole => Some("int2"),
         ..=9 if is_whole => Some("int4"),
         _ if is_whole => Some("int8"),
@@ -174,7 +174,7 @@ fn number_type(modifier: i32, numbers: Numbers) -> Option<&'static str> {
     }
 }
 
-/// Kind of a column, with Kafka Connect's types for dates and times.
+/// Returns a column's converter, using Kafka Connect's types for dates and times.
 fn kind_of(types: &PgTypes, id: u32, modifier: i32, numbers: Numbers) -> Option<Kind> {
     let is_numeric = types.get(&id).is_some_and(|found| found.name == "numeric");
     let is_open = is_numeric && numeric(modifier).is_none();
@@ -182,7 +182,7 @@ fn kind_of(types: &PgTypes, id: u32, modifier: i32, numbers: Numbers) -> Option<
     let number = number.and_then(|name| types.iter().find(|(_, known)| known.name == name));
     let (id, modifier) = number.map_or((id, modifier), |(id, _)| (*id, -1));
     let modes = Modes {
-        // A number without a declared scale has none that fits all rows.
+        // Without a declared scale, no single scale fits all rows.
         decimal: if is_open { DecimalMode::Double } else { DecimalMode::Precise },
         time: TimeMode::Connect,
         binary: BinaryMode::Bytes,
@@ -194,7 +194,7 @@ fn kind_of(types: &PgTypes, id: u32, modifier: i32, numbers: Numbers) -> Option<
     Kind::new(types, if id == TIMESTAMPTZ { TIMESTAMP } else { id }, modifier, modes)
 }
 
-/// The schema without names that are Debezium's.
+/// Strips Debezium's semantic type from a schema.
 fn plain(schema: &Schema) -> Schema {
     let is_own = schema.name.as_deref().is_some_and(|name| name.starts_with("io.debezium."));
     if !is_own {

@@ -1,4 +1,4 @@
-//! Types of new columns, and values as PostgreSQL reads them. Pure.
+//! Chooses the types of new columns and formats values for PostgreSQL. Pure.
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::calendar::DAY_MS;
@@ -8,7 +8,7 @@ use super::{literals, semantic};
 use crate::cdc::time;
 use crate::jdbc::sink::ColumnTimes;
 
-/// Type of a new column.
+/// Returns the SQL type for a new column.
 pub fn type_of(schema: &Schema) -> Option<String> {
     if let Some(name) = semantic::type_of(schema) {
         return Some(name.to_owned());
@@ -34,7 +34,8 @@ pub fn type_of(schema: &Schema) -> Option<String> {
     Some(name.to_owned())
 }
 
-/// The kind of times in a column, by the name of its type in the catalog or in [`type_of`].
+/// Returns the kind of time values that a column stores, given its type name from the catalog or
+/// from [`type_of`].
 pub fn times_of(column: &str) -> ColumnTimes {
     match column.trim_end_matches("[]") {
         "timestamp with time zone" | "timestamptz" | "time with time zone" | "timetz" => {
@@ -49,13 +50,14 @@ pub fn times_of(column: &str) -> ColumnTimes {
     }
 }
 
-/// Adds the offset of UTC to a timestamp, date or time without an offset. PostgreSQL would read it in the session's zone.
+/// Appends the UTC offset to a timestamp, date or time, which PostgreSQL would otherwise interpret
+/// in the session's zone.
 pub fn in_utc(text: &str) -> String {
     let (time, era) = text.strip_suffix(" BC").map_or((text, ""), |time| (time, " BC"));
     if time.ends_with("infinity") { text.to_owned() } else { format!("{time} +00{era}") }
 }
 
-/// A value as a column of this type reads it; `None` is null.
+/// Formats a value for a column of this type; `None` represents null.
 ///
 /// # Errors
 /// The value cannot be stored in a column.
@@ -67,7 +69,8 @@ pub fn text(value: &Value, schema: &Schema, column: &str) -> Result<Option<Strin
     let is_time_of_day = || text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b':' | b'.'));
     let lacks_offset = match value {
         Value::Array(_) => false,
-        // The string is not the user's if a number was converted to it.
+        // Only a string that the user supplied may have an offset. A string converted from a number
+        // never does.
         Value::String(given) if *given == text || schema.is("io.debezium.time.ZonedTimestamp") => {
             time::local_timestamp_us(&text).is_some() || is_time_of_day()
         }
@@ -86,7 +89,7 @@ fn plain_text(
     {
         return Ok(Some(text));
     }
-    // Without the microseconds, which it does not have.
+    // Drop the microsecond digits, because the value has only millisecond precision.
     let in_ms = |text: String| text.strip_suffix("000").map(str::to_owned).unwrap_or(text);
     let float = |number: f64, text: String| match number {
         _ if number.is_nan() => "NaN".to_owned(),
@@ -99,7 +102,7 @@ fn plain_text(
         Value::Int16(number) => number.to_string(),
         Value::Int32(number) => number.to_string(),
         Value::Int64(number) => number.to_string(),
-        // Without an exponent, which columns of whole numbers do not take.
+        // Avoid an exponent, which integer columns do not accept.
         Value::Float32(number) => float(f64::from(*number), number.to_string()),
         Value::Float64(number) => float(*number, number.to_string()),
         Value::Boolean(flag) => flag.to_string(),

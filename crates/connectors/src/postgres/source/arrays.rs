@@ -1,9 +1,9 @@
-//! PostgreSQL's texts of arrays, and quoted texts within others. Pure.
+//! Parses PostgreSQL's array literals and the quoted strings inside other values. Pure.
 
-/// Elements of `{1,NULL,"b c"}`; those of several dimensions are arrays in turn, as text. Few types have another separator than
-/// the comma.
+/// Splits an array such as `{1,NULL,"b c"}` into its elements. Nested arrays are returned unparsed.
+/// The separator is a comma for all but a few types.
 pub fn parse(text: &str, separator: char) -> Option<Vec<Option<String>>> {
-    // Bounds may stand in front: `[0:1]={1,2}`.
+    // The array may be prefixed with its bounds: `[0:1]={1,2}`.
     let text = if text.starts_with('[') { text.split_once('=')?.1 } else { text };
     let mut rest = text.strip_prefix('{')?.strip_suffix('}')?;
     let mut items = Vec::new();
@@ -32,7 +32,7 @@ pub fn parse(text: &str, separator: char) -> Option<Vec<Option<String>>> {
     Some(items)
 }
 
-/// Text between quotes at the beginning, and what stands behind them.
+/// Parses a leading quoted string, and returns it along with the remaining input.
 pub fn quoted_text(text: &str) -> Option<(String, &str)> {
     let mut characters = text.strip_prefix('"')?.char_indices();
     let mut item = String::new();
@@ -46,7 +46,7 @@ pub fn quoted_text(text: &str) -> Option<(String, &str)> {
     None
 }
 
-/// Position after the array that `text` begins with.
+/// Returns the position just after the array at the start of `text`.
 fn end_of_inner(text: &str) -> Option<usize> {
     let (mut depth, mut is_quoted, mut is_escaped) = (0, false, false);
     for (index, byte) in text.bytes().enumerate() {

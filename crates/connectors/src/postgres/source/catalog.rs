@@ -1,4 +1,4 @@
-//! Types, tables and replication of a database, from its catalogs.
+//! Catalog queries for a database's types, tables and replication state.
 
 use super::events::{Column, TableDefinition};
 use super::pgoutput::Lsn;
@@ -7,13 +7,14 @@ use super::types::{PgType, PgTypes};
 use crate::postgres::connection::{Connection, Row, RowColumn};
 use crate::postgres::error::PgError;
 
-/// A text in SQL.
+/// Quotes a SQL string literal.
 pub fn literal(text: &str) -> String {
-    // A backslash has no meaning: `standard_conforming_strings` is on since PostgreSQL 9.1.
+    // Backslashes need no escaping: `standard_conforming_strings` has been on by default since
+    // PostgreSQL 9.1.
     format!("'{}'", text.replace('\'', "''"))
 }
 
-/// A name in SQL.
+/// Quotes a SQL identifier.
 pub fn identifier(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
@@ -26,7 +27,7 @@ fn number<T: std::str::FromStr + Default>(row: &Row, index: usize) -> T {
     text(row, index).parse().unwrap_or_default()
 }
 
-/// All types.
+/// Loads all types.
 pub async fn types(connection: &mut Connection) -> Result<PgTypes, PgError> {
     let rows = connection
         .query("SELECT oid, typname, CASE WHEN typcategory = 'A' THEN typelem ELSE 0 END, typbasetype, typtypmod FROM pg_type")
@@ -52,7 +53,8 @@ pub async fn types(connection: &mut Connection) -> Result<PgTypes, PgError> {
     Ok(types)
 }
 
-/// Relations of these kinds, by their letters in `pg_class`, sorted by schema and name: `r` tables, `p` partitioned ones.
+/// Lists the relations with these `relkind` codes, sorted by schema and name. `r` is a table and
+/// `p` is a partitioned table.
 pub async fn relations(
     connection: &mut Connection,
     kinds: &[char],
@@ -81,7 +83,8 @@ pub async fn relations(
     Ok(rows.iter().map(listed).collect())
 }
 
-/// Definition of a table as it is now. Its key is the primary one or, without any, that of a unique index of whole columns.
+/// Returns a table's current definition. The key is the primary key or else a unique index on plain
+/// columns.
 pub async fn table(
     connection: &mut Connection,
     schema: &str,
@@ -125,7 +128,8 @@ pub async fn table(
     })
 }
 
-/// A table, or the partitions that have its rows, as far as their replica identity is another one than this in SQL.
+/// Returns the table, or each of its leaf partitions, whose replica identity differs from
+/// `identity`, which is given in SQL.
 pub async fn other_identities(
     connection: &mut Connection,
     table: &Listed,
@@ -146,7 +150,7 @@ pub async fn other_identities(
     Ok(rows.iter().map(|row| text(row, 0)).collect())
 }
 
-/// Columns of a query's rows.
+/// Returns the result columns of a query.
 pub async fn columns_of(connection: &mut Connection, sql: &str) -> Result<Vec<Column>, PgError> {
     let described = connection.describe(sql).await?;
     let origins: Vec<String> = described
@@ -180,15 +184,15 @@ pub async fn columns_of(connection: &mut Connection, sql: &str) -> Result<Vec<Co
 pub struct Slot {
     pub plugin: String,
     pub database: String,
-    /// The server has removed the log that the slot needs.
+    /// Whether the server has removed WAL that the slot needs.
     pub is_lost: bool,
-    /// Everything before was confirmed, or was there before the slot.
+    /// Everything before this LSN was confirmed or predates the slot.
     pub confirmed: Lsn,
-    /// Process of the server that reads from it for a client.
+    /// ID of the server process that is streaming from the slot.
     pub reader: Option<String>,
 }
 
-/// The slot of this name.
+/// Looks up a replication slot by name.
 pub async fn slot(connection: &mut Connection, name: &str) -> Result<Option<Slot>, PgError> {
     let rows = connection
         .query(&format!(
@@ -206,8 +210,8 @@ pub async fn slot(connection: &mut Connection, name: &str) -> Result<Option<Slot
     }))
 }
 
-/// The client behind a process that streams changes, if it was heard since a moment of the server's clock. PostgreSQL before 12
-/// does not know.
+/// Describes the client of a WAL sender process if the client has replied after `since`, a time on
+/// the server's clock. Always `None` before PostgreSQL 12.
 pub async fn reader(
     connection: &mut Connection,
     pid: &str,
@@ -224,13 +228,13 @@ pub async fn reader(
     Ok(rows.first().map(|row| format!("{} at {}", text(row, 0), text(row, 1))))
 }
 
-/// One value, or an empty text.
+/// Returns the first value of a query's result, or an empty string.
 pub async fn value(connection: &mut Connection, sql: &str) -> Result<String, PgError> {
     let rows = connection.query(sql).await?;
     Ok(rows.first().map(|row| text(row, 0)).unwrap_or_default())
 }
 
-/// The publication of this name.
+/// Looks up a publication by name.
 pub async fn publication(
     connection: &mut Connection,
     name: &str,

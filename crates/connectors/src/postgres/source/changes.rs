@@ -1,4 +1,4 @@
-//! The stream of changes, and the events that they become.
+//! Reads the replication stream and converts its changes to events.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -20,26 +20,26 @@ use crate::cdc::incremental;
 use crate::postgres::connection::{Connection, Purpose};
 use crate::postgres::error::{PgError, failed};
 
-/// Reports to a server that does not answer, before the connection is given up.
+/// Number of unanswered status updates after which the connection is considered dead.
 const SILENT_REPORTS_MAX: u32 = 6;
 
-/// A table of the stream: its events, unless it is left out, and its cells.
+/// A table announced in the stream: its columns and, if it is captured, its event builder.
 struct Streamed {
     table: Option<Table>,
     /// Schema and name.
     full_name: (String, String),
     names: Vec<String>,
-    /// Whether a cell belongs to what identifies a row.
+    /// Whether each column is part of the replica identity.
     identity: Vec<bool>,
 }
 
-/// Change of a row, or of a whole table.
+/// A change to a row or to a whole table.
 struct Change {
     operation: Operation,
     relation: u32,
     old: Option<Tuple>,
     new: Option<Tuple>,
-    /// The copy of all tables has what the change has left.
+    /// Whether the snapshot already reflects this change.
     is_copied: bool,
 }
 
@@ -48,14 +48,14 @@ struct Change {
 struct Transaction {
     id: i64,
     commit_us: i64,
-    /// It was committed before the copy of all tables.
+    /// Whether the transaction committed before the snapshot.
     is_copied: bool,
 }
 
 impl Reader {
     /// Reads changes until the connection ends.
     pub(super) async fn stream(&mut self, queries: &mut Connection) -> Result<(), ConnectError> {
-        let lost = || failed("the stream of changes was interrupted");
+        let lost = || failed("the replication stream was interrupted");
         let position = self.position.clone().unwrap_or_default();
         let mut stream = Stream {
             connection: Connection::open(&self.config.server, Purpose::Replication)
@@ -124,7 +124,7 @@ impl Reader {
                 }
             };
             let Some(piece) = piece.map_err(lost())? else {
-                return Err(ConnectError::retriable("the server has ended the stream of changes"));
+                return Err(ConnectError::retriable("the server ended the replication stream"));
             };
             stream.silent_reports = 0;
             match pgoutput::piece(&piece) {
@@ -140,12 +140,13 @@ impl Reader {
                     })?;
                     self.apply(&mut stream, queries, lsn, message).await?;
                 }
-                None => return Err(ConnectError::connect("cannot decode the stream of changes")),
+                None => return Err(ConnectError::connect("cannot decode the replication stream")),
             }
         }
     }
 
-    /// Carries out a signal or reads a chunk, and adds the rows that are ready. Meanwhile the server hears from this side.
+    /// Executes a signal or reads a chunk, then emits the rows that are ready. Keeps sending status
+    /// updates in the meantime.
     async fn serve_signals(
         &mut self,
         stream: &mut Stream,
@@ -160,7 +161,7 @@ impl Reader {
                     break outcome?;
                 }
                 let reported = stream.report(confirmed, false).await;
-                reported.map_err(failed("the stream of changes was interrupted"))?;
+                reported.map_err(failed("the replication stream was interrupted"))?;
                 stream.silent_reports = 0;
             }
         }
@@ -169,8 +170,8 @@ impl Reader {
         Ok(())
     }
 
-    /// Place up to which the server may forget its log: never behind the offset, so that a slot which begins behind it
-    /// tells of a gap.
+    /// Returns the LSN up to which the server may discard its WAL. It never exceeds the committed
+    /// offset, so a slot that starts after the offset indicates a gap.
     fn confirmed(&self) -> Lsn {
         if !self.config.confirms {
             return Lsn::default();
@@ -181,7 +182,8 @@ impl Reader {
         start(&self.committed.borrow()).min(start(&self.position))
     }
 
-    /// Has the offset follow a log in which other databases and tables write: the server would keep it all.
+    /// Advances the offset past WAL written for other databases and tables, which the server would
+    /// otherwise retain.
     fn pass(&mut self, stream: &Stream) {
         let is_done = self.batch.is_empty()
             && stream.transaction.is_none()
@@ -192,7 +194,7 @@ impl Reader {
         }
         let slot = Some(self.config.slot.clone());
         let passed = Position { slot, ..position.committed(stream.received) };
-        // A worker that is busy has records, which bring their own offsets.
+        // If the queue is full, the queued records carry their own offsets.
         if let Ok(permit) = self.out.try_reserve() {
             let offset = self.signals.stamp(passed.to_json());
             permit.send(Ok(Batch { records: Vec::new(), passed: Some(offset) }));
@@ -201,7 +203,7 @@ impl Reader {
         }
     }
 
-    /// Hands the batch over. While the worker is busy, the server still hears from this side.
+    /// Sends the batch, and keeps sending status updates while the worker is busy.
     async fn hand_over_from(&mut self, stream: &mut Stream) -> Result<(), PgError> {
         let interval = self.config.status_interval;
         while !self.batch.is_empty() || (self.signals.is_unsaved() && self.position.is_some()) {
@@ -228,13 +230,13 @@ impl Reader {
         Ok(())
     }
 
-    /// Adds a heartbeat, and runs the statement that belongs to it.
+    /// Adds a heartbeat record and runs `heartbeat.action.query`.
     async fn beat(&mut self, queries: &mut Connection) {
         if let Some(sql) = self.config.cdc.heartbeat_query.clone()
             && let Err(error) = queries.query(&sql).await
         {
             tracing::warn!(connector = self.config.cdc.name, %error, "heartbeat.action.query failed");
-            // A connection that is gone would fail for ever.
+            // Reconnect, or a broken connection would keep failing forever.
             if matches!(error, PgError::Io(_))
                 && let Ok(again) = self.connect().await
             {
@@ -328,7 +330,8 @@ impl Reader {
         self.change(stream, queries, lsn, change).await
     }
 
-    /// False for tables that `snapshot.include.collection.list` leaves out: a copy has none of their rows.
+    /// Returns false if `snapshot.include.collection.list` excludes the table, so that a snapshot
+    /// has none of its rows.
     fn is_in_copy(&self, table: Option<&Streamed>) -> bool {
         let only = &self.config.cdc.first_copy;
         only.is_empty()
@@ -338,11 +341,12 @@ impl Reader {
             })
     }
 
-    /// Adds the event of a message.
+    /// Adds the event for a logical decoding message.
     fn add_message(&mut self, stream: &mut Stream, lsn: Lsn, prefix: &str, content: Vec<u8>) {
         let position = self.position.clone().unwrap_or_default();
         let position = match stream.transaction {
-            // Outside of transactions it stands by itself, and everything before its place was sent.
+            // A non-transactional message stands alone, and everything before its LSN has been
+            // sent.
             None => position.committed(Lsn(lsn.0 + 1)),
             Some(transaction) => {
                 let repetition = stream.repetition.as_mut();
@@ -370,8 +374,8 @@ impl Reader {
         self.add(vec![event], position);
     }
 
-    /// The events of a table that the stream announces. Names and types are the stream's; whether values are required,
-    /// defaults and the key are in the catalogs alone.
+    /// Creates the event builder for a table that the stream announces. Column names and types come
+    /// from the stream; nullability, defaults and the key are available only from the catalogs.
     async fn streamed(
         &mut self,
         queries: &mut Connection,
@@ -428,7 +432,8 @@ impl Reader {
         let position = position.within(transaction.id, transaction.commit_us, lsn, operation);
         let is_skipped = is_copied || self.config.cdc.skips(operation);
         let Some(table) = table.as_ref().filter(|_| !is_skipped) else {
-            // A chunk is read after the copy, and has what that has.
+            // A chunk is read after the snapshot, so it already reflects any change that the
+            // snapshot does.
             if !is_copied {
                 self.signals.follow(&seen(false));
             }
@@ -454,7 +459,8 @@ impl Reader {
     }
 }
 
-/// Cells of a row's key; `None` where they are not known, or for a table without a key.
+/// Returns the names and values of a row's key columns, or `None` if a value is unknown or the
+/// table has no key.
 fn key_cells<'a>(table: &'a Streamed, cells: &'a [Cell]) -> Option<Vec<(&'a str, &'a str)>> {
     let cell = |name: &'a str| {
         let place = table.names.iter().position(|known| known == name)?;
@@ -467,12 +473,12 @@ fn key_cells<'a>(table: &'a Streamed, cells: &'a [Cell]) -> Option<Vec<(&'a str,
     columns.into_iter().map(cell).collect::<Option<Vec<_>>>().filter(|cells| !cells.is_empty())
 }
 
-/// True for an update that has left the key as it was.
+/// Returns true if an update did not change the key.
 fn is_same_row(table: Option<&Streamed>, old: &[Cell], new: &[Cell]) -> bool {
     table.is_none_or(|table| key_cells(table, old) == key_cells(table, new))
 }
 
-/// True if no row has the key of a former one any more.
+/// Returns true if no current row has the key of `old`.
 async fn is_gone(
     queries: &mut Connection,
     table: Option<&Streamed>,
@@ -491,15 +497,16 @@ async fn is_gone(
     );
     match catalog::value(queries, &sql).await {
         Ok(count) => Ok(count == "0"),
-        // With its table.
+        // The table itself was dropped.
         Err(error) if error.code() == "42P01" => Ok(true),
         Err(PgError::Server { .. }) => Ok(false),
         Err(error) => Err(failed("cannot check whether a row was deleted")(error)),
     }
 }
 
-/// Reads the large values that a row with a new key has kept. The server does not send them, and no earlier event has them under
-/// this key. They may be those of a later change, whose event follows.
+/// Fetches the unchanged TOAST values of a row whose key changed. The server does not send them,
+/// and no earlier event has them under the new key. The values may reflect a later change, whose
+/// event will follow.
 async fn complete(
     queries: &mut Connection,
     commits: &mut Commits,
@@ -525,7 +532,7 @@ async fn complete(
     };
     let unread = || failed("cannot read the unchanged values of a row");
     commits.until_visible(queries).await.map_err(unread())?;
-    // Columns may be gone by now, and others not: one query for each.
+    // Query each column separately, because some may have been dropped since.
     for place in missing {
         let sql = format!(
             "SELECT {} FROM {}.{} WHERE {}",
@@ -551,23 +558,23 @@ async fn complete(
 /// A connection that streams changes.
 struct Stream {
     connection: Connection,
-    /// Everything before was received.
+    /// Everything before this LSN has been received.
     received: Lsn,
     transaction: Option<Transaction>,
     repetition: Option<Repetition>,
     tables: BTreeMap<u32, Streamed>,
     reported: Instant,
-    /// Reports since the server was heard last.
+    /// Number of status updates sent since the last message from the server.
     silent_reports: u32,
 }
 
 impl Stream {
-    /// Tells the server how far this side is.
+    /// Sends a standby status update.
     async fn report(&mut self, confirmed: Lsn, wants_reply: bool) -> Result<(), PgError> {
         if self.silent_reports >= SILENT_REPORTS_MAX {
             return Err(PgError::Io(std::io::Error::new(
                 std::io::ErrorKind::TimedOut,
-                "the server does not answer",
+                "the server is not responding",
             )));
         }
         self.silent_reports += 1;

@@ -1,5 +1,5 @@
-//! Signals and incremental snapshots, as far as they are PostgreSQL's: the signalling table in the publication, the queries of
-//! a chunk, and its events.
+//! The PostgreSQL-specific parts of signals and incremental snapshots: publishing the signaling
+//! table, chunk queries, and chunk events.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -37,7 +37,7 @@ impl incremental::Cell for Cell {
     }
 }
 
-/// State between two chunks.
+/// State kept between chunks.
 #[derive(Default)]
 pub struct Chunks {
     pub commits: Commits,
@@ -45,7 +45,7 @@ pub struct Chunks {
     table: Option<(TableDefinition, Arc<Table>)>,
 }
 
-/// The connection for queries, with the parts of a reader that a chunk needs.
+/// The query connection and the reader state needed to read a chunk.
 pub struct Queries<'a> {
     connection: &'a mut Connection,
     config: &'a SourceConfig,
@@ -55,7 +55,7 @@ pub struct Queries<'a> {
 }
 
 impl Reader {
-    /// The signals, and the database as they need it.
+    /// Returns the signal state and the database handle that it needs.
     pub(super) fn signals_with<'a>(
         &'a mut self,
         connection: &'a mut Connection,
@@ -64,7 +64,7 @@ impl Reader {
         (signals, Queries { connection, config, types, chunks, is_by_root: *is_by_root })
     }
 
-    /// Has the publication send the rows of the signalling table, or says that it does not.
+    /// Adds the signaling table to the publication, or warns that it is not published.
     pub(super) async fn publish_signals(
         &self,
         queries: &mut Connection,
@@ -72,7 +72,7 @@ impl Reader {
         let Some(table) = &self.config.cdc.signals.table else { return Ok(()) };
         let (connector, name) = (self.config.cdc.name.as_str(), &self.config.publication);
         let quoted = format!("{}.{}", identifier(&table.0), identifier(&table.1));
-        let unread = || failed("cannot look for signal.data.collection");
+        let unread = || failed("cannot look up signal.data.collection");
         let found = format!("SELECT to_regclass({})", literal(&quoted));
         if catalog::value(queries, &found).await.map_err(unread())?.is_empty() {
             tracing::warn!(
@@ -93,7 +93,7 @@ impl Reader {
                 Err(error) => tracing::warn!(connector, %error, "cannot change the publication"),
             }
         }
-        tracing::warn!(connector, hint = sql, "the publication sends no signals");
+        tracing::warn!(connector, hint = sql, "the publication does not include the signaling table");
         Ok(())
     }
 
@@ -126,10 +126,10 @@ impl Reader {
 impl Queries<'_> {
     async fn layout(&mut self, schema: &str, name: &str) -> Result<Layout<Arc<Table>>, Failure> {
         if !self.config.cdc.filter.has_table(schema, name) {
-            return Err(Failure::Refused("the filters leave the table out".to_owned()));
+            return Err(Failure::Refused("the table is excluded by the filters".to_owned()));
         }
         let table = format!("{}.{}", identifier(schema), identifier(name));
-        // Changes wait while a chunk does.
+        // The lock timeout is short because streaming pauses while a chunk is read.
         let begin = format!(
             "BEGIN ISOLATION LEVEL READ COMMITTED READ ONLY; SET LOCAL lock_timeout = '400 ms'; \
              LOCK TABLE {table} IN ACCESS SHARE MODE; \
@@ -149,7 +149,7 @@ impl Queries<'_> {
             return Err(Failure::Later("queries do not see the last commit yet".to_owned()));
         }
         let names: Vec<String> = definition.columns.iter().map(|one| one.name.clone()).collect();
-        // Deletions name their rows by the replica identity, which may be another index than the key.
+        // Deletes identify rows by the replica identity, which may differ from the primary key.
         let identity: Vec<String> = facts.iter().filter_map(|row| row.get(2)?.clone()).collect();
         let named = self.config.cdc.keys.of(schema, name, names.iter().map(String::as_str));
         let keys = [identity, definition.key, named.unwrap_or_default()];
@@ -159,7 +159,7 @@ impl Queries<'_> {
             Column { cell, is_required: column.is_required, order: Some(order) }
         });
         Ok(Layout {
-            // Rows of a partitioned table lie in its partitions.
+            // The rows of a partitioned table are stored in its partitions.
             from: if fact(1) == Some("t") { table } else { format!("ONLY {table}") },
             names,
             columns: columns.collect(),
@@ -230,12 +230,13 @@ impl Database<Cell, Arc<Table>> for Queries<'_> {
 
     fn place(&mut self) -> BoxFuture<'_, Result<u64, Failure>> {
         Box::pin(async move {
-            // The server sends no more than this, and tells that it has even where the database is quiet.
+            // The server streams up to this LSN, and reports reaching it even if the database is
+            // idle.
             let sql = "SELECT CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() \
                        ELSE pg_current_wal_flush_lsn() END";
             let place = catalog::value(self.connection, sql).await.map_err(failure)?;
             let unknown =
-                || Failure::Later("the server does not tell the end of its log".to_owned());
+                || Failure::Later("the server did not report the end of its WAL".to_owned());
             Lsn::parse(&place).map(|place| place.0).ok_or_else(unknown)
         })
     }
@@ -244,7 +245,7 @@ impl Database<Cell, Arc<Table>> for Queries<'_> {
 fn failure(error: PgError) -> Failure {
     match error.code() {
         "" => Failure::Lost(error.into_connect("cannot read a chunk of an incremental snapshot")),
-        // A table or column that does not exist: waiting for it would hold up the other tables.
+        // Waiting for a missing table or column would block the other tables.
         "42P01" | "42703" => Failure::Refused(error.to_string()),
         _ if error.is_transient() => Failure::Later(error.to_string()),
         _ => Failure::Refused(error.to_string()),

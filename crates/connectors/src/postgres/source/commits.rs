@@ -1,5 +1,7 @@
-//! The last commits of the stream. A commit is in the log, and so in the stream, a moment before queries see it; with a
-//! synchronous standby, until that has answered.
+//! Tracks whether recently streamed commits are visible to queries.
+//!
+//! A commit reaches the WAL, and therefore the stream, shortly before queries can see it. With a
+//! synchronous standby, it stays invisible until the standby has acknowledged it.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -10,22 +12,23 @@ use super::catalog;
 use crate::postgres::connection::Connection;
 use crate::postgres::error::PgError;
 
-/// Transactions that a query makes sure to see: the last ones.
+/// Number of recent transactions whose visibility is checked.
 const TRANSACTIONS_MAX: usize = 1024;
-/// Longest wait for them. The standby that a commit waits for may be this connector.
+/// Maximum time to wait for visibility. The standby that a commit is waiting for may be this
+/// connector.
 const PATIENCE: Duration = Duration::from_secs(20);
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// Transactions that the stream has brought.
+/// The most recently streamed transactions.
 #[derive(Default)]
 pub struct Commits {
     transactions: VecDeque<u32>,
-    /// The last one was waited for.
+    /// Whether the latest transaction has already been waited for.
     is_awaited: bool,
 }
 
 impl Commits {
-    /// Takes note of a transaction in the stream.
+    /// Records a streamed transaction.
     pub fn streamed(&mut self, transaction: u32) {
         if self.transactions.len() == TRANSACTIONS_MAX {
             self.transactions.pop_front();
@@ -34,9 +37,10 @@ impl Commits {
         self.is_awaited = false;
     }
 
-    /// True if a snapshot, written as `XMIN:XMAX:RUNNING,RUNNING`, sees all of those transactions.
+    /// Returns true if all recorded transactions are visible in a snapshot given as
+    /// `XMIN:XMAX:RUNNING,RUNNING`.
     pub fn are_visible(&self, snapshot: &str) -> bool {
-        // The stream has the lower halves of their numbers, which wrap around.
+        // The stream has only the low 32 bits of transaction IDs, which wrap around.
         let numbers = snapshot.split([':', ',']).filter_map(|number| number.parse::<u64>().ok());
         let numbers: Vec<u32> = numbers.map(|number| number as u32).collect();
         let [_, next, running @ ..] = numbers.as_slice() else { return true };
@@ -44,7 +48,7 @@ impl Commits {
         self.transactions.iter().all(is_visible)
     }
 
-    /// Waits until queries see them, once for each transaction.
+    /// Waits until the recorded transactions are visible to queries, at most once per transaction.
     pub async fn until_visible(&mut self, queries: &mut Connection) -> Result<(), PgError> {
         let deadline = Instant::now() + PATIENCE;
         while !self.is_awaited
@@ -53,8 +57,9 @@ impl Commits {
             if Instant::now() >= deadline {
                 tracing::warn!(
                     transaction = self.transactions.back(),
-                    "queries do not see a commit of the stream, so rows whose key it has changed lack their large values; \
-                     hint: check synchronous_standby_names, or give the table REPLICA IDENTITY FULL"
+                    "a streamed commit is still not visible to queries, so rows whose key it \
+                     changed lack their large values; hint: check synchronous_standby_names, \
+                     or give the table REPLICA IDENTITY FULL"
                 );
                 break;
             }

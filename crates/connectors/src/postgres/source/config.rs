@@ -15,27 +15,27 @@ use crate::cdc::marks;
 use crate::postgres::encryption::Encryption;
 use crate::postgres::settings::Server;
 
-/// When tables are read as a whole.
+/// When to take a snapshot of the tables.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SnapshotMode {
-    /// At the first start.
+    /// On the first start.
     Initial,
-    /// At the first start, and nothing afterwards.
+    /// On the first start, without streaming changes afterward.
     InitialOnly,
-    /// At each start.
+    /// On every start.
     Always,
     NoData,
-    /// At the first start, and when changes were missed.
+    /// On the first start, and whenever changes were missed.
     WhenNeeded,
 }
 
-/// Publication that the connector creates.
+/// The kind of publication that the connector creates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PublicationMode {
     AllTables,
-    /// Tables that the filters let through.
+    /// Only the tables that match the filters.
     Filtered,
-    /// None, for messages alone.
+    /// No tables; only logical decoding messages.
     NoTables,
     Disabled,
 }
@@ -49,27 +49,27 @@ pub struct SourceConfig {
     pub publication_mode: PublicationMode,
     pub snapshot_mode: SnapshotMode,
     pub fetch_rows: i64,
-    /// Prefixes of the messages that are read.
+    /// Filter for the prefixes of logical decoding messages.
     pub messages: Lists,
     pub modes: Modes,
     pub placeholder: String,
-    /// `publish.via.partition.root`; `None` where the filters decide.
+    /// `publish.via.partition.root`; if `None`, it is derived from the filters.
     pub is_by_root: Option<bool>,
     pub checks_place: bool,
-    /// The server hears how far its log was read.
+    /// Whether the connector confirms processed LSNs to the server.
     pub confirms: bool,
     pub slot_fails_over: bool,
-    /// Options of the plugin.
+    /// Options for the output plugin.
     pub stream_options: Vec<(String, String)>,
-    /// Replica identities in SQL, by names of tables.
+    /// Table name patterns and the replica identity to set, in SQL.
     pub identities: Vec<(Names, String)>,
-    /// Time after which another reader of the slot is no leftover of a lost connection.
+    /// Time after which another client of the slot is no longer assumed to be a stale connection.
     pub slot_patience: Duration,
     pub status_interval: Duration,
 }
 
 impl SourceConfig {
-    /// Reads valid properties.
+    /// Parses the connector's properties.
     pub fn new(properties: &Properties) -> Result<SourceConfig, ConnectError> {
         let settings = keys::definition().parse(properties)?;
         let number = |name: &str| settings.number(name).unwrap_or(0).max(0).unsigned_abs();
@@ -130,7 +130,7 @@ impl SourceConfig {
     }
 }
 
-/// Names with their values in a setting, such as `NAME=VALUE;NAME=VALUE`.
+/// Parses a setting that holds pairs, such as `NAME=VALUE;NAME=VALUE`.
 fn pairs(
     settings: &Settings,
     key: &str,
@@ -142,7 +142,7 @@ fn pairs(
         let pair = part.rsplit_once(equals).map(|(name, value)| (name.trim(), value.trim()));
         let pair = pair.filter(|(name, value)| !name.is_empty() && !value.is_empty());
         let refused = || {
-            let reason = format!("its parts have the form NAME{equals}VALUE");
+            let reason = format!("each entry must have the form NAME{equals}VALUE");
             ConnectError::config(invalid(key, &text, &reason))
         };
         pair.map(|(name, value)| (name.to_owned(), value.to_owned())).ok_or_else(refused)
@@ -150,7 +150,7 @@ fn pairs(
     text.split(separator).map(str::trim).filter(|part| !part.is_empty()).map(pair).collect()
 }
 
-/// Replica identities by names of tables: `SCHEMA.TABLE:FULL,SCHEMA.TABLE:INDEX name`.
+/// Parses the replica identity setting: `SCHEMA.TABLE:FULL,SCHEMA.TABLE:INDEX name`.
 fn identities(settings: &Settings) -> Result<Vec<(Names, String)>, ConnectError> {
     const KEY: &str = "replica.identity.autoset.values";
     let identity = |(tables, identity): (String, String)| {
@@ -160,7 +160,7 @@ fn identities(settings: &Settings) -> Result<Vec<(Names, String)>, ConnectError>
             ("FULL" | "DEFAULT" | "NOTHING", None, _) => kind,
             ("INDEX", Some(index), None) => format!("USING INDEX {}", identifier(index)),
             _ => {
-                let reason = "replica identities are DEFAULT, FULL, NOTHING and INDEX name";
+                let reason = "the replica identity must be DEFAULT, FULL, NOTHING or INDEX name";
                 return Err(ConnectError::config(invalid(KEY, &identity, reason)));
             }
         };

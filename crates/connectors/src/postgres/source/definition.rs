@@ -1,10 +1,11 @@
-//! Definition of a table as it was when its changes were written. The stream tells names, types and what identifies a row; the
-//! rest is in the catalogs, as it is now. Pure.
+//! Reconstructs a table's definition at the time its changes were written. The stream provides
+//! column names, types and the replica identity; the rest comes from the current catalogs. Pure.
 
 use super::events::{Column, TableDefinition};
 use super::pgoutput::{Identity, Relation, RelationColumn};
 
-/// The table of the changes that follow. `now` is what the catalogs have by its name, without columns if it is gone.
+/// Returns the definition for the changes that follow `relation`. `now` is the current definition
+/// under that name, which has no columns if the table was dropped.
 pub fn then(relation: Relation, now: &TableDefinition) -> TableDefinition {
     let key = key_then(&relation, now);
     let column = |column: RelationColumn| {
@@ -25,7 +26,7 @@ pub fn then(relation: Relation, now: &TableDefinition) -> TableDefinition {
     }
 }
 
-/// Columns of the key: events with half of it would make several rows one.
+/// Returns the key columns at the time of the change. A partial key would merge distinct rows.
 fn key_then(relation: &Relation, now: &TableDefinition) -> Vec<String> {
     let is_there = |name: &String| relation.columns.iter().any(|column| column.name == *name);
     let told = relation.columns.iter().filter(|column| column.is_key);
@@ -35,14 +36,14 @@ fn key_then(relation: &Relation, now: &TableDefinition) -> Vec<String> {
         // The primary key, in the order of the table's columns.
         Identity::Key if !told.is_empty() && !is_same => told,
         _ if !now.key.is_empty() && now.key.iter().all(is_there) => now.key.clone(),
-        // All columns are marked then, and the table has no key.
+        // With REPLICA IDENTITY FULL all columns are flagged, but this table has no key.
         Identity::Row if now.key.is_empty() && !now.columns.is_empty() => Vec::new(),
         Identity::Row => renamed_key(relation, now).unwrap_or(told),
         _ => told,
     }
 }
 
-/// Former names of a key whose columns were renamed and are otherwise the same.
+/// Returns the former names of the key columns if the table differs only in its column names.
 fn renamed_key(relation: &Relation, now: &TableDefinition) -> Option<Vec<String>> {
     let then = relation.columns.iter().map(|column| column.type_id);
     if now.key.is_empty() || !then.eq(now.columns.iter().map(|column| column.type_id)) {
@@ -59,7 +60,8 @@ fn renamed_key(relation: &Relation, now: &TableDefinition) -> Option<Vec<String>
 mod tests {
     use super::*;
 
-    /// Key of changes to a table `a, b, c`, of which the stream marks some, while the catalogs have these columns and key.
+    /// Returns the key for changes to a table `a, b, c`, given the columns that the stream flags
+    /// and the current columns and key.
     fn key(identity: Identity, marked: &str, columns: &str, key: &str) -> String {
         let column = |name: char| RelationColumn {
             name: name.to_string(),
@@ -94,12 +96,12 @@ mod tests {
     fn keys_are_those_of_their_time() {
         for (identity, marked, columns, now, expected) in [
             (Identity::Key, "ab", "abc", "ba", "ba"),
-            // Renamed, dropped in part, and another one since.
+            // The key has since been renamed, partly dropped, or replaced.
             (Identity::Key, "a", "xbc", "x", "a"),
             (Identity::Key, "ab", "ac", "a", "ab"),
             (Identity::Key, "a", "abc", "ab", "a"),
             (Identity::Key, "a", "", "", "a"),
-            // Without a primary key the unique index counts.
+            // Without a primary key, the unique index is used.
             (Identity::Key, "", "abc", "b", "b"),
             (Identity::Index, "b", "abc", "a", "a"),
             (Identity::Index, "b", "xbc", "x", "b"),

@@ -1,4 +1,4 @@
-//! Changes of rows as Debezium's events. Pure.
+//! Converts row changes to Debezium events. Pure.
 
 use std::sync::Arc;
 
@@ -21,10 +21,10 @@ use crate::cdc::naming::Naming;
 pub struct Column {
     pub name: String,
     pub type_id: u32,
-    /// Length, precision and the like.
+    /// The type modifier, which encodes the length or precision.
     pub modifier: i32,
     pub is_required: bool,
-    /// Expression of the default.
+    /// The default expression.
     pub default: Option<String>,
 }
 
@@ -34,7 +34,7 @@ pub struct TableDefinition {
     pub schema: String,
     pub name: String,
     pub columns: Vec<Column>,
-    /// Columns of the primary key, in its order.
+    /// Primary key columns, in key order.
     pub key: Vec<String>,
 }
 
@@ -48,18 +48,18 @@ pub struct Source {
     pub transaction: i64,
     pub lsn: Lsn,
     pub last_commit: Option<Lsn>,
-    /// Place in the first copy, or `false`.
+    /// Marker for the row's position in the initial snapshot, or `false`.
     pub snapshot: &'static str,
 }
 
-/// A column that events have.
+/// A column that appears in events.
 struct ReadColumn {
     name: String,
     kind: Kind,
     is_required: bool,
 }
 
-/// A table with its events, and the way from its cells to their values.
+/// A table's event builder and column converters.
 pub struct Table {
     pub events: TableEvents,
     columns: Vec<ReadColumn>,
@@ -67,10 +67,11 @@ pub struct Table {
 }
 
 impl Table {
-    /// Events of a table. Columns whose type has no schema are left out, and so are those that the filters refuse.
+    /// Creates the event builder for a table, omitting excluded columns and columns of unsupported
+    /// types.
     ///
     /// # Errors
-    /// A column that has to be masked cannot be.
+    /// A configured mask cannot be applied to its column.
     pub fn new(
         definition: &TableDefinition,
         types: &PgTypes,
@@ -85,7 +86,7 @@ impl Table {
                 tracing::warn!(
                     table = format!("{schema}.{name}"),
                     column = column.name,
-                    "column left out of events: its type {declared} has no schema"
+                    "column left out of events: its type {declared} is not supported"
                 );
                 continue;
             };
@@ -115,10 +116,11 @@ impl Table {
         Ok(Table { events, columns, placeholder: config.placeholder.clone() })
     }
 
-    /// Values of a row, whose cells belong to `names`. `before` has what an update left as it was.
+    /// Converts a row whose cells correspond to `names`. `before` supplies the values that an
+    /// update left unchanged.
     ///
     /// # Errors
-    /// A value has no place in events.
+    /// A value cannot be represented in an event.
     pub fn row(
         &self,
         names: &[String],
@@ -163,7 +165,7 @@ impl Table {
         read.map_err(|reason| ConnectError::data(format!("column {}: {reason}", place())))
     }
 
-    /// The field `source` of an event.
+    /// Builds the `source` field of an event.
     pub fn source(&self, source: &Source) -> Value {
         source.value(self.events.source_schema(), &self.events.schema, &self.events.name)
     }
@@ -209,7 +211,7 @@ fn source_schema() -> Schema {
     envelope::source_schema("postgresql", own)
 }
 
-/// Events for what programs write into the log with `pg_logical_emit_message`.
+/// Builds events for the messages that applications write with `pg_logical_emit_message`.
 pub struct MessageEvents {
     topic: String,
     key: Arc<Schema>,
@@ -217,7 +219,7 @@ pub struct MessageEvents {
 }
 
 impl MessageEvents {
-    /// Events of a connector.
+    /// Creates the builder for a connector.
     pub fn new(naming: &Naming) -> MessageEvents {
         let named = |fields, name: &str| {
             let schema = Schema::structure(fields);
@@ -240,7 +242,7 @@ impl MessageEvents {
         }
     }
 
-    /// Event of a message.
+    /// Builds the event for a message.
     pub fn event(
         &self,
         prefix: &str,

@@ -1,4 +1,4 @@
-//! Keys of the source with Debezium's names and defaults, and their checks. Pure.
+//! Definitions and validators of the source's settings, with Debezium's names and defaults. Pure.
 
 use ottla_connect_api::config::{ConfigDef, ConfigType, ConfigValue, Importance, checks, invalid};
 
@@ -24,27 +24,27 @@ fn slot_name(name: &str, value: &ConfigValue) -> Result<(), String> {
     ))
 }
 
-/// All keys.
+/// Returns the definitions of all settings.
 pub fn definition() -> ConfigDef {
     let own = [
         text(
             "database.hostname",
-            "Name or address of the database server, or directory of its unix socket.",
+            "Name or address of the database server, or the directory of its Unix socket.",
         )
         .importance(Importance::High)
         .check(checks::non_empty),
         key("database.port", ConfigType::Int, "Port of the database server.").or("5432"),
-        text("database.user", "User, who needs the right to replicate.")
+        text("database.user", "Database user, which needs the REPLICATION privilege.")
             .importance(Importance::High)
             .check(checks::non_empty),
-        text("database.password", "Password of the user.").or("").importance(Importance::High),
-        text("database.dbname", "Database whose tables are read.")
+        text("database.password", "Password of the database user.").or("").importance(Importance::High),
+        text("database.dbname", "Database to capture.")
             .importance(Importance::High)
             .check(checks::non_empty),
         low(
             "database.sslmode",
             ConfigType::String,
-            "Encryption: disable, allow, prefer, require, verify-ca or verify-full.",
+            "TLS mode: disable, allow, prefer, require, verify-ca or verify-full.",
         )
         .or("prefer")
         .check(|name, value| {
@@ -54,86 +54,90 @@ pub fn definition() -> ConfigDef {
         low(
             "database.sslrootcert",
             ConfigType::String,
-            "File with the certificates of authorities, in PEM.",
+            "PEM file with the CA certificates.",
         )
         .or_null(),
-        low("database.sslcert", ConfigType::String, "File with the client's certificate, in PEM.")
+        low("database.sslcert", ConfigType::String, "PEM file with the client certificate.")
             .or_null(),
-        low("database.sslkey", ConfigType::String, "File with its key: PEM, DER or PKCS 12.")
+        low("database.sslkey", ConfigType::String, "File with the client's private key, in PEM, DER or PKCS 12 format.")
             .or_null(),
-        low("database.sslpassword", ConfigType::String, "Password of the key.").or_null(),
+        low("database.sslpassword", ConfigType::String, "Password of the private key.").or_null(),
         low(
             "database.sslfactory",
             ConfigType::String,
-            "Java class; only the driver's own are served.",
+            "SSL socket factory class. Only the driver's LibPQFactory and NonValidatingFactory \
+             are supported.",
         )
         .or_null(),
-        text("plugin.name", "Plugin of logical decoding.")
+        text("plugin.name", "Logical decoding plugin.")
             .or("pgoutput")
             .check(|name, value| checks::one_of(name, value, &["pgoutput"])),
-        text("slot.name", "Replication slot; it is created at the first start.")
+        text("slot.name", "Name of the replication slot, which is created on the first start.")
             .or("debezium")
             .check(slot_name),
-        low("slot.max.retries", ConfigType::Int, "Attempts to read from a slot that is in use.")
+        low("slot.max.retries", ConfigType::Int, "Number of retries while the slot is in use by another client.")
             .or("6")
             .check(checks::at_least_zero),
-        low("slot.retry.delay.ms", ConfigType::Long, "Pause that counts for each of them.")
+        low("slot.retry.delay.ms", ConfigType::Long, "Time allowed for each retry while the slot is in use.")
             .or("10000")
             .check(checks::at_least_zero),
-        low("slot.drop.on.stop", ConfigType::Boolean, "Remove the slot when the task ends.")
+        low("slot.drop.on.stop", ConfigType::Boolean, "Drop the slot when the task stops. Not supported.")
             .or("false")
             .check(|name, value| match value {
                 ConfigValue::Boolean(true) => Err(invalid(
                     name,
                     "true",
-                    "not served: a slot that is removed at each stop loses changes",
+                    "not supported: dropping the slot on every stop loses changes",
                 )),
                 _ => Ok(()),
             }),
-        text("publication.name", "Publication of the tables.").or("dbz_publication"),
-        text("publication.autocreate.mode", "Publication that is created if there is none.")
+        text("publication.name", "Name of the publication.").or("dbz_publication"),
+        text("publication.autocreate.mode", "Kind of publication to create if it does not exist.")
             .or("all_tables")
             .check(|name, value| {
                 checks::one_of(name, value, &["all_tables", "filtered", "no_tables", "disabled"])
             }),
-        text("snapshot.mode", "When tables are read as a whole.")
+        text("snapshot.mode", "When to take a snapshot of the tables.")
             .or("initial")
             .check(|name, value| checks::one_of(name, value, &SNAPSHOT_MODES)),
-        low("snapshot.fetch.size", ConfigType::Int, "Rows that are read at once.")
+        low("snapshot.fetch.size", ConfigType::Int, "Number of rows per fetch during a snapshot.")
             .or("10240")
             .check(checks::at_least_one),
-        list("schema.include.list", "Schemas to read: regular expressions."),
-        list("schema.exclude.list", "Schemas to leave out: regular expressions."),
-        list("message.prefix.include.list", "Prefixes of messages to read: regular expressions."),
+        list("schema.include.list", "Schemas to capture, as regular expressions."),
+        list("schema.exclude.list", "Schemas to exclude, as regular expressions."),
+        list("message.prefix.include.list", "Logical decoding message prefixes to capture, as regular expressions."),
         list(
             "message.prefix.exclude.list",
-            "Prefixes of messages to leave out: regular expressions.",
+            "Logical decoding message prefixes to exclude, as regular expressions.",
         ),
-        text("time.precision.mode", "Form of dates and times.").or("adaptive").check(
+        text("time.precision.mode", "How dates and times are represented.").or("adaptive").check(
             |name, value| {
                 let modes = ["adaptive", "adaptive_time_microseconds", "microseconds", "connect"];
                 checks::one_of(name, value, &modes)
             },
         ),
-        low("interval.handling.mode", ConfigType::String, "Form of intervals.")
+        low("interval.handling.mode", ConfigType::String, "How intervals are represented.")
             .or("numeric")
             .check(|name, value| checks::one_of(name, value, &["numeric", "string"])),
         low(
             BY_ROOT,
             ConfigType::Boolean,
-            "Changes of partitions come as those of their table; decides for a publication that the connector creates.",
+            "Publish changes to partitions under the name of their root table. Applies only to \
+             a publication that the connector creates.",
         )
         .or_null(),
         low(
             "log.position.check.enable",
             ConfigType::Boolean,
-            "Refuse to start where the slot begins behind the last offset, as changes between them are missing.",
+            "Fail at startup if the slot starts after the last offset, because the changes in \
+             between are missing.",
         )
         .or("true"),
         low(
             "offset.mismatch.strategy",
             ConfigType::String,
-            "Whether a slot that begins behind the last offset counts: trust_slot and trust_greater_lsn go on with it.",
+            "How to handle a slot that starts after the last offset: trust_slot and \
+             trust_greater_lsn resume from the slot.",
         )
         .or("trust_offset")
         .check(|name, value| {
@@ -143,69 +147,70 @@ pub fn definition() -> ConfigDef {
         low(
             "lsn.flush.mode",
             ConfigType::String,
-            "With manual the server keeps its log until somebody else moves the slot on.",
+            "With manual, the server retains its WAL until the slot is advanced externally.",
         )
         .or("connector")
         .check(|name, value| {
             checks::one_of(name, value, &["manual", "connector", "connector_and_driver"])
         }),
-        low("flush.lsn.source", ConfigType::Boolean, "Former name: false is lsn.flush.mode=manual.")
+        low("flush.lsn.source", ConfigType::Boolean, "Legacy setting: false is equivalent to lsn.flush.mode=manual.")
             .or("true"),
-        low("slot.failover", ConfigType::Boolean, "Create a slot that standbys have, too (17).")
+        low("slot.failover", ConfigType::Boolean, "Create a failover slot, which is synchronized to standbys (PostgreSQL 17 and later).")
             .or("false"),
         low(
             "slot.stream.params",
             ConfigType::String,
-            "Options of the plugin: NAME=VALUE;NAME=VALUE, such as origin=none.",
+            "Options for the logical decoding plugin: NAME=VALUE;NAME=VALUE, such as origin=none.",
         )
         .or(""),
-        low("snapshot.locking.mode", ConfigType::String, "Tables are always locked as with shared.")
+        low("snapshot.locking.mode", ConfigType::String, "Has no effect: tables are always locked as in shared mode.")
             .or("none")
             .check(|name, value| checks::one_of(name, value, &["none", "shared"])),
         low(
             "replica.identity.autoset.values",
             ConfigType::String,
-            "Replica identities that tables get: SCHEMA.TABLE:FULL,SCHEMA.TABLE:INDEX name.",
+            "Replica identities to set on tables: SCHEMA.TABLE:FULL,SCHEMA.TABLE:INDEX name.",
         )
         .or(""),
-        low("hstore.handling.mode", ConfigType::String, "Form of hstore.")
+        low("hstore.handling.mode", ConfigType::String, "How hstore values are represented.")
             .or("json")
             .check(|name, value| checks::one_of(name, value, &["json", "map"])),
-        low("money.fraction.digits", ConfigType::Int, "Digits of money behind the point.")
+        low("money.fraction.digits", ConfigType::Int, "Number of fractional digits in money values.")
             .or("2")
             .check(|name, value| match value {
                 ConfigValue::Number(digits @ (..2 | 19..)) => {
-                    Err(invalid(name, &digits.to_string(), "it takes 2 to 18 digits"))
+                    Err(invalid(name, &digits.to_string(), "expected 2 to 18 digits"))
                 }
                 _ => Ok(()),
             }),
-        low("topic.naming.strategy", ConfigType::String, "Names of topics: PREFIX.SCHEMA.TABLE.")
+        low("topic.naming.strategy", ConfigType::String, "Topic naming strategy. Only PREFIX.SCHEMA.TABLE is supported.")
             .or("io.debezium.schema.SchemaTopicNamingStrategy")
             .check(|name, value| {
                 let known = "io.debezium.schema.SchemaTopicNamingStrategy";
                 checks::one_of(name, value, &[known])
             }),
-        low("database.connection.factory.class", ConfigType::String, "Java class that connects.")
+        low("database.connection.factory.class", ConfigType::String, "Java class that creates connections.")
             .or("")
             .check(no_classes),
         low(
             "read.only",
             ConfigType::Boolean,
-            "Incremental snapshots write nothing to the signalling table, and go by places in the log.",
+            "Use WAL positions as watermarks for incremental snapshots instead of writing to \
+             the signaling table.",
         )
         .or("false"),
-        low("include.unknown.datatypes", ConfigType::Boolean, "Columns of other types as bytes.")
+        low("include.unknown.datatypes", ConfigType::Boolean, "Include columns of unknown types as bytes.")
             .or("false"),
         low(
             "unavailable.value.placeholder",
             ConfigType::String,
-            "Stands for a large value that an update left as it was.",
+            "Placeholder for a large (TOAST) value that an update did not change.",
         )
         .or(PLACEHOLDER),
         low(
             "status.update.interval.ms",
             ConfigType::Int,
-            "Time between two reports to the server.",
+            "Interval between status updates to the server.",
         )
         .or("10000")
         .check(checks::at_least_one),

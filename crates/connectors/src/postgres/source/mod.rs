@@ -1,17 +1,21 @@
-//! `PostgresSource`: tables and their changes by logical decoding, as Debezium's events.
+//! `PostgresSource`: captures tables and their changes through logical decoding, as Debezium
+//! events.
 //!
 //! # Layout
-//! - `config`: settings, `keys` with Debezium's names; the rest is in `cdc`
-//! - `reader`: connections, batches, what is done when the database is away
-//! - `preparation`: publication and slot; `changes`: the stream of changes
-//! - `snapshot`: first copy of all tables; `chunks`: signals, and tables that they have read again
+//! - `keys`, `config`: settings with Debezium's names, in addition to the shared settings in `cdc`
+//! - `reader`: connections, batches, and retries while the database is unavailable
+//! - `preparation`: the publication and the replication slot
+//! - `changes`: the replication stream
+//! - `snapshot`: the initial snapshot
+//! - `chunks`: signals and incremental snapshots
 //! - `timeline`: detects changes that were lost in a failover
-//! - `commits`: transactions of the stream that queries have to see
-//! - `catalog`: types, tables and slots of the database
-//! - `publication`: pure: tables that are read, and under which names their changes come
-//! - `definition`: pure: tables as they were when their changes were written
-//! - `pgoutput`, `position`, `events`, `types`, `arrays`, `shapes`, `vectors`: pure: messages of the stream,
-//!   places in it, events and their values
+//! - `commits`: streamed transactions that queries must be able to see
+//! - `catalog`: queries for types, tables and slots
+//! - `publication` (pure): the captured tables and the names under which their changes are
+//!   published
+//! - `definition` (pure): table definitions at the time of a change
+//! - `pgoutput`, `position` (pure): stream messages and offsets
+//! - `events`, `types`, `arrays`, `shapes`, `vectors` (pure): events and their values
 
 pub(crate) mod arrays;
 pub(super) mod catalog;
@@ -48,7 +52,7 @@ use self::position::Position;
 use self::reader::{Batch, Reader};
 use crate::cdc::signals::Lists;
 
-/// Batches that wait for the worker.
+/// Maximum number of batches queued for the worker.
 const BATCHES_MAX: usize = 2;
 
 /// Debezium's `PostgresConnector`.
@@ -84,7 +88,7 @@ impl Connector for PostgresSource {
         config: &Properties,
         _tasks_max: usize,
     ) -> Result<Vec<Properties>, ConnectError> {
-        // A slot has one reader.
+        // A slot can have only one reader.
         Ok(vec![config.clone()])
     }
 }
@@ -119,7 +123,7 @@ impl SourceConnector for PostgresSource {
     }
 
     fn exactly_once(&self, _config: &Properties) -> Option<bool> {
-        // A first copy that was broken off begins anew, as Debezium's does.
+        // An interrupted initial snapshot starts over, as in Debezium.
         Some(true)
     }
 
@@ -134,11 +138,11 @@ impl SourceConnector for PostgresSource {
 struct PostgresTask {
     partition: Json,
     batches: mpsc::Receiver<Result<Batch, ConnectError>>,
-    /// Offset after the records that were handed over last.
+    /// Offset reached after the last records were returned.
     passed: Option<Json>,
     lists: Lists,
     committed: watch::Sender<Option<Position>>,
-    /// Ends with the task.
+    /// Aborts the reader when the task is dropped.
     _background: JoinSet<()>,
 }
 
@@ -151,7 +155,7 @@ impl SourceTask for PostgresTask {
                     self.passed = passed;
                     Ok(records)
                 }
-                None => Err(ConnectError::connect("reading the database ended unexpectedly")),
+                None => Err(ConnectError::connect("the database reader stopped unexpectedly")),
             }
         })
     }

@@ -1,10 +1,10 @@
-//! Messages of logical replication with the plugin `pgoutput`, protocol version 1. Pure.
+//! Logical replication messages of the `pgoutput` plugin, protocol version 1. Pure.
 
 use std::fmt;
 
 use bytes::Buf;
 
-/// Microseconds from 1970 to 2000, where PostgreSQL's times begin.
+/// PostgreSQL's epoch, 2000-01-01, in microseconds since the Unix epoch.
 const EPOCH_US: i64 = 946_684_800_000_000;
 
 /// Position in the write-ahead log, shown as `16/B374D848`.
@@ -12,7 +12,7 @@ const EPOCH_US: i64 = 946_684_800_000_000;
 pub struct Lsn(pub u64);
 
 impl Lsn {
-    /// Reads `16/B374D848`.
+    /// Parses an LSN such as `16/B374D848`.
     pub fn parse(text: &str) -> Option<Lsn> {
         let (high, low) = text.split_once('/')?;
         let part = |text| u64::from_str_radix(text, 16).ok();
@@ -26,10 +26,10 @@ impl fmt::Display for Lsn {
     }
 }
 
-/// A piece of the stream.
+/// A message of the streaming replication protocol.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Piece<'a> {
-    /// A message of the plugin, and where it stands in the log.
+    /// A `pgoutput` message and its WAL position.
     Change { lsn: Lsn, message: &'a [u8] },
     /// Everything up to this position was sent.
     Keepalive { end: Lsn, wants_reply: bool },
@@ -39,7 +39,7 @@ pub enum Piece<'a> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Cell {
     Null,
-    /// A large value that the update left as it was.
+    /// A TOAST value that the update did not change.
     Unchanged,
     Text(String),
 }
@@ -56,13 +56,13 @@ pub struct Relation {
     pub columns: Vec<RelationColumn>,
 }
 
-/// Columns that a change has of the former row: its replica identity.
+/// A table's replica identity: the columns of the old row that a change includes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Identity {
     /// The primary key, if there is one.
     Key,
     Index,
-    /// All of them.
+    /// All columns.
     Row,
     Nothing,
 }
@@ -73,15 +73,15 @@ pub struct RelationColumn {
     pub name: String,
     pub type_id: u32,
     pub modifier: i32,
-    /// True if the column belongs to what identifies a row.
+    /// Whether the column is part of the replica identity.
     pub is_key: bool,
 }
 
-/// A message.
+/// A `pgoutput` message.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Message {
     Begin {
-        /// Place of the transaction's commit.
+        /// LSN of the transaction's commit.
         commit: Lsn,
         commit_us: i64,
         transaction: u32,
@@ -106,16 +106,16 @@ pub enum Message {
     Truncate {
         relations: Vec<u32>,
     },
-    /// Message that a program has written into the log.
+    /// A logical decoding message written by an application.
     Text {
         prefix: String,
         content: Vec<u8>,
     },
-    /// One that has no meaning for events.
+    /// A message that is irrelevant to change events.
     Other,
 }
 
-/// Reads a piece; `None` is one that makes no sense.
+/// Parses a replication message. Returns `None` if it is malformed.
 pub fn piece(mut bytes: &[u8]) -> Option<Piece<'_>> {
     match bytes.try_get_u8().ok()? {
         b'w' => {
@@ -133,7 +133,8 @@ pub fn piece(mut bytes: &[u8]) -> Option<Piece<'_>> {
     }
 }
 
-/// Tells the server how far its log was received, and up to where it is needed no more.
+/// Encodes a standby status update, which reports how much WAL has been received and how much may
+/// be discarded.
 pub fn status(received: Lsn, confirmed: Lsn, now_us: i64, wants_reply: bool) -> Vec<u8> {
     let mut bytes = vec![b'r'];
     for position in [received.max(confirmed), confirmed, confirmed] {
@@ -144,7 +145,7 @@ pub fn status(received: Lsn, confirmed: Lsn, now_us: i64, wants_reply: bool) -> 
     bytes
 }
 
-/// Reads a message; `None` is one that makes no sense.
+/// Parses a `pgoutput` message. Returns `None` if it is malformed.
 pub fn message(mut bytes: &[u8]) -> Option<Message> {
     let from = &mut bytes;
     Some(match from.try_get_u8().ok()? {

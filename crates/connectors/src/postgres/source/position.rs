@@ -1,48 +1,51 @@
-//! Places in the stream of changes, as Debezium stores them. Pure.
+//! Positions in the replication stream, stored in Debezium's offset format. Pure.
 
 use ottla_connect_api::json::Json;
 
 use super::pgoutput::Lsn;
 use crate::cdc::envelope::Operation;
 
-/// State of the first copy of all tables.
+/// State of the initial snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Snapshot {
     Running,
-    /// The last record of it.
+    /// The last record of the snapshot has been emitted.
     Done,
 }
 
-/// Place after an event.
+/// The position after an event.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Position {
-    /// Of the event itself.
+    /// LSN of the event itself.
     pub lsn: Lsn,
     pub transaction: i64,
     pub commit_us: i64,
-    /// End of the last transaction that was read to its end: everything before is done.
+    /// End of the last fully read transaction. Everything before it has been processed.
     pub last_commit: Option<Lsn>,
-    /// Events that have this `lsn`, up to this one. A statement may write many rows at once.
+    /// Number of events with this `lsn`, up to and including this event. Many rows can share one
+    /// LSN.
     pub same_lsn: i64,
-    /// Kind of the event, or `COMMIT`.
+    /// The event's operation, or `COMMIT`.
     pub message: Option<String>,
     pub snapshot: Option<Snapshot>,
-    /// Slot that has confirmed no later position than this one. Offsets of Debezium and of version 0.1.0 lack it.
+    /// The slot, which has not been confirmed beyond this position. Missing in offsets written by
+    /// Debezium or by version 0.1.0.
     pub slot: Option<String>,
-    /// Place of a copy that was made while the stream was behind it: of the changes before, the copy lacks deletions alone.
+    /// LSN of a snapshot that was taken ahead of the stream's position. The snapshot covers all
+    /// earlier changes except deletes.
     pub copied: Option<Lsn>,
     /// Timeline that the LSNs belong to. Offsets of Debezium and offsets that were read from a standby lack it.
     pub timeline: Option<u32>,
 }
 
 impl Position {
-    /// Reads a stored offset; `None` is one without a place in the log.
+    /// Parses a stored offset. Returns `None` if it has no LSN.
     pub fn from_json(json: &Json) -> Option<Position> {
         let number = |name: &str| json.get(name).and_then(Json::as_i64);
         let lsn = |name: &str| number(name).map(|number| Lsn(number as u64));
         let flag = |name: &str| matches!(json.get(name), Some(Json::Boolean(true)));
         let is_done = flag("snapshot_completed") || flag("last_snapshot_record");
-        // Debezium has stored `true` here, too.
+        // Debezium's offsets may also have `true` here.
         let snapshot = json.get("snapshot").filter(|value| !matches!(value, Json::Null));
         Some(Position {
             lsn: lsn("lsn")?,
@@ -58,7 +61,7 @@ impl Position {
         })
     }
 
-    /// The offset as it is stored.
+    /// Serializes the offset for storage.
     pub fn to_json(&self) -> Json {
         let lsn = |lsn: Lsn| Json::Integer(lsn.0 as i64);
         let mut members: Vec<(&str, Json)> = Vec::new();
@@ -89,16 +92,16 @@ impl Position {
         Json::object(members)
     }
 
-    /// Place from which the server has to send again.
+    /// Returns the LSN from which the server must resume streaming.
     pub fn start(&self) -> Lsn {
         match self.snapshot {
             Some(_) => self.lsn,
-            // Without one, the slot's own place counts.
+            // Without a commit, the slot's own position applies.
             None => self.last_commit.unwrap_or_default(),
         }
     }
 
-    /// The place after the next event.
+    /// Returns the position after the next event.
     fn after(&self, lsn: Lsn, operation: Operation) -> Position {
         let is_same = self.snapshot.is_none() && self.lsn == lsn;
         Position {
@@ -110,7 +113,7 @@ impl Position {
         }
     }
 
-    /// The place after the next event, which belongs to a transaction.
+    /// Returns the position after the next event, which is part of a transaction.
     pub fn within(
         &self,
         transaction: i64,
@@ -121,13 +124,13 @@ impl Position {
         Position {
             transaction,
             commit_us,
-            // Behind a first copy, everything before its place is done.
+            // After an initial snapshot, everything before its LSN has been processed.
             last_commit: self.last_commit.or(self.snapshot.map(|_| self.lsn)),
             ..self.after(lsn, operation)
         }
     }
 
-    /// The place after a transaction.
+    /// Returns the position after a transaction.
     pub fn committed(&self, end: Lsn) -> Position {
         Position {
             lsn: end,
@@ -141,7 +144,8 @@ impl Position {
     }
 }
 
-/// Recognises events of a transaction that was read in part: the server sends it again from its beginning.
+/// Detects the duplicate events of a partly read transaction, which the server resends from its
+/// start.
 #[derive(Clone, Debug)]
 pub struct Repetition {
     transaction: i64,
@@ -150,7 +154,8 @@ pub struct Repetition {
 }
 
 impl Repetition {
-    /// Events up to this place are known.
+    /// Treats the events up to `position` as already read. Returns `None` unless the position is
+    /// inside a transaction.
     pub fn new(position: &Position) -> Option<Repetition> {
         let is_within = position.snapshot.is_none() && position.same_lsn > 0;
         is_within.then_some(Repetition {
@@ -160,7 +165,7 @@ impl Repetition {
         })
     }
 
-    /// True if the next event was read before.
+    /// Returns true if the next event has already been read.
     pub fn is_known(&mut self, transaction: i64, lsn: Lsn) -> bool {
         if transaction != self.transaction || lsn > self.lsn {
             return false;

@@ -1,5 +1,5 @@
-//! Checks before a reader begins: settings of the server, the publication, and whether the slot has every change since the last
-//! offset.
+//! Startup checks: the server's settings, the publication, and whether the slot still has every
+//! change since the last offset.
 
 use ottla_connect_api::ConnectError;
 use tokio::time::Instant;
@@ -15,17 +15,17 @@ use crate::postgres::error::failed;
 
 /// Kinds of relations whose changes are published.
 pub(super) const TABLES: [char; 2] = ['r', 'p'];
-/// Tables that a warning names.
+/// Maximum number of tables listed in a warning.
 const SHOWN_MAX: usize = 10;
 
-/// A replication slot that another client reads from.
+/// The time since which another client has been using the replication slot.
 pub struct Busy {
     since: Instant,
     /// The same moment on the server's clock.
     at: String,
 }
 
-/// Names of tables for a statement.
+/// Returns a comma-separated list of quoted table names.
 pub(super) fn in_sql(tables: &[Listed]) -> String {
     let name =
         |table: &Listed| format!("{}.{}", identifier(&table.schema), identifier(&table.name));
@@ -48,7 +48,7 @@ impl Reader {
         let level = catalog::value(queries, "SHOW wal_level").await.map_err(unread())?;
         if level != "logical" && self.config.snapshot_mode != SnapshotMode::InitialOnly {
             return Err(ConnectError::connect(format!(
-                "the server has wal_level={level}, which records no changes of rows. \
+                "the server has wal_level={level}, which does not support logical decoding. \
                  Set wal_level=logical in postgresql.conf and restart the server"
             )));
         }
@@ -61,7 +61,8 @@ impl Reader {
             tracing::warn!(
                 connector = self.config.cdc.name,
                 tables = known.join(", "),
-                "the database has no table for {}: nothing is copied by it, unless one is created",
+                "the database has no table for {}: nothing is captured until a matching table \
+                 is created",
                 idle.join(" and ")
             );
         }
@@ -99,7 +100,7 @@ impl Reader {
         let sql = format!("CREATE PUBLICATION {}{tables}{by_root}", identifier(&name));
         match queries.query(&sql).await {
             Ok(_) => tracing::info!(publication = name, "publication created"),
-            // Another connector was faster.
+            // Another connector created it first.
             Err(error) if error.code() == "42710" => {}
             Err(error) => {
                 let action = format!("cannot create publication {name}{tables}");
@@ -109,7 +110,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Gives tables the replica identities that the settings name, and fails where there are more of them than these allow.
+    /// Checks the limit on the number of tables, and applies the configured replica identities.
     pub(super) async fn adapt(&self, queries: &mut Connection) -> Result<(), ConnectError> {
         self.config.cdc.check_count(self.tables.len())?;
         for table in &self.tables {
@@ -127,7 +128,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Lists the tables as the transaction of this connection sees them.
+    /// Lists the tables visible in this connection's transaction.
     pub(super) async fn list_tables(
         &mut self,
         queries: &mut Connection,
@@ -141,24 +142,27 @@ impl Reader {
         |table| self.config.cdc.filter.has_table(&table.schema, &table.name)
     }
 
-    /// Tables that pass the filters, under the names of their changes.
+    /// Returns the tables that match the filters, under the names that their changes are published
+    /// with.
     fn wanted(&self, all: &[Listed]) -> Result<Vec<Listed>, ConnectError> {
         let (name, is_by_root) = (&self.config.publication, self.is_by_root);
         publication::wanted(all, is_by_root, self.is_wanted()).map_err(|table| {
             let (sent, other) = match is_by_root {
-                true => ("that of their topmost table", "false"),
-                false => ("those of its partitions", "true"),
+                true => ("the name of its root table", "false"),
+                false => ("the names of its partitions", "true"),
             };
             ConnectError::connect(format!(
-                "changes of {} come under other names, {sent}, which the filters leave out. Name those tables, or \
-                 ALTER PUBLICATION {} SET (publish_via_partition_root = {other})",
+                "changes to {} are published under {sent}, which the filters exclude. Adjust \
+                 the filters, or run ALTER PUBLICATION {} SET (publish_via_partition_root = \
+                 {other})",
                 table.full_name(),
                 identifier(name)
             ))
         })
     }
 
-    /// Tables to name in a publication. Before PostgreSQL 13 it takes partitions, but no table that has them.
+    /// Returns the tables to list in a publication. Before PostgreSQL 13, a publication accepts
+    /// partitions but not partitioned tables.
     async fn named(
         &self,
         queries: &mut Connection,
@@ -173,7 +177,7 @@ impl Reader {
         })
     }
 
-    /// Adds tables to a publication that does not send their changes, where the connector keeps it.
+    /// Adds missing tables to the publication if the connector manages it, and warns otherwise.
     async fn complete(
         &self,
         queries: &mut Connection,
@@ -190,7 +194,7 @@ impl Reader {
             tracing::warn!(
                 publication = name,
                 tables,
-                "the publication sends no changes of these tables"
+                "the publication does not include these tables"
             );
             return Ok(());
         }
@@ -201,15 +205,15 @@ impl Reader {
             tracing::warn!(
                 publication = name,
                 tables,
-                "changes of these tables come from now on; rows that they have already do not, unless a signal \
-                 execute-snapshot asks for them (signal.data.collection)"
+                "changes to these tables are captured from now on; to capture their existing \
+                 rows, send an execute-snapshot signal (signal.data.collection)"
             );
         }
         Ok(())
     }
 
-    /// Fails while another client reads from the slot: for good, once it has gone on with that for a while. One that was lost
-    /// is gone soon.
+    /// Fails while another client is using the slot. The error is retriable at first, because a
+    /// stale connection soon disappears, and becomes fatal if the client stays active.
     pub(super) async fn check_free(
         &mut self,
         queries: &mut Connection,
@@ -230,17 +234,19 @@ impl Reader {
             let reader = catalog::reader(queries, &pid, &busy.at).await.map_err(unread())?;
             if let Some(reader) = reader {
                 return Err(ConnectError::connect(format!(
-                    "{reader} reads from the replication slot {name}, and a slot has one reader. Give each connector a \
-                     slot.name and a publication.name of its own"
+                    "{reader} is reading from the replication slot {name}, but a slot can have \
+                     only one reader. Give each connector its own slot.name and \
+                     publication.name"
                 )));
             }
         }
         Err(ConnectError::retriable(format!(
-            "another client, process {pid} of the server, reads from the replication slot {name}"
+            "another client (server process {pid}) is reading from the replication slot {name}"
         )))
     }
 
-    /// Decides whether tables are read as a whole, and fails where changes were missed.
+    /// Decides whether to take a snapshot. Fails if changes were missed, unless the mode is
+    /// `when_needed`.
     pub(super) async fn needs_snapshot(
         &mut self,
         queries: &mut Connection,
@@ -260,7 +266,7 @@ impl Reader {
             if mode == SnapshotMode::WhenNeeded {
                 tracing::warn!(
                     connector = self.config.cdc.name,
-                    "{reason}; all tables are read again"
+                    "{reason}; taking a new snapshot of all tables"
                 );
                 return Ok(true);
             }
@@ -278,14 +284,14 @@ impl Reader {
             }
             Some(slot) => match self.gap(&slot) {
                 Some(place) => format!(
-                    "was made anew or moved on: it begins at {}, and the last offset is {place}",
+                    "was recreated or advanced: it starts at {}, but the last offset is {place}",
                     slot.confirmed
                 ),
                 None => return Ok(false),
             },
         };
         if mode == SnapshotMode::WhenNeeded {
-            tracing::warn!(slot = name, "the replication slot {loss}; all tables are read again");
+            tracing::warn!(slot = name, "the replication slot {loss}; taking a new snapshot of all tables");
             return Ok(true);
         }
         Err(ConnectError::connect(format!(
@@ -294,7 +300,7 @@ impl Reader {
         )))
     }
 
-    /// Last place that was read, if the slot begins behind it.
+    /// Returns the last position read if the slot starts after it.
     fn gap(&self, slot: &Slot) -> Option<Lsn> {
         let position = self.position.as_ref().filter(|position| position.slot.is_some())?;
         let place = position.start();

@@ -1,29 +1,31 @@
-//! Tables that are read, and the names under which a publication sends their changes. Pure.
+//! Determines the captured tables and the names under which their changes are published. Pure.
 //!
-//! Rows of a partitioned table lie in its partitions. A publication sends their changes as those of the partition or, with
-//! `publish_via_partition_root`, of the topmost table. The first copy reads tables under the same names.
+//! The rows of a partitioned table are stored in its partitions. A publication reports their
+//! changes under the partition's name or, with `publish_via_partition_root`, under the root table's
+//! name. The initial snapshot uses the same names.
 
-/// A table that the database has.
+/// A table in the database.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listed {
     pub schema: String,
     pub name: String,
     pub is_partitioned: bool,
-    /// Schema and name of the topmost partitioned table that this one belongs to, or is.
+    /// Schema and name of the root of this table's partition hierarchy, which may be the table
+    /// itself.
     pub root: Option<(String, String)>,
 }
 
-/// A publication as the server has it.
+/// A publication as defined on the server.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Publication {
     pub has_all_tables: bool,
     pub is_by_root: bool,
-    /// Schemas and names under which changes come.
+    /// The schema and table names under which changes are published.
     pub tables: Vec<(String, String)>,
 }
 
 impl Listed {
-    /// Name for messages.
+    /// Returns the qualified name for messages.
     pub fn full_name(&self) -> String {
         format!("{}.{}", self.schema, self.name)
     }
@@ -32,7 +34,7 @@ impl Listed {
         self.schema == *schema && self.name == *name
     }
 
-    /// True if changes come under the name of this table.
+    /// Returns true if changes are published under this table's name.
     pub fn is_sent(&self, is_by_root: bool) -> bool {
         match &self.root {
             Some(root) if is_by_root => self.is(root),
@@ -41,10 +43,10 @@ impl Listed {
     }
 }
 
-/// Tables to read among `all`.
+/// Selects the tables to capture from `all`.
 ///
 /// # Errors
-/// The first table that is wanted although its rows come under names that are not.
+/// Returns the first included table whose rows are published under an excluded name.
 pub fn wanted(
     all: &[Listed],
     is_by_root: bool,
@@ -65,7 +67,8 @@ pub fn wanted(
     }
 }
 
-/// Tables to name in a publication. One with partitions stands for all of them, so that those count which are made later.
+/// Returns the tables to list in a publication. An included root table replaces its partitions, so
+/// that future partitions are covered.
 pub fn named(
     tables: &[Listed],
     all: &[Listed],
@@ -83,7 +86,7 @@ pub fn named(
 }
 
 impl Publication {
-    /// Tables whose changes the publication does not send.
+    /// Returns the tables that the publication does not include.
     pub fn lacks(&self, wanted: &[Listed]) -> Vec<Listed> {
         if self.has_all_tables {
             return Vec::new();
@@ -123,7 +126,7 @@ mod tests {
         assert_eq!(read(true, &[]), Ok("a o".to_owned()));
         assert_eq!(read(true, &["o"]), Ok("o".to_owned()));
         assert_eq!(read(false, &["o1"]), Ok("o1".to_owned()));
-        // Half of the rows, or none, would come without a word.
+        // Some or all of the rows would be silently missed.
         assert_eq!(read(false, &["o"]), Err("o".to_owned()));
         assert_eq!(read(false, &["o", "o1"]), Err("o".to_owned()));
         assert_eq!(read(true, &["o1"]), Err("o1".to_owned()));

@@ -1,6 +1,7 @@
-//! Reads a database for as long as its task runs: tables first, then their changes.
+//! Reads from a database for the lifetime of a task: first a snapshot, then the changes.
 //!
-//! Connections come and go; what was read stays known, so that a new one continues where the last one ended.
+//! The reader's position outlives its connections, so a new connection resumes where the previous
+//! one ended.
 
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
@@ -23,33 +24,34 @@ use crate::postgres::error::failed;
 #[derive(Default)]
 pub struct Batch {
     pub records: Vec<SourceRecord>,
-    /// Offset that no record has: a place in a log that has held nothing for this connector, or progress by signals.
+    /// An offset that no record carries: a position past irrelevant WAL, or progress caused by
+    /// signals.
     pub passed: Option<Json>,
 }
 
-/// Batches, or the failure that ends the task.
+/// The channel for batches, and for the error that fails the task.
 pub type Batches = mpsc::Sender<Result<Batch, ConnectError>>;
 
-/// The database as far as it was read.
+/// Reads one database and tracks its progress.
 pub struct Reader {
     pub(super) config: SourceConfig,
     pub(super) out: Batches,
-    /// Place up to which offsets are committed.
+    /// The latest committed offset.
     pub(super) committed: watch::Receiver<Option<Position>>,
     /// Position after the last event.
     pub(super) position: Option<Position>,
-    /// Place of the last record.
+    /// Position of the last record.
     pub(super) recorded: Option<Position>,
     pub(super) batch: Vec<SourceRecord>,
     pub(super) types: PgTypes,
     pub(super) messages: MessageEvents,
     pub(super) has_snapshot: bool,
     pub(super) snapshot_failures: SnapshotFailures,
-    /// Changes of partitions come as those of their topmost table.
+    /// Whether changes to partitions are published under the root table's name.
     pub(super) is_by_root: bool,
-    /// Tables that are read.
+    /// The captured tables.
     pub(super) tables: Vec<Listed>,
-    /// The slot is in use since then.
+    /// Set while another client is using the slot.
     pub(super) busy: Option<Busy>,
     pub(super) signals: Signals,
     pub(super) chunks: Chunks,
@@ -83,12 +85,12 @@ impl Reader {
         }
     }
 
-    /// Reads until the task ends or fails for good.
+    /// Reads until the task stops or fails permanently.
     pub async fn run(mut self) {
         let mut attempts = Attempts::begin();
         while let Err(error) = self.read().await {
             if let Err(error) = attempts.pause(&self.config.cdc, error).await {
-                // The task may have ended at the same time.
+                // The task may already have stopped.
                 let _ = self.out.send(Err(error)).await;
                 return;
             }
@@ -124,14 +126,15 @@ impl Reader {
         if self.config.snapshot_mode == SnapshotMode::InitialOnly {
             tracing::info!(
                 connector = self.config.cdc.name,
-                "all tables are copied, and snapshot.mode asks for no changes"
+                "the snapshot is complete, and snapshot.mode disables streaming"
             );
             return std::future::pending().await;
         }
         self.stream(&mut queries).await
     }
 
-    /// Adds the records of one event. Only the last one counts as its end: a crash between them repeats them all.
+    /// Adds the records for one event. Only the last record's offset points past the event, so a
+    /// crash between them repeats them all.
     pub(super) fn add(&mut self, records: Vec<ConnectRecord>, after: Position) {
         let partition = self.config.cdc.partition();
         let before = self.position.as_ref().map_or_else(|| after.to_json(), Position::to_json);
@@ -145,23 +148,23 @@ impl Reader {
         self.position = Some(after);
     }
 
-    /// True when the batch has its full size.
+    /// Returns true if the batch is full.
     pub(super) fn is_full(&self) -> bool {
         self.batch.len() >= self.config.cdc.batch_max
     }
 
-    /// Hands the batch over, and waits while the worker is busy.
+    /// Sends the batch, waiting while the worker is busy.
     pub(super) async fn hand_over(&mut self) {
         if !self.batch.is_empty() {
             let batch = Batch { records: std::mem::take(&mut self.batch), passed: None };
             if self.out.send(Ok(batch)).await.is_err() {
-                // The task has ended, and this reader is about to.
+                // The task has stopped, and this reader is about to be aborted.
                 std::future::pending::<()>().await;
             }
         }
     }
 
-    /// Events of a table, as its definition is now.
+    /// Creates the event builder for a table definition.
     pub(super) fn events_of(&self, definition: &TableDefinition) -> Result<Table, ConnectError> {
         Table::new(definition, &self.types, &self.config)
     }

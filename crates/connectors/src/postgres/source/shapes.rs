@@ -1,4 +1,5 @@
-//! Geometric types of PostgreSQL and of PostGIS as Debezium's structs, with the shape in well-known binary. Pure.
+//! Maps PostgreSQL and PostGIS geometric types to Debezium's structs, which hold well-known binary
+//! (WKB). Pure.
 
 use std::sync::Arc;
 
@@ -9,20 +10,20 @@ use crate::cdc::forms::{
     from_hex, geometry_schema, optional, point_schema, required, shape_schema,
 };
 
-/// Types of PostGIS.
+/// PostGIS type names.
 const POSTGIS: [&str; 2] = ["geometry", "geography"];
 /// An empty collection, as PostGIS writes it.
 pub const NOTHING: &str = "010700000000000000";
-/// Flag in the kind of a shape: its system of coordinates follows.
+/// Flag in the geometry type indicating that an SRID follows.
 const HAS_SYSTEM: u32 = 0x2000_0000;
 
-/// Little-endian.
+/// WKB byte order marker for little-endian.
 const ORDER: u8 = 1;
 const POINT: u32 = 1;
 const LINE_STRING: u32 = 2;
 const POLYGON: u32 = 3;
 
-/// Schema of a geometric type.
+/// Returns the schema of a geometric type.
 pub fn schema(name: &str) -> Option<Schema> {
     Some(match name {
         "point" => point_schema(),
@@ -73,12 +74,12 @@ fn point(schema: &Arc<Schema>, x: f64, y: f64) -> Value {
     Value::Struct(Struct { schema: Arc::clone(schema), values })
 }
 
-/// Separator of the elements in an array of this type.
+/// Returns the element separator for arrays of this type.
 pub fn separator(name: &str) -> char {
     if POSTGIS.contains(&name) { ':' } else { ',' }
 }
 
-/// Reads a shape of PostGIS: digits of its binary form, which may name its system of coordinates.
+/// Parses a PostGIS value: hex-encoded WKB, which may include an SRID.
 fn of_postgis(schema: &Arc<Schema>, text: &str) -> Option<Value> {
     let binary = from_hex(text)?;
     let part = |from: usize| {
@@ -146,7 +147,7 @@ pub fn value(name: &str, schema: &Arc<Schema>, text: &str) -> Option<Value> {
     ]))
 }
 
-/// Text of a shape as a column of this type reads it: digits of its binary form for PostGIS.
+/// Formats a geometry for a column of this type. PostGIS columns receive hex-encoded WKB.
 pub fn text(shape: &Struct, column: &str) -> Option<String> {
     let numbers = |names: &[&str]| {
         let number = |name: &&str| match shape.get(name) {
@@ -182,7 +183,7 @@ pub fn text(shape: &Struct, column: &str) -> Option<String> {
         }
         "polygon" => {
             let mut points = points()?;
-            // The last one repeats the first.
+            // The last point repeats the first.
             points.pop();
             Some(format!("({})", points.join(",")))
         }
@@ -190,7 +191,7 @@ pub fn text(shape: &Struct, column: &str) -> Option<String> {
     }
 }
 
-/// Points of a line or of a polygon's edge.
+/// Returns the points of a line string or of a polygon's ring.
 fn points(binary: &[u8]) -> Option<Vec<String>> {
     let (order, kind) = (*binary.first()?, *binary.get(1..5)?.iter().max()?);
     let from = if u32::from(kind) == POLYGON { 13 } else { 9 };
@@ -208,7 +209,7 @@ mod tests {
 
     #[test]
     fn shapes_of_postgis_keep_their_binary_form() {
-        // POINT(1 2), in the system 4326 and in none, in both orders of bytes.
+        // POINT(1 2), with SRID 4326 and without an SRID, in both byte orders.
         for (name, text, system) in [
             ("geometry", "0101000020E6100000000000000000F03F0000000000000040", Value::Int32(4326)),
             ("geography", "0020000001000010E63FF00000000000004000000000000000", Value::Int32(4326)),

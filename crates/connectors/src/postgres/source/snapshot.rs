@@ -1,4 +1,5 @@
-//! First copy of all tables, at one moment: the changes that follow begin exactly there.
+//! The initial snapshot: reads all tables as of one point in time, from which streaming then
+//! starts.
 
 use std::time::Duration;
 
@@ -18,17 +19,18 @@ use crate::cdc::envelope::{Operation, copy_marker};
 use crate::postgres::connection::{Connection, Purpose, Row};
 use crate::postgres::error::{PgError, failed};
 
-/// Time of one attempt to lock tables: less than `deadlock_timeout`, after which the server looks for a transaction to end.
+/// Timeout for one attempt to lock the tables. It is less than `deadlock_timeout`, after which the
+/// server may abort a transaction.
 const LOCK_ATTEMPT_MS: u64 = 400;
 /// Pause between two attempts.
 const LOCK_PAUSE: Duration = Duration::from_millis(100);
-/// SQLSTATE of a lock that another transaction has.
+/// SQLSTATE for a lock held by another transaction.
 const LOCKED: &str = "55P03";
 /// Lifts the server's time limits for the snapshot's transaction. They would end every attempt at the same table.
 const NO_TIME_LIMITS: &str = "SELECT set_config(name, '0', true) FROM pg_settings \
     WHERE name IN ('statement_timeout', 'idle_in_transaction_session_timeout', 'transaction_timeout')";
 
-/// A row on its way: the marker of an event depends on the next one.
+/// A row that is held back because its snapshot marker depends on the next row.
 struct Waiting {
     table: usize,
     row: Row,
@@ -36,9 +38,9 @@ struct Waiting {
 }
 
 impl Reader {
-    /// Reads all tables. The slot for the changes is created if it is not there.
+    /// Reads all tables, creating the replication slot if it does not exist.
     pub(super) async fn snapshot(&mut self, queries: &mut Connection) -> Result<(), ConnectError> {
-        let action = "cannot begin a consistent copy";
+        let action = "cannot begin a consistent snapshot";
         let mode = self.config.snapshot_mode;
         let transaction = catalog::value(queries, "SELECT txid_current() % 4294967296").await;
         let mut position = Position {
@@ -58,7 +60,7 @@ impl Reader {
             let known = self.check_slot(queries).await?;
             let has_slot = known.is_some();
             if has_slot && mode == SnapshotMode::NoData {
-                // The slot knows where to begin.
+                // Streaming starts at the slot's own position.
                 self.position =
                     Some(Position { snapshot: Some(Snapshot::Done), slot: None, ..position });
                 return Ok(());
@@ -66,7 +68,7 @@ impl Reader {
             let mut replication = Connection::open(&self.config.server, Purpose::Replication)
                 .await
                 .map_err(failed("cannot connect for replication"))?;
-            // A slot that exists has no moment of its own to offer: a temporary one gives it.
+            // An existing slot cannot export a snapshot, so create a temporary slot for that.
             let (slot, kind) = match has_slot {
                 true => (format!("ottla_copy_{:x}", now_ns()), " TEMPORARY"),
                 false => (self.config.slot.clone(), ""),
@@ -88,7 +90,8 @@ impl Reader {
                 row.and_then(|row| row.get(index).cloned().flatten()).unwrap_or_default()
             };
             position.lsn = Lsn::parse(&column(1)).unwrap_or_default();
-            // Rows that earlier records have and that are gone by now are in no copy: their deletions are still to come.
+            // The snapshot does not cover rows that were emitted earlier and have since been
+            // deleted. Those deletes must still be streamed.
             if let (Some(slot), Some(before)) = (known, &self.position) {
                 let from = slot.confirmed.max(before.start());
                 if from < position.lsn {
@@ -99,16 +102,18 @@ impl Reader {
             begin.push_str("; SET TRANSACTION SNAPSHOT ");
             begin.push_str(&literal(&column(2)));
             queries.query(&begin).await.map_err(failed(action))?;
-            // The transaction has the moment now; a temporary slot is removed with its connection.
+            // The transaction has imported the snapshot. Closing the connection drops a temporary
+            // slot.
             replication.close().await;
         }
         if mode != SnapshotMode::NoData {
             queries.query(NO_TIME_LIMITS).await.map_err(failed(action))?;
-            // Tables that were created while the slot waited for its moment have rows that no change brings.
+            // Tables created while the slot waited for its consistent point have rows that the
+            // stream will not deliver.
             self.list_tables(queries).await?;
             self.lock(queries).await?;
             let at = position.copied.unwrap_or(position.lsn);
-            tracing::info!(connector = self.config.cdc.name, %at, "copy of all tables begins");
+            tracing::info!(connector = self.config.cdc.name, %at, "initial snapshot started");
             self.position = Some(position.clone());
             let copied = self.copy(queries, &position).await;
             self.snapshot_failures.check(copied)?;
@@ -116,12 +121,13 @@ impl Reader {
         queries.query("COMMIT").await.map_err(failed(action))?;
         self.position = Some(Position { snapshot: Some(Snapshot::Done), ..position });
         self.hand_over().await;
-        tracing::info!(connector = self.config.cdc.name, "copy of all tables is complete");
+        tracing::info!(connector = self.config.cdc.name, "initial snapshot completed");
         Ok(())
     }
 
-    /// Locks the tables against changes of their definitions until the copy ends. While others have them it holds none, or the
-    /// server could end a transaction of theirs to resolve a deadlock.
+    /// Locks the tables against DDL until the snapshot ends. All locks are released between
+    /// attempts, because the server could otherwise abort another transaction to resolve a
+    /// deadlock.
     async fn lock(&self, queries: &mut Connection) -> Result<(), ConnectError> {
         if self.tables.is_empty() {
             return Ok(());
@@ -140,13 +146,13 @@ impl Reader {
             queries.query("ROLLBACK TO locks").await.map_err(failed(action))?;
             sleep(LOCK_PAUSE).await;
         }
-        // To the moment of the copy a table that was rewritten since is empty.
+        // A table that was rewritten after the snapshot was taken appears empty in it.
         let rewritten = "SELECT string_agg(oid::regclass::text, ', ') FROM pg_class \
                          WHERE relkind = 'r' AND relfilenode <> 0 AND relfilenode <> pg_relation_filenode(oid) \
                          AND oid IN (SELECT relation FROM pg_locks WHERE pid = pg_backend_pid())";
         let rewritten = catalog::value(queries, rewritten).await.map_err(failed(action))?;
         if !rewritten.is_empty() {
-            let message = format!("tables were rewritten while their copy began: {rewritten}");
+            let message = format!("tables were rewritten while the snapshot was starting: {rewritten}");
             return Err(ConnectError::retriable(message));
         }
         let replaced = self.replaced_tables(queries).await.map_err(failed(action))?;
@@ -177,7 +183,7 @@ impl Reader {
         catalog::value(queries, &sql).await
     }
 
-    /// The slot, if there is one that can be used. A lost one is removed.
+    /// Returns the slot if it exists and is usable. Drops a slot whose WAL has been lost.
     async fn check_slot(&self, queries: &mut Connection) -> Result<Option<Slot>, ConnectError> {
         let name = &self.config.slot;
         let slot = catalog::slot(queries, name).await.map_err(failed("cannot read the slot"))?;
@@ -221,7 +227,7 @@ impl Reader {
             let table = format!("{}.{}", identifier(&listed.schema), identifier(&listed.name));
             let rows = match self.config.cdc.selects.get(&full) {
                 Some(select) => format!("({select}) AS rows"),
-                // Rows of a partitioned table lie in its partitions.
+                // The rows of a partitioned table are stored in its partitions.
                 None if listed.is_partitioned => table,
                 None => format!("ONLY {table}"),
             };
@@ -290,7 +296,7 @@ impl Reader {
     }
 }
 
-/// True if slots of this server can be those of its standbys, too.
+/// Returns true if the server supports failover slots.
 async fn fails_over(queries: &mut Connection) -> Result<bool, PgError> {
     let version = catalog::value(queries, "SHOW server_version_num").await?;
     Ok(version.parse::<u32>().is_ok_and(|version| version >= 170_000))

@@ -1,10 +1,11 @@
-//! Columns as Debezium's schemas and values. Pure.
+//! Maps columns to Debezium's schemas and values. Pure.
 //!
-//! PostgreSQL sends every value as text. A [`Kind`] knows the schema that a type has in events, and reads the text.
+//! PostgreSQL sends every value as text. A [`Kind`] holds a type's event schema and parses that
+//! text.
 //!
 //! # Layout
-//! - [`read`]: values from their texts
-//! - [`stand_ins`]: values that rows lack, and defaults of columns
+//! - [`read`]: parses values
+//! - [`stand_ins`]: substitutes for missing values, and column defaults
 
 mod read;
 mod stand_ins;
@@ -21,7 +22,7 @@ use crate::cdc::forms::{self, Unit, decimal_schema, named};
 
 pub use crate::cdc::forms::{BinaryMode, DecimalMode, TimeMode, from_hex};
 
-/// Settings that choose between forms of a type.
+/// Settings that select how types are represented.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Modes {
     pub decimal: DecimalMode,
@@ -37,28 +38,28 @@ pub struct Modes {
     pub money_digits: i32,
 }
 
-/// A type of the database.
+/// A type from `pg_type`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PgType {
     pub name: String,
-    /// Type of the elements of an array, 0 for others.
+    /// Element type of an array; 0 for other types.
     pub element: u32,
-    /// Type and modifier under a domain, 0 for others.
+    /// Base type and modifier of a domain; the base type is 0 for other types.
     pub base: (u32, i32),
     /// Labels of an enumeration.
     pub labels: Vec<String>,
 }
 
-/// All types by their ids.
+/// All types by OID.
 pub type PgTypes = BTreeMap<u32, PgType>;
 
-/// Schema and text form of a column's values.
+/// A column's schema and the parser for its values.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Kind {
-    /// Of a required value, or of the field that the kind belongs to.
+    /// The schema of a non-null value, or the field's schema once `within` has been called.
     pub schema: Arc<Schema>,
     form: Form,
-    /// Name of the type, below domains.
+    /// Name of the type, with domains resolved to their base type.
     name: String,
 }
 
@@ -74,7 +75,7 @@ enum Form {
     Binary(BinaryMode),
     Decimal(i32),
     VariableDecimal,
-    /// With so many digits behind the point.
+    /// Holds the mode and the number of fractional digits.
     Money(DecimalMode, i32),
     Date(Unit),
     Time(Unit),
@@ -87,15 +88,15 @@ enum Form {
     Shape,
     Vector,
     Hstore,
-    /// Texts by their names.
+    /// An `hstore` represented as a map of strings.
     HstoreMap,
     Array(Box<Kind>),
 }
 
-/// Length of a bit string without a limit.
+/// Length reported for an unbounded bit string.
 const UNLIMITED: i32 = i32::MAX;
 
-/// Types whose arrays have a schema.
+/// Element types for which arrays are supported.
 const IN_ARRAYS: [&str; 36] = [
     "int2",
     "int4",
@@ -148,7 +149,7 @@ fn variable_decimal_schema() -> Schema {
 }
 
 impl Kind {
-    /// Kind of a column; `None` for types that events leave out.
+    /// Creates the converter for a column. Returns `None` for types that are omitted from events.
     pub fn new(types: &PgTypes, id: u32, modifier: i32, modes: Modes) -> Option<Kind> {
         let (mut id, mut modifier) = (id, modifier);
         let mut found = types.get(&id)?;
@@ -168,7 +169,7 @@ impl Kind {
                 return None;
             }
             let kind = Kind::new(types, found.element, modifier, modes)?;
-            // Debezium's arrays of enumerations promise to have no null in them.
+            // Debezium declares the elements of enum arrays as non-nullable.
             let optional = element.labels.is_empty();
             let items = Arc::new(Schema { optional, ..(*kind.schema).clone() });
             (Schema::array(Arc::clone(&items)), Form::Array(Box::new(kind.within(items))))
@@ -182,12 +183,13 @@ impl Kind {
         Some(Kind { schema: Arc::new(schema), form, name })
     }
 
-    /// The same kind for a field with this schema: structs among its values name it.
+    /// Returns the same converter for a field with this schema, which its struct values will refer
+    /// to.
     pub fn within(self, schema: Arc<Schema>) -> Kind {
         Kind { schema, ..self }
     }
 
-    /// Longest text that a column with this modifier takes.
+    /// Returns the maximum string length of a column with this modifier.
     pub fn length(&self, modifier: i32) -> Option<usize> {
         let has_length = matches!(self.name.as_str(), "varchar" | "bpchar");
         usize::try_from(modifier - 4).ok().filter(|_| has_length)
@@ -275,9 +277,9 @@ fn of_name(name: &str, modifier: i32, modes: Modes) -> Option<(Schema, Form)> {
     }
 }
 
-/// Precision and scale of a numeric column, if it has declared them.
+/// Returns the declared precision and scale of a `numeric` column, if any.
 pub fn numeric(modifier: i32) -> Option<(i32, i32)> {
-    // 16 bits of precision, 11 of scale with its sign, and 4 more.
+    // The modifier packs a 16-bit precision and an 11-bit signed scale, and is offset by 4.
     let packed = modifier.checked_sub(4).filter(|packed| *packed >= 0)?;
     Some((packed >> 16, ((packed & 0x7ff) ^ 0x400) - 0x400))
 }

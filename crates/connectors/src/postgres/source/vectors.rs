@@ -1,10 +1,10 @@
-//! Types of the extension pgvector as Debezium's arrays and structs. Pure.
+//! Maps the types of the pgvector extension to Debezium's arrays and structs. Pure.
 
 use std::sync::Arc;
 
 use ottla_connect_api::data::{Field, Schema, SchemaType, Struct, Value};
 
-/// Schema of a type of vectors.
+/// Returns the schema of a vector type.
 pub fn schema(name: &str) -> Option<Schema> {
     let array = |kind| Schema::array(Arc::new(Schema::new(kind)));
     let (schema, name) = match name {
@@ -27,7 +27,8 @@ pub fn schema(name: &str) -> Option<Schema> {
     Some(Schema { version: Some(1), ..schema.named(&format!("io.debezium.data.{name}")) })
 }
 
-/// Reads `[1,2.5]`, or `{1:1,3:2.5}/5`, whose indices begin with 1.
+/// Parses a dense vector such as `[1,2.5]` or a sparse vector such as `{1:1,3:2.5}/5`, whose
+/// indexes start at 1.
 pub fn value(schema: &Arc<Schema>, text: &str) -> Option<Value> {
     let items = |text: &str| {
         let items = text.split(',').map(|item| item.trim().to_owned());
@@ -56,7 +57,7 @@ pub fn value(schema: &Arc<Schema>, text: &str) -> Option<Value> {
     Some(Value::Struct(Struct { schema: Arc::clone(schema), values }))
 }
 
-/// Text of a value as the extension reads it.
+/// Formats a vector in pgvector's syntax.
 pub fn text(value: &Value) -> Option<String> {
     let list = |items: Vec<String>| items.join(",");
     match value {

@@ -1,9 +1,10 @@
-//! Statements with the definitions that they leave.
+//! Tests the table definitions that result from DDL statements.
 
 use super::*;
 use crate::mysql::source::ddl::Dialect;
 
-/// Table `d.t` after these statements: its columns, with `!` for those without null, and its key.
+/// Describes table `d.t` after these statements: its columns, with `!` marking `NOT NULL`, and its
+/// key.
 fn after(statements: &[&str], dialect: Dialect) -> String {
     let mut catalog = Catalog { server_charset: Some("latin1".to_owned()), ..Catalog::default() };
     for sql in statements {

@@ -1,23 +1,24 @@
-//! Effect of clauses on a table's definition. Pure.
+//! Applies DDL clauses to a table definition. Pure.
 //!
-//! Clauses of one statement name columns as they were before it, so that two may swap their names; `AFTER` and new keys name
-//! them as they will be.
+//! Clauses refer to columns by the names they had before the statement, so two columns can swap
+//! names. `AFTER` and new keys use the new names.
 
 use super::column::{Declared, Place, default};
 use super::table::{Clause, DeclaredKey};
 use super::tokens::Cursor;
 use crate::mysql::source::definition::{Column, DataType, Definition, Key, PRIMARY, is_same};
 
-/// Most characters of four bytes that an index holds as they are.
+/// Maximum number of four-byte characters that an index can store without hashing.
 const KEY_CHARACTERS_MAX: u32 = 768;
 
 /// Columns with the names that they had before the statement.
 struct Columns(Vec<(Option<String>, Column)>);
 
-/// A definition after these clauses. `database_charset` stands in where the table names none.
+/// Returns the definition after applying `clauses`. `database_charset` applies if the table
+/// specifies no character set.
 ///
 /// # Errors
-/// The clauses do not fit: the definition is not the one that the server had.
+/// The clauses cannot be applied, which means that the definition differs from the server's.
 pub fn altered(
     table: &Definition,
     clauses: &[Clause],
@@ -81,7 +82,8 @@ impl Columns {
         self.0.iter().position(|(_, column)| column.is(name))
     }
 
-    /// Column of a key that had this one. As on the server, a new column of that name is taken if it stands before.
+    /// Returns the new name of a key column. As on the server, a newly added column with the old
+    /// name wins if it comes first.
     fn new_name(&self, name: &str) -> Option<String> {
         let mut columns = self.0.iter();
         let found =
@@ -107,7 +109,8 @@ impl Columns {
         Ok(())
     }
 
-    /// Gives the column that the clause has declared, unless it had no effect. `before` is the table whose names it means.
+    /// Returns the column that the clause declared, or `None` if the clause had no effect. `before`
+    /// is the definition that the clause's names refer to.
     fn add_or_move<'a>(
         &mut self,
         before: Option<&Definition>,
@@ -123,7 +126,7 @@ impl Columns {
                     return Ok(None);
                 }
                 if is_there {
-                    return Err(format!("the table has a column {name} already"));
+                    return Err(format!("the table already has a column {name}"));
                 }
                 self.0.push((None, declared.column.clone()));
                 (self.0.len() - 1, declared)
@@ -132,7 +135,7 @@ impl Columns {
                 match (before.and(self.by_old_name(name)), self.by_new_name(name)) {
                     (Some(index), _) => (index, declared),
                     _ if *is_lenient => return Ok(None),
-                    // MariaDB changes a column that the same statement has added.
+                    // MariaDB allows changing a column that the same statement added.
                     (None, Some(index)) => {
                         self.0[index].1 = declared.column.clone();
                         (index, declared)
@@ -161,7 +164,8 @@ impl Columns {
     }
 }
 
-/// True for a change of a column that an earlier clause has changed: to MariaDB it means the one that has this name by now.
+/// Returns true if an earlier clause changed a column of the same name. MariaDB then uses the
+/// column that currently has that name.
 fn is_repeated(clauses: &[Clause], index: usize) -> bool {
     let Clause::Change { name, .. } = &clauses[index] else { return false };
     clauses[..index].iter().any(
@@ -173,7 +177,7 @@ fn unknown(column: &str) -> String {
     format!("the table has no column {column}")
 }
 
-/// Key that a column declares for itself.
+/// Returns the key declared inline in a column definition.
 fn key_of(declared: &Declared) -> Option<DeclaredKey> {
     (declared.is_primary || declared.is_unique).then(|| DeclaredKey {
         name: declared.is_primary.then(|| PRIMARY.to_owned()),
@@ -185,7 +189,7 @@ fn key_of(declared: &Declared) -> Option<DeclaredKey> {
 fn add_key(table: &mut Definition, key: DeclaredKey) {
     let is_taken = |name: &String| table.keys.iter().any(|key| is_same(&key.name, name));
     let (mut columns, mut is_hashed) = (Vec::new(), key.is_hashed);
-    // Another part names a period.
+    // A key part that is not a column refers to a period.
     for (column, is_whole) in
         key.parts.iter().filter_map(|(name, is_whole)| Some((table.column(name)?, is_whole)))
     {
@@ -197,7 +201,7 @@ fn add_key(table: &mut Definition, key: DeclaredKey) {
     let first = columns.first().cloned().unwrap_or_else(|| "functional_index".to_owned());
     let mut names = std::iter::once(first.clone()).chain((2..).map(|n| format!("{first}_{n}")));
     let name = key.name.or_else(|| names.find(|name| !is_taken(name))).unwrap_or_default();
-    // A key from Debezium's history counts as primary until the table gets a real one.
+    // A key from Debezium's history is treated as primary until the table gets a real primary key.
     table.keys.retain(|key| name != PRIMARY || key.name != PRIMARY);
     if !table.keys.iter().any(|key| is_same(&key.name, &name)) {
         table.keys.push(Key { name, columns, is_hashed });

@@ -1,9 +1,9 @@
-//! A column with its type and attributes. Pure.
+//! Parses a column definition: its name, type and attributes. Pure.
 
 use super::tokens::{Cursor, Token};
 use crate::mysql::source::definition::{Column, DataType, type_names};
 
-/// Default that stands for the time of the insertion, as in Debezium.
+/// The default that represents `CURRENT_TIMESTAMP`, as in Debezium.
 const EPOCH: &str = "1970-01-01 00:00:00";
 
 /// A column as a statement declares it.
@@ -15,17 +15,17 @@ pub struct Declared {
     pub place: Option<Place>,
 }
 
-/// Place to which a column moves.
+/// The position to which a column is moved.
 #[derive(Clone, Debug)]
 pub enum Place {
     First,
     After(String),
 }
 
-/// Reads name, type and attributes.
+/// Parses a column's name, type and attributes.
 ///
 /// # Errors
-/// The type is not known.
+/// The type is unknown.
 pub fn declared(mut cursor: Cursor<'_>) -> Result<Declared, String> {
     let name = cursor.name().ok_or("a column has no name")?;
     let is_serial = cursor.is_at(&["SERIAL"]);
@@ -35,7 +35,7 @@ pub fn declared(mut cursor: Cursor<'_>) -> Result<Declared, String> {
     if is_serial {
         declared.make_serial();
     }
-    // Options for partitions follow the last clause without a comma.
+    // Partition options follow the last clause without a comma.
     while !cursor.0.is_empty() && !cursor.is_at(&["PARTITION BY"]) {
         declared.attribute(&mut cursor);
     }
@@ -69,7 +69,7 @@ fn typed(name: &str, cursor: &mut Cursor<'_>) -> Option<Column> {
     Some(column)
 }
 
-/// A value of `ENUM` or `SET`, without the spaces at its end.
+/// Parses an `ENUM` or `SET` label and removes its trailing spaces.
 fn label(cursor: Cursor<'_>) -> Option<String> {
     let [Token::Text(text)] = cursor.0 else { return None };
     Some(text.trim_end_matches(' ').to_owned())
@@ -81,7 +81,7 @@ impl Declared {
         self.is_unique = true;
     }
 
-    /// Reads an attribute, or passes over a token.
+    /// Parses an attribute, or skips one token.
     fn attribute(&mut self, cursor: &mut Cursor<'_>) {
         let column = &mut self.column;
         if let Some(charset) = cursor.charset() {
@@ -119,7 +119,7 @@ impl Declared {
     }
 }
 
-/// Reads a default; `None` for null and for expressions.
+/// Parses a default value. Returns `None` for null and for expressions.
 pub fn default(cursor: &mut Cursor<'_>, column: &Column) -> Option<String> {
     let sign = if cursor.symbol('-') { "-" } else { "" };
     cursor.symbol('+');
@@ -136,7 +136,7 @@ pub fn default(cursor: &mut Cursor<'_>, column: &Column) -> Option<String> {
     };
     let lower = word.to_ascii_lowercase();
     if let Some(Token::Text(text)) = cursor.0.first() {
-        // The word says how to read the text: `b'01'`, `_utf8mb4'a'`, `DATE '2020-01-01'`.
+        // The word is the literal's prefix: `b'01'`, `_utf8mb4'a'`, `DATE '2020-01-01'`.
         return match lower.as_str() {
             "b" => bits(text, 2),
             "x" => bits(text, 16),

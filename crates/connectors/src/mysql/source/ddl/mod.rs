@@ -1,12 +1,14 @@
-//! Statements in the binary log, as far as they change columns and keys. Pure.
+//! Parses the parts of binlog statements that affect columns and keys. Pure.
 //!
-//! The server has accepted each of them, so nothing is checked here, and everything else in them is passed over.
+//! The server has already accepted every statement, so the parser does not validate them and skips
+//! everything else.
 //!
 //! # Layout
-//! - `tokens`: words, names, texts and parentheses
-//! - `statement`: kinds of statements, and the tables that they name
-//! - `column`: a column with its type and attributes
-//! - `table`: clauses of `CREATE TABLE` and `ALTER TABLE`; `alteration`: their effect on a definition
+//! - `tokens`: keywords, identifiers, strings and parentheses
+//! - `statement`: statement types and the tables they refer to
+//! - `column`: column definitions
+//! - `table`: clauses of `CREATE TABLE` and `ALTER TABLE`
+//! - `alteration`: applies clauses to a table definition
 
 mod alteration;
 mod column;

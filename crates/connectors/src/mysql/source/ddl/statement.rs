@@ -1,15 +1,15 @@
-//! Kinds of statements, and the tables that they name. Pure.
+//! Classifies statements and extracts the tables they refer to. Pure.
 
 use super::table::{self, Clause};
 use super::tokens::{Cursor, Dialect, Token, tokens};
 use crate::mysql::source::definition::TableName;
 
-/// Columns of a sequence of MariaDB, which is a table with one row.
+/// Columns of a MariaDB sequence, which is a table with one row.
 const SEQUENCE: &str = "next_not_cached_value BIGINT NOT NULL, minimum_value BIGINT NOT NULL, \
     maximum_value BIGINT NOT NULL, start_value BIGINT NOT NULL, increment BIGINT NOT NULL, \
     cache_size BIGINT UNSIGNED NOT NULL, cycle_option TINYINT(1) UNSIGNED NOT NULL, cycle_count BIGINT NOT NULL";
 
-/// Words between `CREATE` or `ALTER` and the kind of the object.
+/// Modifiers between `CREATE` or `ALTER` and the object type.
 const ADVERBS: [&str; 4] = ["OR REPLACE", "ONLINE", "OFFLINE", "IGNORE"];
 
 /// Clauses of `ALTER TABLE` that add or remove rows without logging them.
@@ -25,7 +25,7 @@ const UNLOGGED_ROWS: [&str; 9] = [
     "IMPORT PARTITION",
 ];
 
-/// A statement. Clauses that cannot be read have the reason in their place.
+/// A parsed statement. If its clauses cannot be parsed, it holds the error instead.
 #[derive(Debug)]
 pub enum Statement {
     Begin,
@@ -36,10 +36,10 @@ pub enum Statement {
     /// The outcomes of an XA transaction, with its XID in the form of the prepare event.
     XaCommit(String),
     XaRollback(String),
-    /// A change of rows that the log has as a statement.
+    /// Row changes that were logged in statement format.
     Rows,
     Truncate(TableName),
-    /// `SET character_set_server`, with which a history begins.
+    /// `SET character_set_server`, the first statement in a schema history.
     ServerCharset(String),
     CreateDatabase {
         name: String,
@@ -51,7 +51,7 @@ pub enum Statement {
         charset: Option<String>,
     },
     DropDatabase(String),
-    /// `keeps` stands for `IF NOT EXISTS`.
+    /// `keeps` means `IF NOT EXISTS`.
     CreateTable {
         name: TableName,
         keeps: bool,
@@ -76,14 +76,14 @@ pub enum Body {
     Clauses(Result<Vec<Clause>, String>),
 }
 
-/// A statement, and the database in which it ran.
+/// A statement's tokens and its default database.
 struct Parser<'a> {
     cursor: Cursor<'a>,
     database: &'a str,
 }
 
 impl Statement {
-    /// Reads a statement that ran in this database.
+    /// Parses a statement whose default database is `database`.
     pub fn parse(sql: &str, database: &str, dialect: Dialect) -> Statement {
         match sql {
             "BEGIN" => Statement::Begin,
@@ -270,7 +270,7 @@ impl Parser<'_> {
         self.table()
     }
 
-    /// Table behind `ON`.
+    /// Parses the table name after `ON`.
     fn indexed(&mut self) -> Option<TableName> {
         while !self.cursor.eat("ON") {
             self.cursor.take()?;
@@ -278,7 +278,7 @@ impl Parser<'_> {
         self.table()
     }
 
-    /// Name of a table, and MariaDB's time to wait for it.
+    /// Parses a table name and skips MariaDB's `WAIT` or `NOWAIT` option.
     fn table(&mut self) -> Option<TableName> {
         let cursor = &mut self.cursor;
         let first = cursor.name()?;

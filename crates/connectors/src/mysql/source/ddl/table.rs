@@ -1,10 +1,10 @@
-//! Clauses of `CREATE TABLE` and `ALTER TABLE`. Pure.
+//! Parses the clauses of `CREATE TABLE` and `ALTER TABLE`. Pure.
 
 use super::column::{Declared, declared};
 use super::tokens::{Cursor, Token};
 use crate::mysql::source::definition::{PRIMARY, TableName};
 
-/// Beginnings of a table's parts that are neither columns nor unique.
+/// Keywords that start a table element other than a column or a unique key.
 const OTHER_PARTS: [&str; 9] = [
     "INDEX",
     "KEY",
@@ -17,7 +17,7 @@ const OTHER_PARTS: [&str; 9] = [
     "PERIOD FOR",
 ];
 
-/// A change of a table. `is_lenient` stands for `IF EXISTS` and `IF NOT EXISTS`.
+/// A change to a table. `is_lenient` means `IF EXISTS` or `IF NOT EXISTS`.
 #[derive(Clone, Debug)]
 pub enum Clause {
     Add {
@@ -37,7 +37,7 @@ pub enum Clause {
         name: String,
         is_lenient: bool,
     },
-    /// Tokens of the new default; none remove it.
+    /// Sets the default to `tokens`, or drops the default if they are empty.
     Default {
         name: String,
         tokens: Vec<Token>,
@@ -48,7 +48,7 @@ pub enum Clause {
         name: String,
         to: String,
     },
-    /// Character set of new columns, or of all.
+    /// Sets the character set of new columns, or of all columns if `converts` is set.
     Charset {
         name: String,
         converts: bool,
@@ -63,15 +63,16 @@ pub enum Clause {
 #[derive(Clone, Debug)]
 pub struct DeclaredKey {
     pub name: Option<String>,
-    /// Names of its columns, and whether it has the whole of each; none for an index of expressions.
+    /// Each column's name, and whether the whole value is indexed rather than a prefix. Empty for a
+    /// functional index.
     pub parts: Vec<(String, bool)>,
     pub is_hashed: bool,
 }
 
-/// Reads the parts in the parentheses of `CREATE TABLE` or `ADD`.
+/// Parses the parenthesized elements of `CREATE TABLE` or `ADD`.
 ///
 /// # Errors
-/// One cannot be read.
+/// An element cannot be parsed.
 pub fn parts(group: Cursor<'_>, is_lenient: bool) -> Result<Vec<Clause>, String> {
     group.parts().filter_map(|cursor| part(cursor, is_lenient).transpose()).collect()
 }
@@ -97,7 +98,7 @@ fn part(mut cursor: Cursor<'_>, is_lenient: bool) -> Result<Option<Clause>, Stri
     Ok(Some(Clause::Add { declared: declared(cursor)?, is_lenient }))
 }
 
-/// Reads an index from its name on. `fallback` is its name if it has none.
+/// Parses an index definition, starting at its name. `fallback` is used if it has no name.
 pub fn key(mut cursor: Cursor<'_>, fallback: Option<&str>) -> DeclaredKey {
     cursor.eat("IF NOT EXISTS");
     let name = if cursor.is_at(&["USING"]) { None } else { cursor.name() };
@@ -117,10 +118,10 @@ pub fn key(mut cursor: Cursor<'_>, fallback: Option<&str>) -> DeclaredKey {
     DeclaredKey { name, parts: parts.unwrap_or_default(), is_hashed }
 }
 
-/// Reads a clause of `ALTER TABLE`, but for a new name of the table.
+/// Parses an `ALTER TABLE` clause other than a table rename.
 ///
 /// # Errors
-/// It changes columns, and cannot be read.
+/// The clause affects columns but cannot be parsed.
 pub fn clause(mut cursor: Cursor<'_>) -> Result<Vec<Clause>, String> {
     let name = |cursor: &mut Cursor<'_>| {
         cursor.name().map(str::to_owned).ok_or_else(|| "a clause lacks a name".to_owned())

@@ -1,16 +1,16 @@
-//! Words, names, texts and parentheses of a statement. Pure.
+//! Splits a statement into keywords, identifiers, strings and parenthesized groups. Pure.
 
 use std::iter::Peekable;
 use std::str::Chars;
 
-/// Deeper parentheses are plain symbols.
+/// Maximum nesting depth. Deeper parentheses do not form groups.
 const DEPTH_MAX: usize = 64;
 
-/// Way in which a server has read a statement.
+/// The server flavor and SQL modes that affect parsing.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Dialect {
     pub is_mariadb: bool,
-    /// `ANSI_QUOTES`: double quotes enclose names.
+    /// `ANSI_QUOTES`: double quotes delimit identifiers.
     pub has_ansi_quotes: bool,
     /// `NO_BACKSLASH_ESCAPES`
     pub has_plain_backslashes: bool,
@@ -18,9 +18,9 @@ pub struct Dialect {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Token {
-    /// A keyword, a number, or a name without quotes.
+    /// A keyword, a number, or an unquoted identifier.
     Word(String),
-    /// A name in quotes.
+    /// A quoted identifier.
     Name(String),
     Text(String),
     Symbol(char),
@@ -30,7 +30,7 @@ pub enum Token {
 
 type Letters<'a> = Peekable<Chars<'a>>;
 
-/// Tokens of a statement. Comments that the server runs, as `/*!50100 … */`, are part of it.
+/// Tokenizes a statement, including the contents of executable comments such as `/*!50100 … */`.
 pub fn tokens(sql: &str, dialect: Dialect) -> Vec<Token> {
     let mut letters = sql.chars().peekable();
     let (mut tokens, mut outer, mut too_deep) = (Vec::new(), Vec::<Vec<Token>>::new(), 0_usize);
@@ -74,7 +74,7 @@ fn is_of_word(letter: char) -> bool {
     letter.is_ascii_alphanumeric() || matches!(letter, '_' | '$') || !letter.is_ascii()
 }
 
-/// A word, or a number with its point and exponent.
+/// Reads a word, or a number including its decimal point and exponent.
 fn word(first: char, letters: &mut Letters<'_>) -> String {
     let mut word = String::from(first);
     let is_number = |text: &str| text.chars().all(|digit| digit.is_ascii_digit() || digit == '.');
@@ -96,7 +96,8 @@ fn skip_line(letters: &mut Letters<'_>) {
     while letters.next_if(|letter| *letter != '\n').is_some() {}
 }
 
-/// Passes over a comment, or returns true at the beginning of its code. In the log, code for later versions has lost its mark.
+/// Skips a comment, or returns true at the start of an executable comment. In the binlog, the
+/// server removes the `!` from comments meant for later versions.
 fn begin_comment(letters: &mut Letters<'_>, dialect: Dialect) -> bool {
     letters.next_if(|letter| dialect.is_mariadb && *letter == 'M');
     if letters.next_if_eq(&'!').is_some() {
@@ -111,7 +112,7 @@ fn begin_comment(letters: &mut Letters<'_>, dialect: Dialect) -> bool {
     false
 }
 
-/// Text up to the closing quote; two quotes are one.
+/// Reads up to the closing quote. A doubled quote is a literal quote.
 fn quoted(letters: &mut Letters<'_>, quote: char, has_escapes: bool) -> String {
     let mut text = String::new();
     while let Some(letter) = letters.next() {
@@ -133,19 +134,19 @@ fn quoted(letters: &mut Letters<'_>, quote: char, has_escapes: bool) -> String {
     text
 }
 
-/// Tokens that are still to be read.
+/// The remaining tokens.
 #[derive(Clone, Copy, Debug)]
 pub struct Cursor<'a>(pub &'a [Token]);
 
 impl<'a> Cursor<'a> {
-    /// Takes any token.
+    /// Consumes the next token.
     pub fn take(&mut self) -> Option<&'a Token> {
         let (first, rest) = self.0.split_first()?;
         self.0 = rest;
         Some(first)
     }
 
-    /// Takes these keywords, if all of them follow.
+    /// Consumes these space-separated keywords if all of them come next.
     pub fn eat(&mut self, keywords: &str) -> bool {
         let mut ahead = *self;
         let follow = keywords.split(' ').all(|keyword| {
@@ -157,22 +158,22 @@ impl<'a> Cursor<'a> {
         follow
     }
 
-    /// Takes the first of these that follows.
+    /// Consumes the first choice that matches.
     pub fn eat_any(&mut self, choices: &[&str]) -> bool {
         choices.iter().any(|keywords| self.eat(keywords))
     }
 
-    /// True if one of these follows.
+    /// Returns true if one of the choices comes next.
     pub fn is_at(mut self, choices: &[&str]) -> bool {
         self.eat_any(choices)
     }
 
-    /// Takes this symbol, if it follows.
+    /// Consumes this symbol if it comes next.
     pub fn symbol(&mut self, symbol: char) -> bool {
         self.0.first() == Some(&Token::Symbol(symbol)) && self.take().is_some()
     }
 
-    /// Takes a name or a text, if one follows.
+    /// Consumes an identifier or string if one comes next.
     pub fn name(&mut self) -> Option<&'a str> {
         let (Token::Word(name) | Token::Name(name) | Token::Text(name)) = self.0.first()? else {
             return None;
@@ -181,19 +182,20 @@ impl<'a> Cursor<'a> {
         Some(name)
     }
 
-    /// Takes parentheses, if they follow.
+    /// Consumes a parenthesized group if one comes next.
     pub fn group(&mut self) -> Option<Cursor<'a>> {
         let Token::Group(tokens) = self.0.first()? else { return None };
         self.take();
         Some(Cursor(tokens))
     }
 
-    /// Parts between commas.
+    /// Splits the tokens at commas.
     pub fn parts(self) -> impl Iterator<Item = Cursor<'a>> {
         self.0.split(|token| *token == Token::Symbol(',')).map(Cursor)
     }
 
-    /// Takes `CHARACTER SET x` or `COLLATE x_y`, if one follows. Gives the character set, if it names one.
+    /// Consumes `CHARACTER SET x` or `COLLATE x_y` if it comes next. The inner option is the
+    /// character set, if the clause implies one.
     pub fn charset(&mut self) -> Option<Option<String>> {
         let is_collation = self.eat("COLLATE");
         if !is_collation && !self.eat_any(&["CHARACTER SET", "CHAR SET", "CHARSET"]) {
@@ -202,12 +204,12 @@ impl<'a> Cursor<'a> {
         self.symbol('=');
         let name = self.name().unwrap_or_default().to_ascii_lowercase();
         let charset = name.split('_').next().unwrap_or_default();
-        // MariaDB's newer collations are of any character set.
+        // MariaDB's newer collations are not tied to one character set.
         let is_named = !is_collation || !["uca1400", "default"].contains(&charset);
         Some(is_named.then(|| charset.to_owned()))
     }
 
-    /// Character set that options of a table or database name, which may be `default`.
+    /// Returns the character set specified in table or database options, which may be `default`.
     pub fn charset_option(mut self) -> Option<String> {
         while !self.0.is_empty() {
             match self.charset() {

@@ -1,4 +1,4 @@
-//! Values from the cells of the binary log.
+//! Converts binlog cells to values.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::cdc::forms::DecimalMode;
 use crate::mysql::binlog::{Value as Cell, json_text, patched_json_text};
 
 impl Kind {
-    /// Value of a cell; `None` for one of another type, or one that the row lacks.
+    /// Converts a cell. Returns `None` if the cell is absent or has the wrong type.
     pub fn of_log(&self, cell: Cell<'_>) -> Option<Value> {
         let string = |text: String| Some(Value::String(text));
         match (&self.form, cell) {
@@ -74,7 +74,7 @@ impl Kind {
     fn of_bytes(&self, bytes: &[u8]) -> Option<Value> {
         let text = match &self.form {
             Form::Text(charset) => charset.decode(bytes).into_owned(),
-            // MariaDB keeps JSON as text.
+            // MariaDB stores JSON as text.
             Form::Json => String::from_utf8_lossy(bytes).into_owned(),
             Form::Binary(mode, len) if bytes.len() < *len => {
                 return Some(mode.value(filled::<255>(bytes)?.get(..*len)?));
@@ -116,7 +116,7 @@ impl Kind {
     fn shape(&self, is_point: bool, srid: u32, wkb: &[u8]) -> Option<Value> {
         let system = if srid == 0 { Value::Null } else { Value::Int32(srid.cast_signed()) };
         let binary = Value::Bytes(Bytes::copy_from_slice(wkb));
-        // The server keeps shapes in little-endian order.
+        // The server stores geometries in little-endian order.
         let number =
             |at: usize| Some(Value::Float64(f64::from_le_bytes(*wkb.get(at..)?.first_chunk()?)));
         let values = match is_point {
@@ -127,14 +127,15 @@ impl Kind {
     }
 }
 
-/// Bytes with the zeros at their end, which the log leaves out.
+/// Restores the trailing zeros that the binlog omits.
 fn filled<const N: usize>(bytes: &[u8]) -> Option<[u8; N]> {
     let mut whole = [0; N];
     whole.get_mut(..bytes.len())?.copy_from_slice(bytes);
     Some(whole)
 }
 
-/// ISO text in UTC, with so many digits behind the second; none for the zero value.
+/// Formats an ISO timestamp in UTC with `digits` fractional digits, or with none for the zero
+/// timestamp.
 fn zoned(us: i64, digits: usize) -> String {
     let DateTime { year, month, day, ms_of_day } = DateTime::from_ms(us.div_euclid(1000));
     let seconds = ms_of_day / 1000;

@@ -1,4 +1,4 @@
-//! Values from the texts of a query, and defaults of columns.
+//! Converts query results and column defaults to values.
 
 use std::str::{FromStr, from_utf8};
 
@@ -9,17 +9,17 @@ use crate::cdc::forms::DecimalMode;
 use crate::mysql::binlog::{Date, DateTime, Value as Cell};
 
 impl Kind {
-    /// Expression that selects a column with this name in SQL.
+    /// Returns the select expression for a quoted column name.
     pub fn expression(&self, column: &str) -> String {
         match self.form {
-            // The server would round them to six digits, or to those of their declaration.
+            // Otherwise the server rounds to six digits or to the declared precision.
             Form::Float => format!("{column} + 0e0"),
             Form::Uuid | Form::Inet4 | Form::Inet6 => format!("UNHEX(HEX({column}))"),
             _ => column.to_owned(),
         }
     }
 
-    /// Value of that expression; `None` for a text that is none of this type.
+    /// Parses a result of that expression. Returns `None` if it is invalid for this type.
     pub fn of_text(&self, text: &[u8]) -> Option<Value> {
         let cell = match &self.form {
             Form::Json => return Some(Value::String(compact(&String::from_utf8_lossy(text)))),
@@ -51,7 +51,7 @@ impl Kind {
         self.of_log(cell)
     }
 
-    /// Value of a default, if it has one in events.
+    /// Converts a column default, if it can be represented in events.
     pub(super) fn default(&self, text: &str) -> Option<Value> {
         let digits = match text.to_ascii_lowercase().as_str() {
             "true" => "1",
@@ -78,7 +78,8 @@ fn number<T: FromStr>(text: &[u8]) -> Option<T> {
     from_utf8(text).ok()?.parse().ok()
 }
 
-/// JSON without the spaces that MySQL prints between its parts, as the log has it.
+/// Removes the spaces that MySQL prints between JSON tokens, to match the values decoded from the
+/// binlog.
 fn compact(json: &str) -> String {
     let (mut is_text, mut is_escaped) = (false, false);
     let is_kept = |letter: &char| {
@@ -105,7 +106,8 @@ fn decimal(text: &str, mode: DecimalMode, scale: i32) -> Option<Value> {
     })
 }
 
-/// A decimal that has just the digits of its scale and fits 128 bits, as nearly all do.
+/// Fast path for the common case of a decimal that has exactly `scale` fractional digits and fits
+/// in 128 bits.
 fn short_decimal(text: &str, scale: i32) -> Option<Value> {
     let unsigned = text.strip_prefix('-').unwrap_or(text);
     let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
@@ -120,7 +122,7 @@ fn short_decimal(text: &str, scale: i32) -> Option<Value> {
     Some(Value::Decimal(Decimal { unscaled, scale }))
 }
 
-/// Microseconds of `-838:59:59.5`.
+/// Parses a time such as `-838:59:59.5` into microseconds.
 fn time_us(text: &str) -> Option<i64> {
     let (sign, text) = text.strip_prefix('-').map_or((1, text), |rest| (-1, rest));
     let (clock, fraction) = text.split_once('.').unwrap_or((text, ""));

@@ -1,4 +1,4 @@
-//! Values from the texts that PostgreSQL sends.
+//! Parses values from PostgreSQL's text format.
 
 use std::sync::Arc;
 
@@ -11,15 +11,16 @@ use crate::cdc::time::{self, Interval};
 use crate::postgres::source::{arrays, shapes, vectors};
 
 impl Kind {
-    /// Reads a value.
+    /// Parses a value.
     ///
     /// # Errors
-    /// The reason why it has no place in an event.
+    /// Returns the reason why the value cannot be represented in an event.
     pub fn read(&self, text: &str) -> Result<Value, String> {
         self.parse(text).ok_or_else(|| format!("{text} is not a value of type {}", self.name))
     }
 
-    /// True for a number that `decimal.handling.mode=string` alone has a place for: NaN and infinity.
+    /// Returns true for NaN or infinity in an exact decimal column. Such values need another mode,
+    /// such as `decimal.handling.mode=string`.
     pub fn is_beyond_decimals(&self, text: &str) -> bool {
         matches!(self.form, Form::Decimal(_) | Form::VariableDecimal) && !has_digits(text)
     }
@@ -38,7 +39,7 @@ impl Kind {
             }
             Form::Text => Value::String(text.to_owned()),
             Form::Binary(mode) => mode.value(&from_hex(text.strip_prefix("\\x")?)?),
-            // Debezium has null for them, too.
+            // Debezium also emits null for NaN and infinity.
             Form::Decimal(_) | Form::VariableDecimal if !has_digits(text) => Value::Null,
             Form::Decimal(scale) => long_decimal::value(text, *scale)?,
             Form::VariableDecimal => self.variable_decimal(text)?,
@@ -99,7 +100,7 @@ fn has_digits(text: &str) -> bool {
     text.contains(|c: char| c.is_ascii_digit())
 }
 
-/// Bits in little-endian bytes; the last character is the first bit.
+/// Packs a bit string into little-endian bytes. The last character is the least significant bit.
 fn bits(text: &str) -> Option<Bytes> {
     let mut bytes = vec![0u8; text.len().div_ceil(8)];
     for (index, bit) in text.bytes().rev().enumerate() {
@@ -109,13 +110,13 @@ fn bits(text: &str) -> Option<Bytes> {
             _ => return None,
         }
     }
-    // Bytes without a bit that is set are left out at the end.
+    // Trailing zero bytes are omitted.
     let len = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
     bytes.truncate(len);
     Some(bytes.into())
 }
 
-/// Members of `"a"=>"1", "b"=>NULL`.
+/// Parses the entries of an `hstore` value such as `"a"=>"1", "b"=>NULL`.
 pub(super) fn hstore(text: &str) -> Option<Vec<(String, Json)>> {
     let mut members = Vec::new();
     let mut rest = text.trim();

@@ -1,4 +1,4 @@
-//! Values that rows lack, and defaults of columns.
+//! Substitutes for missing values, and column defaults.
 
 use bytes::Bytes;
 use ottla_connect_api::data::{SchemaType, Value};
@@ -8,7 +8,8 @@ use crate::cdc::marks::Marks;
 use crate::postgres::source::shapes;
 
 impl Kind {
-    /// Value for a required column that a row lacks: deleted rows have their key alone.
+    /// Returns the value to use when a row lacks a required column. A deleted row, for example, has
+    /// only its key.
     pub fn filler(&self) -> Value {
         match &self.form {
             Form::Boolean => Value::Boolean(false),
@@ -38,7 +39,7 @@ impl Kind {
         }
     }
 
-    /// Value that stands for a large one which an update left as it was, and which was not sent.
+    /// Returns the placeholder for an unchanged TOAST value that the server did not send.
     pub fn unavailable(&self, placeholder: &str) -> Value {
         match &self.form {
             Form::Binary(mode) => mode.value(placeholder.as_bytes()),
@@ -46,7 +47,8 @@ impl Kind {
         }
     }
 
-    /// Default of a column, from its expression: literals count, functions have a value that stands for them.
+    /// Derives a column's default from its expression. A literal is parsed, and a function call is
+    /// replaced with a fixed value.
     pub fn default(&self, expression: &str, declared: &str) -> Option<Value> {
         let is_clock =
             ["current_timestamp", "current_time", "current_date", "localtime", "localtimestamp"]
@@ -81,7 +83,7 @@ impl Kind {
     }
 }
 
-/// Text up to the closing quote; two quotes are one.
+/// Reads up to the closing quote. A doubled quote is a literal quote.
 fn quoted(text: &str) -> Option<String> {
     let mut literal = String::new();
     let mut rest = text;
@@ -98,7 +100,7 @@ fn quoted(text: &str) -> Option<String> {
     }
 }
 
-/// True for the call of a function.
+/// Returns true if the expression is a function call.
 fn is_call(expression: &str) -> bool {
     let expression = expression.strip_prefix('(').unwrap_or(expression);
     let name = expression

@@ -1,4 +1,4 @@
-//! Kinds of columns with what they read.
+//! Tests for column types and the values that they parse.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
