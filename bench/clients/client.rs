@@ -1,8 +1,8 @@
-//! L1's program on `ottla-client`, the twin of `Client.java` and `client.c`.
+//! The `ottla-client` program for benchmark L1, equivalent to `Client.java` and `client.c`.
 //!
-//! `produce|consume TOPIC VALUE_BYTES WARM RECORDS KEY=VALUE...` prints a line once WARM records are acknowledged or
-//! consumed, and another after RECORDS. Then it waits until it is killed, so that its processor time and its memory can
-//! be read at both moments.
+//! `produce|consume TOPIC VALUE_BYTES WARM RECORDS KEY=VALUE...` prints one line after WARM records
+//! are acknowledged or consumed, and another after RECORDS. It then waits to be killed, so that its
+//! CPU time and memory usage can be read at both points.
 
 use std::collections::VecDeque;
 use std::error::Error;
@@ -12,7 +12,7 @@ use futures_util::FutureExt;
 use ottla_client::producer::RecordRef;
 use ottla_client::{Consumer, ConsumerConfig, Producer, ProducerConfig};
 
-/// Records that are sent between two looks at the acknowledgements, as in `client.c`.
+/// Number of records sent between checks for acknowledgments, as in `client.c`.
 const LOOK_EVERY: u64 = 1000;
 
 #[tokio::main]
@@ -46,7 +46,7 @@ async fn produce(
     let value = Some(value);
     let record =
         RecordRef { topic, partition: None, timestamp: None, key: None, value, headers: &[] };
-    // `buffer.memory` bounds it.
+    // The queue is bounded by `buffer.memory`.
     let mut under_way = VecDeque::new();
     for sent in 0..progress.records {
         under_way.push_back(producer.send_ref(&record).await?);
@@ -77,7 +77,7 @@ async fn consume(
     Ok(())
 }
 
-/// Records so far, and the numbers of them at which a line is printed.
+/// The number of records so far, and the counts at which a line is printed.
 struct Progress {
     done: u64,
     warm: u64,

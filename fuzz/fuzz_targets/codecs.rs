@@ -1,4 +1,5 @@
-//! Compressed streams from anywhere, and the way back. The first byte chooses the codec.
+//! Decompresses arbitrary input, and checks that compression round-trips. The first byte selects
+//! the codec.
 #![no_main]
 use libfuzzer_sys::fuzz_target;
 use ottla_wire::records::compression::{compress, decompress};

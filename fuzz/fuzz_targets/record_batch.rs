@@ -1,5 +1,5 @@
-//! Record batches from anywhere. Once with the bytes as they are, once with the checksum made right, so that the
-//! fuzzer gets past it.
+//! Parses arbitrary record batches twice: unchanged, and with a corrected checksum so that the
+//! fuzzer gets past that check.
 #![no_main]
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
@@ -33,7 +33,7 @@ fn read_everything(data: &[u8]) {
     if let Ok((view, summary)) = &verdict
         && summary.records_bytes <= BYTES_MAX
     {
-        // What is appended must be readable, record for record.
+        // Every record of an accepted batch must be readable.
         let records = view.records(BYTES_MAX).expect("accepted batches can be read");
         let read = records.views().map(|record| record.expect("accepted records can be read"));
         assert_eq!(read.count(), summary.count as usize);

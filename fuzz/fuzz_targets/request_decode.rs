@@ -1,4 +1,5 @@
-//! A frame as a client could send it: header, then body, then the answer's decoder on the same.
+//! Decodes an arbitrary frame as a request header and body, and runs the response decoder on the
+//! same bytes.
 #![no_main]
 
 use bytes::Bytes;
@@ -17,7 +18,7 @@ fuzz_target!(|data: &[u8]| {
         let written = encoded(&body, version);
         let again = RequestBody::decode(start.api_key, &mut Reader::new(&written), version);
         let again = again.expect("what was written can be read");
-        // Bytes, not values: a quota that is not a number equals nothing.
+        // Compare bytes instead of values, because a NaN quota is not equal to itself.
         assert_eq!(encoded(&again, version), written, "what was written reads as the same");
     }
 });

@@ -1,4 +1,5 @@
-//! SQL and schemas beside a node: whom they serve, what they may do in the cluster, and that queries run with the node.
+//! The SQL server and schema registry embedded in a node: who may use them, their permissions in
+//! the cluster, and that queries run whenever the node does.
 
 use std::fs;
 use std::net::{SocketAddrV4, TcpStream};
@@ -9,12 +10,13 @@ use crate::harness::tools::Tools;
 use crate::harness::wait::until_true;
 use crate::security_page::run_apart;
 
-/// Certificates of a server and a client, and of their authority.
+/// Server, client and CA certificates.
 const CERTIFICATES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/fixtures");
 
 const MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 
-/// A node whose one listener asks for a password. `sql` may use the topics of SQL and `orders`.
+/// Returns a node whose only listener requires a password. The user `sql` may access the SQL topics
+/// and `orders`.
 fn secured() -> Setup {
     let setup = Setup::new();
     let listeners = format!("SASL_PLAINTEXT://{}", setup.address());
@@ -29,7 +31,7 @@ fn secured() -> Setup {
         .set("super.users", "User:admin")
 }
 
-/// Lines of a client's file.
+/// Returns the client properties that authenticate as `user`.
 fn login(user: &str, prefix: &str) -> String {
     format!(
         "{prefix}security.protocol=SASL_PLAINTEXT\n{prefix}sasl.mechanism=PLAIN\n\
@@ -41,19 +43,19 @@ fn admin(setup: &Setup) -> Tools<'_> {
     Tools::at(setup, setup.address().port(), login("admin", ""))
 }
 
-/// Gives a server beside the node this file.
+/// Writes the configuration file of an embedded server.
 fn give_file(setup: &mut Setup, part: &str, lines: &str) {
     let path = setup.folder().join(format!("{part}.properties"));
     fs::write(&path, lines).expect("written");
     setup.change(&format!("ottla.{part}.config"), path.display());
 }
 
-/// Address of a server beside the node.
+/// Returns the address of an embedded server.
 fn beside(setup: &Setup, port: u16) -> SocketAddrV4 {
     SocketAddrV4::new(*setup.address().ip(), port)
 }
 
-/// Runs statements, as alice where the server has users.
+/// Runs statements, as alice if the server requires authentication.
 fn sql(setup: &Setup, statements: &str) -> Result<String, String> {
     let url = format!("http://{}", beside(setup, 8088));
     let mut command = setup.command();
@@ -81,7 +83,7 @@ fn servers_beside_a_secured_node_stay_off_without_logins() {
     let node = setup.start();
     is_off(&setup, &node, "ottla.sql.config");
     node.stop();
-    // With a login for Kafka alone everybody would act by it.
+    // With only Kafka credentials configured, every HTTP client would act with those credentials.
     for (part, prefix) in [("sql", ""), ("registry", "kafkastore.")] {
         give_file(&mut setup, part, &login(part, prefix));
     }
@@ -114,7 +116,7 @@ fn certificates_of_callers_are_a_login_at_every_address() {
     let _node = setup.start();
     let ask = |certificate: &[&str]| {
         let mut command = std::process::Command::new("curl");
-        // The node's address is in no certificate.
+        // No certificate includes the node's address.
         command.args(["-s", "-k", &format!("https://{secure}/info")]).args(certificate);
         let answer = command.output().expect("curl");
         String::from_utf8_lossy(&answer.stdout).contains("KsqlServerInfo")
@@ -202,7 +204,7 @@ fn certificates_are_logins_of_the_servers_and_of_their_callers() {
         setup.change(key, value);
     }
     setup.change("ssl.client.auth", "required");
-    // No certificate has the address of a test.
+    // No certificate includes the test's address.
     setup.change("ssl.endpoint.identification.algorithm", "");
     for (part, port, prefix) in [("sql", 8088, ""), ("registry", 8081, "kafkastore.")] {
         setup
@@ -231,7 +233,7 @@ fn certificates_are_logins_of_the_servers_and_of_their_callers() {
     }
 }
 
-/// Offset behind the last record of a topic with one partition.
+/// Returns the log end offset of a single-partition topic.
 fn end(tools: &Tools<'_>, topic: &str) -> u64 {
     let line = tools.run("get-offsets", &["--topic", topic]).unwrap_or_default();
     line.trim().rsplit(':').next().and_then(|end| end.parse().ok()).unwrap_or(0)
@@ -262,13 +264,13 @@ fn queries_run_with_the_node_and_nobody_has_to_ask_for_them() {
     let node = setup.start();
     node.says("SQL is off on this node");
     node.stop();
-    // Another server may run them.
+    // Another server may be running the queries.
     setup.change("ottla.sql.listener", "");
     let output = setup.start().stop().output;
     assert!(!output.contains("SQL is off on this node"), "{output}");
 }
 
-/// Writes a line with `console-producer`. Keys stand before a tab.
+/// Writes a line with `console-producer`. A tab separates the key from the value.
 fn produce(setup: &Setup, topic: &str, line: &str) {
     let path = setup.folder().join("line");
     fs::write(&path, line).expect("written");
@@ -279,7 +281,7 @@ fn produce(setup: &Setup, topic: &str, line: &str) {
     assert!(written.expect("it starts").success());
 }
 
-/// The last release let requests set everything.
+/// The previous release allowed requests to override any setting.
 #[test]
 fn settings_of_earlier_statements_that_belong_to_the_server_are_skipped() {
     let mut setup = Setup::new().set("group.initial.rebalance.delay.ms", 0);

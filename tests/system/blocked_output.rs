@@ -1,4 +1,4 @@
-//! `ottla console-consumer` in front of a pipe that is not read, as with `| less`.
+//! `ottla console-consumer` writing to a pipe that is not being read, as with `| less`.
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Stdio};
@@ -49,7 +49,8 @@ fn a_consumer_whose_output_is_blocked_stays_in_its_group() {
     let mut lines = BufReader::new(blocked.0.stdout.take().expect("a pipe")).lines();
     assert!(lines.next().is_some());
 
-    // The end of a longer session that began later shows that the time has passed.
+    // Once a longer session that started later has expired, the first session timeout must have
+    // elapsed too.
     let witness = consumer(&setup, "witness", 4000);
     until_true("the witness has joined", || is("witness", "Stable"));
     drop(witness);

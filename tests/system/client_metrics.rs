@@ -1,4 +1,4 @@
-//! Metrics that `ottla-client` pushes: on the node's page, and at a collector.
+//! Metrics pushed by `ottla-client` appear on the node's metrics page and at an OTLP collector.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -15,7 +15,7 @@ use crate::harness::wait::{PATIENCE, until, until_true};
 
 const ENDPOINT: &str = "ottla.client.metrics.otlp.endpoint";
 
-/// Starts a node with a topic and a subscription to everything.
+/// Starts a node with a topic and a subscription to all metrics.
 fn start(setup: &Setup) -> Node {
     let node = setup.start();
     Client::to(node.address).create_topic("measured", 1, &[]);
@@ -95,7 +95,7 @@ fn clients_are_on_the_page_until_they_close_and_again_after_a_crash() {
     node.stop();
 }
 
-/// Reads a request over HTTP: its head in lower case, and its body.
+/// Reads an HTTP request, and returns its lowercased head and its body.
 fn request(stream: &TcpStream) -> (String, Vec<u8>) {
     stream.set_nonblocking(false).expect("a socket");
     stream.set_read_timeout(Some(PATIENCE)).expect("a socket");

@@ -1,4 +1,4 @@
-//! Three nodes with a broker and a controller each, and a controller and a broker apart.
+//! Clusters of three combined nodes, and clusters with a separate controller and broker.
 
 mod restarts;
 
@@ -15,7 +15,7 @@ use crate::harness::cluster::{Cluster, Voters, format};
 use crate::harness::node::Setup;
 use crate::harness::wait::until;
 
-/// Brokers that are gone are noticed soon, so that the tests are short.
+/// Settings that detect failed brokers quickly, to keep the tests short.
 const QUICK: &str = "broker.session.timeout.ms=1500\nbroker.heartbeat.interval.ms=200\n";
 
 const TOPIC: &str = "replicated";
@@ -26,7 +26,7 @@ fn nodes_stop_in_turn_and_come_back() {
     cluster.client(2).create_replicated(TOPIC, (3, 3), &[("min.insync.replicas", "2")]);
     for id in 1..=3 {
         cluster.stop(id);
-        // It has handed over what it led.
+        // The stopped node has handed over all leadership.
         for partition in 0..3 {
             assert_ne!(cluster.leader(TOPIC, partition), id);
         }
@@ -68,14 +68,14 @@ fn replicas_move_no_faster_than_their_throttle() {
         let known = cluster.partition("moved", 0)?;
         (known.replica_nodes == replicas && known.isr_nodes.len() == 2).then_some(())
     });
-    // 3 MB at 0.5 MB a second, less the last response and what may run ahead.
+    // 3 MB at 0.5 MB per second, minus the last response and the allowed burst.
     assert!(begun.elapsed() > Duration::from_secs(2), "it took {:?}", begun.elapsed());
     let verified = reassign(&["--verify"]);
     assert!(verified.contains("Clearing broker-level throttles"), "{verified}");
 }
 
-/// A service manager stops a node whenever it likes, also one that can't start. Its logs have been left alone, and its next
-/// start must not take that for a crash.
+/// A service manager may stop a node at any time, even while it cannot start. Its logs are
+/// untouched at that point, so the next startup must not treat this as a crash.
 #[test]
 fn node_that_waits_for_its_controllers_ends_with_the_first_signal() {
     let mut cluster = Cluster::start(3, Voters::Configured, QUICK);
@@ -119,12 +119,12 @@ fn controller_and_broker_run_apart() {
     let served = broker.start();
     let mut client = Client::to(served.address);
     client.create_topic("apart", 1, &[]);
-    // The broker hears of its topic a little later than its client does.
+    // The broker learns about the topic slightly later than the client does.
     until("a record is written", || client.produce("apart", &[b"one"]).expect("an answer").ok());
-    // As Apache Kafka's brokers do for the topics of groups and transactions.
+    // Apache Kafka's brokers create the internal group and transaction topics this way.
     Client::to(meeting_point.parse().expect("an address")).create_topic("direct", 1, &[]);
     until("a record is written", || client.produce("direct", &[b"one"]).expect("an answer").ok());
-    // Records need no controller; a change of metadata waits for it.
+    // Producing needs no controller, but a metadata change waits for one.
     first.kill();
     client.produce("apart", &[b"two"]).expect("an answer").expect("written");
     let first = controller.start();
@@ -134,7 +134,7 @@ fn controller_and_broker_run_apart() {
     first.stop();
 }
 
-/// By any other error a producer would ask the same broker again, until it gives up.
+/// With any other error, a producer would retry on the same broker until it gives up.
 #[test]
 fn offsets_of_a_transaction_are_refused_by_those_who_do_not_coordinate_the_group() {
     let cluster = Cluster::start(3, Voters::Configured, QUICK);

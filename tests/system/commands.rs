@@ -1,4 +1,4 @@
-//! `ottla VERB` as people type it: help, defaults, the background and links.
+//! The `ottla` command line: help, defaults, daemon mode and symlinks.
 
 use std::fs::File;
 use std::os::unix::fs::symlink;
@@ -58,7 +58,7 @@ fn help_names_the_verb_and_has_single_blanks() {
     assert!(descriptions.map(str::trim).all(|line| !line.contains("  ")), "{help}");
 }
 
-/// The id of a node in the background, which is stopped when this is dropped.
+/// The ID of a background node, which is stopped on drop.
 struct Background(u32);
 
 impl Drop for Background {
@@ -70,7 +70,7 @@ impl Drop for Background {
 #[test]
 fn nodes_in_the_background_report_their_start_and_are_named_when_stopped() {
     let setup = Setup::new();
-    // No other node has this id, so no other is stopped.
+    // The ID is unique, so no other node is stopped.
     let (id, data) = (1_000_000_000 + std::process::id(), setup.data.display());
     let _background = Background(id);
     let start = || {

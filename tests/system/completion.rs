@@ -1,4 +1,4 @@
-//! Completion in bash: verbs, options, and the names of a cluster.
+//! Bash completion of subcommands, options and names from the cluster.
 
 use std::net::TcpListener;
 use std::process::Command;
@@ -10,7 +10,7 @@ use crate::harness::node::Setup;
 use crate::harness::tools::Tools;
 use crate::harness::wait::until;
 
-/// The words that bash may put at the cursor, which is at `^` or at the end of the line.
+/// Returns the completions at the cursor, which is at `^` or at the end of the line.
 fn completed(line: &str) -> Vec<String> {
     let (before, after) = line.split_once('^').unwrap_or((line, ""));
     let script = r#"source <("$1" completion bash); COMP_WORDBREAKS=$' "\'=:'

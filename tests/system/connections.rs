@@ -15,7 +15,7 @@ use crate::harness::client::{Client, batch, framed, produce_request};
 use crate::harness::node::Setup;
 use crate::harness::wait::{PATIENCE, until_true};
 
-/// A connection from another loopback address.
+/// Connects from another loopback address.
 pub fn from(source: Ipv4Addr, address: SocketAddr) -> Client {
     let socket = Socket::new(Domain::IPV4, Type::STREAM, None).expect("a socket");
     socket.bind(&SocketAddr::from((source, 0)).into()).expect("a loopback address");
@@ -79,7 +79,7 @@ fn over_max_connections_new_ones_wait_for_room() {
     let node = setup.start();
     let mut clients: Vec<Client> = (0..5).map(|_| Client::to(node.address)).collect();
     assert!(clients.iter_mut().all(Client::is_answered));
-    // The system takes the connection; the node does not look at it.
+    // The kernel accepts the connection, but the node does not read from it.
     let mut waiting = Client::to(node.address);
     waiting.send(&ApiVersionsRequest::default(), 0).expect("sent");
     waiting.stream.set_read_timeout(Some(Duration::from_millis(300))).expect("a timeout");
@@ -102,7 +102,7 @@ fn over_max_connections_per_ip_a_connection_is_closed_at_once() {
     assert!(clients.iter_mut().all(Client::is_answered));
     let mut refused = Client::to(node.address);
     assert!(refused.read_to_end().expect("closed").is_empty());
-    // Another address has a share of its own.
+    // Each IP address has a separate limit.
     clients.pop();
     until_true("the place is given back", || Client::to(node.address).is_answered());
     let mut other = from(favoured, node.address);
@@ -143,7 +143,7 @@ fn limits_change_while_the_node_runs() {
     node.stop();
 }
 
-/// Requests in flight of one producer wait for the disk together, and are answered in order.
+/// A producer's in-flight requests share disk syncs, and their responses arrive in order.
 #[test]
 fn requests_in_flight_share_syncs_and_are_answered_in_order() {
     const COUNT: i32 = 2_000;
@@ -155,7 +155,8 @@ fn requests_in_flight_share_syncs_and_are_answered_in_order() {
     client.create_topic("in-flight", 1, &[]);
     client.create_topic("other", 1, &[("ottla.durability", "os")]);
     let mut sending = client.stream.try_clone().expect("a descriptor");
-    // Every seventh is answered at once, by a log that waits for nothing, and yet in its turn.
+    // Every seventh request goes to a log that needs no sync. It completes immediately, but its
+    // response must stay in order.
     let topic = |number: i32| if number % 7 == 0 { "other" } else { "in-flight" };
     let sender = std::thread::spawn(move || {
         for number in 0..COUNT {
@@ -163,7 +164,7 @@ fn requests_in_flight_share_syncs_and_are_answered_in_order() {
             let request = produce_request(topic(number), batch(&[value.as_bytes()]));
             sending.write_all(&framed(&request, 8, number)).expect("sent");
         }
-        // Whatever else is asked waits until they are answered.
+        // Any other request waits until the produce responses have been sent.
         sending.write_all(&framed(&ApiVersionsRequest::default(), 0, COUNT)).expect("sent");
     });
     let mut offsets = std::collections::BTreeMap::from([("other", 0), ("in-flight", 0)]);
@@ -190,7 +191,7 @@ fn response<R: ottla_wire::api::Request>(body: &bytes::Bytes, version: i16) -> R
     ottla_wire::Message::decode(&mut reader, version).expect("a whole answer")
 }
 
-/// The sum of a metric's values.
+/// Returns the sum of a metric's values.
 fn metric(address: SocketAddr, name: &str) -> f64 {
     let mut stream = TcpStream::connect(address).expect("it listens");
     stream.write_all(b"GET /metrics HTTP/1.1\r\nConnection: close\r\n\r\n").expect("sent");

@@ -1,4 +1,4 @@
-//! kill -9 under load, again and again: what was acknowledged is there afterwards.
+//! Repeated kill -9 under load. Every acknowledged write must survive.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -13,7 +13,7 @@ use crate::harness::node::Setup;
 use crate::harness::random::Random;
 use crate::harness::wait::until_true;
 
-/// Number of kills; `OTTLA_TEST_ROUNDS` asks for more.
+/// Returns the number of kills, which `OTTLA_TEST_ROUNDS` overrides.
 fn rounds(default: usize) -> usize {
     let asked = std::env::var("OTTLA_TEST_ROUNDS").ok();
     asked.map_or(default, |rounds| rounds.parse().expect("OTTLA_TEST_ROUNDS is a number"))
@@ -25,7 +25,8 @@ fn acknowledged_records_offsets_and_topics_survive_kills() {
     survive_kills(&setup, rounds(12));
 }
 
-/// A journal so small that it goes round many times: files are used again while segments are flushed.
+/// The write-ahead log is so small that it wraps around many times, so its files are reused while
+/// segments are flushed.
 #[test]
 fn with_a_journal_they_survive_kills_too() {
     let setup = Setup::new()
@@ -41,7 +42,8 @@ fn with_a_journal_they_survive_kills_too() {
     }
 }
 
-/// The controller takes a killed broker out of a thousand partitions at a time, and has it ask again meanwhile.
+/// The controller removes a killed broker from 1,000 partitions at a time, and makes the broker
+/// retry until it is done.
 #[test]
 fn a_node_by_itself_starts_after_a_kill_with_many_partitions() {
     let setup = Setup::new();
@@ -58,7 +60,7 @@ fn survive_kills(setup: &Setup, rounds: usize) {
     node.kill();
     for round in 0..rounds {
         if random.one_in(3) {
-            // Once more, while it recovers or begins to serve.
+            // Kill the node again, during recovery or just after startup.
             let node = setup.spawn();
             until_true("the node has said something", || !node.output().is_empty());
             node.kill();
@@ -78,7 +80,7 @@ fn survive_kills(setup: &Setup, rounds: usize) {
     assert!(!ended.output.contains("panicked"), "{}", ended.output);
 }
 
-/// A producer that asks again whenever it does not know writes each record once, in order.
+/// A producer that retries after every unknown outcome writes each record exactly once, in order.
 #[test]
 fn an_idempotent_producer_loses_and_doubles_nothing() {
     const COUNT: usize = 20_000;
@@ -110,7 +112,7 @@ fn an_idempotent_producer_loses_and_doubles_nothing() {
         }
         for (number, delivery) in deliveries.into_iter().enumerate() {
             let written = delivery.await.expect("written");
-            // A duplicate is acknowledged without saying where the first one lies.
+            // A duplicate may be acknowledged without the original's offset.
             assert!([-1, number as i64].contains(&written.offset), "{number}: {written:?}");
         }
         producer.close(Duration::from_secs(30)).await.expect("closed");

@@ -1,11 +1,11 @@
-//! Users and delegation tokens of a cluster: made at one node, known on all.
+//! Users and delegation tokens that are created on one node work on all nodes.
 
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::node::Setup;
 use crate::harness::tools::Tools;
 use crate::harness::wait::{until, until_true};
 
-/// The listener for logins on each node.
+/// The port of each node's SASL listener.
 const LOGIN: u16 = 9094;
 
 fn start() -> Cluster {
@@ -26,7 +26,7 @@ fn start() -> Cluster {
     Cluster::start_on(setups.collect(), Voters::Configured, settings)
 }
 
-/// A client that logs in at a node.
+/// Returns a client that authenticates with a node.
 fn login<'a>(cluster: &'a Cluster, id: i32, name: &str, secret: &str, further: &str) -> Tools<'a> {
     let properties = format!(
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\n\
@@ -40,7 +40,7 @@ fn may_enter(client: &Tools<'_>) -> bool {
     client.run("topics", &["--list"]).is_ok()
 }
 
-/// Changes a token at a node.
+/// Changes a token through the client's node.
 fn change(client: &Tools<'_>, hmac: &str, action: [&str; 3]) -> Result<String, String> {
     client.run("delegation-tokens", &[&action[..], &["--hmac", hmac]].concat())
 }

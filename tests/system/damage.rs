@@ -1,5 +1,5 @@
-//! Files that a crash, a disk or a person has spoiled. What can be rebuilt is rebuilt; what was torn
-//! goes; what is lost is said; the rest of the node does not notice.
+//! Files damaged by a crash, a disk or an operator. The node rebuilds what it can, truncates torn
+//! writes and reports any loss. Other partitions are unaffected.
 
 use std::fs::{self, OpenOptions};
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -14,14 +14,15 @@ use crate::harness::random::Random;
 
 const COUNT: usize = 400;
 
-/// A topic of several segments, and another that must stay as it is.
+/// A topic with several segments to damage, and another topic that must stay intact.
 struct Spoiled {
     setup: Setup,
     values: Vec<Bytes>,
 }
 
 impl Spoiled {
-    /// Writes the records, and ends the node in order or not.
+    /// Writes the records, then shuts the node down cleanly if `in_order` is set, or kills it
+    /// otherwise.
     fn written(in_order: bool) -> Spoiled {
         let setup = Setup::new().set("log.index.interval.bytes", 1000);
         let node = setup.start();
@@ -47,12 +48,13 @@ impl Spoiled {
         self.setup.data.join("spoiled-0")
     }
 
-    /// Files of the topic with this ending, in order.
+    /// Returns the topic's files with this suffix, sorted.
     fn files(&self, ending: &str) -> Vec<PathBuf> {
         files(&self.folder(), ending)
     }
 
-    /// Starts the node again: the first `count` records are there, and it goes on from there.
+    /// Restarts the node, and checks that the first `count` records exist and that appends continue
+    /// after them.
     #[track_caller]
     fn restarts_with(&self, count: usize) -> Node {
         let node = self.setup.start();
@@ -67,8 +69,8 @@ impl Spoiled {
 }
 
 impl Spoiled {
-    /// Starts the node again after what [`Spoiled::restarts_with`] wrote was taken from the segment: it is
-    /// gone, or the journal has it.
+    /// Restarts the node after the record that [`Spoiled::restarts_with`] wrote was cut from the
+    /// segment. The record is lost unless the write-ahead log has it.
     #[track_caller]
     fn restarts_without_the_next(&self, count: usize) -> Node {
         if durability() != "fsync" {
@@ -93,7 +95,7 @@ fn files(folder: &Path, ending: &str) -> Vec<PathBuf> {
     paths
 }
 
-/// Takes off the zeros that a node writes ahead of a log that grows fast.
+/// Removes the zeros that a node preallocates at the end of a fast-growing segment.
 fn cut_to_records(path: &Path) {
     let bytes = fs::read(path).expect("a file");
     let whole =
@@ -118,7 +120,7 @@ fn overwrite(path: &Path, position: u64, bytes: &[u8]) {
     file.write_all(bytes).expect("a writable file");
 }
 
-/// With `ottla.durability=fsync` the journal gives back what a segment has lost.
+/// With `ottla.durability=fsync`, the write-ahead log restores what a segment has lost.
 #[test]
 fn a_torn_last_batch_goes_and_nothing_else() {
     let is_journaled = durability() == "fsync";
@@ -132,7 +134,7 @@ fn a_torn_last_batch_goes_and_nothing_else() {
             node.says("records restored from the journal partition=spoiled-0 batches=1 ");
         }
         node.kill();
-        // What was written in its place, torn as well.
+        // Also tear the batch that replaced the torn one.
         let last = spoiled.files(".log").pop().expect("a segment");
         cut_to_records(&last);
         truncate_by(&last, torn.min(10));
@@ -148,7 +150,7 @@ fn garbage_after_the_last_batch_goes() {
     let length = fs::metadata(&last).expect("a file").len();
     append(&last, &random.bytes(5_000));
     spoiled.restarts_with(COUNT).kill();
-    // Zeros, as a file system leaves them when its journal knew the length and not the contents.
+    // A journaling file system leaves zeros if it persisted the length but not the contents.
     overwrite(&last, length, &[0; 100_000]);
     OpenOptions::new()
         .write(true)
@@ -198,7 +200,7 @@ fn checkpoints_of_any_kind_are_done_without() {
             fs::write(spoiled.setup.data.join(name), &noise).expect("written");
         }
         spoiled.restarts_with(COUNT).stop();
-        // An earlier one, as a disk that lost its last writes has it.
+        // Stale checkpoints, as on a disk that lost its last writes.
         fs::write(spoiled.setup.data.join("recovery-point-offset-checkpoint"), "0\n0\n")
             .expect("written");
         fs::write(spoiled.setup.data.join("replication-offset-checkpoint"), "").expect("written");
@@ -208,7 +210,8 @@ fn checkpoints_of_any_kind_are_done_without() {
     }
 }
 
-/// A file that the node can't do without stops one partition, or the start, with a reason.
+/// Damage to an essential file takes one partition offline or fails the startup, with an
+/// explanation.
 #[test]
 fn damage_beyond_repair_is_reported() {
     let spoiled = Spoiled::written(true);
@@ -238,7 +241,7 @@ fn a_torn_metadata_log_keeps_what_was_before() {
     let log = files(&spoiled.setup.data.join("__cluster_metadata-0"), ".log").pop().expect("a log");
     append(&log, &random.bytes(100));
     spoiled.restarts_with(COUNT).kill();
-    // The last batch is the start's own.
+    // The last batch was written during startup.
     truncate_by(&log, 3);
     let node = spoiled.setup.start();
     let mut client = Client::to(node.address);
@@ -247,8 +250,8 @@ fn a_torn_metadata_log_keeps_what_was_before() {
     node.stop();
 }
 
-/// Bits that have turned in the middle of the metadata log: topics that it told of are gone from it,
-/// and their records must not go with them.
+/// Bit flips in the middle of the metadata log remove topics from the metadata. The topics' records
+/// must not be deleted as a result.
 #[test]
 fn a_metadata_log_that_is_broken_in_the_middle_costs_no_records() {
     let spoiled = Spoiled::written(false);
@@ -261,7 +264,7 @@ fn a_metadata_log_that_is_broken_in_the_middle_costs_no_records() {
     overwrite(&log, at as u64, b"SPOILED");
     let records: u64 =
         spoiled.files(".log").iter().map(|path| fs::metadata(path).expect("a file").len()).sum();
-    // It starts without the topics, now and the next time; the records stay.
+    // The node starts without the topics both times, and keeps their records.
     for _ in 0..2 {
         let node = spoiled.setup.start();
         node.says("spoiled-0.");

@@ -1,4 +1,5 @@
-//! Input that is small on the wire and large once it is decompressed or parsed. The node's peak memory must not follow it.
+//! Input that is small on the wire but large once decompressed or parsed. The node's peak memory
+//! must not grow with it.
 
 use std::net::SocketAddrV4;
 use std::sync::LazyLock;
@@ -15,7 +16,8 @@ use crate::harness::node::{Node, Setup};
 use crate::harness::wait::{until, until_true};
 
 const MIB: usize = 1 << 20;
-/// The growth of the node that a test allows. It includes the pages of the program that are loaded meanwhile.
+/// The allowed growth of the node's memory, including executable pages that are loaded during the
+/// test.
 const GROWTH_MAX: u64 = 200 << 20;
 const RECORDS: usize = 300;
 

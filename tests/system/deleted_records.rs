@@ -7,7 +7,7 @@ use crate::harness::wait::until;
 
 const TOPIC: &str = "cut";
 
-/// A topic on all nodes, with these records.
+/// Creates a topic that is replicated to all nodes, and writes these records.
 fn topic(cluster: &Cluster, values: &[&str]) {
     cluster.client(1).create_replicated(TOPIC, (1, 3), &[]);
     cluster.in_sync(TOPIC, 0, 3);
@@ -19,7 +19,7 @@ fn topic(cluster: &Cluster, values: &[&str]) {
     }
 }
 
-/// The leader is not the only one that has written down where the log starts.
+/// Followers persist the log start offset too, not just the leader.
 #[test]
 fn deleted_records_stay_deleted_after_all_nodes_were_killed() {
     let mut cluster = Cluster::start(3, Voters::InLog, "");
@@ -49,7 +49,7 @@ fn records_are_deleted_while_a_replica_is_down() {
     let leader = cluster.leader(TOPIC, 0);
     let down = leader % 3 + 1;
     cluster.kill(down);
-    // It may be asked before the controller has missed the broker: then the answer waits until it has.
+    // If the controller has not noticed the broker's failure yet, the response waits until it has.
     cluster.client(leader).delete_records(TOPIC, 2);
     cluster.restart(down);
     cluster.in_sync(TOPIC, 0, 3);

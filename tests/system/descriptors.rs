@@ -1,6 +1,6 @@
-//! No file descriptors left, and many more files than descriptors.
+//! File descriptor exhaustion, and many more files than descriptors.
 //!
-//! `OTTLA_TEST_SEGMENTS=100000` makes so many segments; without, there are 20,000.
+//! `OTTLA_TEST_SEGMENTS` sets the number of segments, for example to 100000. The default is 20,000.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -17,12 +17,12 @@ use crate::harness::wait::until_true;
 
 const TOPICS: usize = 10;
 const SEGMENTS: usize = 20_000;
-/// One topic is to be cut down to so many segments.
+/// The number of segments that one topic is reduced to.
 const SEGMENTS_KEPT: usize = 100;
 /// Memory bound for a closed segment.
 const BYTES_A_SEGMENT_MAX: u64 = 1024;
 
-/// Asks for as many descriptors as the system allows, and says how many that are.
+/// Raises the file descriptor limit to the hard limit, and returns it.
 pub fn claim() -> u64 {
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
     let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
@@ -37,7 +37,7 @@ fn connections_leave_descriptors_for_the_logs() {
     client.create_topic("before", 1, &[]);
     let crowd: Vec<Client> = (0..300).filter_map(|_| Client::open(node.address).ok()).collect();
     node.says("the last file descriptors are reserved for the logs");
-    // Open connections are served, new files included.
+    // Existing connections keep working, even for requests that create files.
     client.create_topic("during", 2, &[]);
     for topic in ["before", "during"] {
         assert_eq!(client.produce(topic, &[b"value"]).expect("served"), Ok(0), "{topic}");
@@ -52,7 +52,7 @@ fn connections_leave_descriptors_for_the_logs() {
     node.stop();
 }
 
-/// More files than descriptors: those that were used least recently are closed.
+/// With more files than descriptors, the least recently used files are closed.
 #[test]
 fn more_partitions_than_descriptors() {
     let setup = Setup::new().shell("ulimit -n 96");
@@ -126,8 +126,8 @@ fn file(folder: &Path, offset: usize, suffix: &str) -> PathBuf {
     folder.join(format!("{offset:020}.{suffix}"))
 }
 
-/// Gives a log with one batch so many segments, each with that batch under its own offset. Their
-/// indexes are alike: names of the same two files.
+/// Expands a single-batch log to `segments` segments, each holding that batch at a different
+/// offset. Their indexes are identical, so they are links to the same two files.
 fn multiply_segments(folder: &Path, segments: usize) {
     let [first, index, times] = ["log", "index", "timeindex"].map(|suffix| file(folder, 0, suffix));
     let mut batch = fs::read(first).expect("a segment");
@@ -137,8 +137,9 @@ fn multiply_segments(folder: &Path, segments: usize) {
         fs::hard_link(&index, file(folder, offset, "index")).expect("a free name");
         fs::hard_link(&times, file(folder, offset, "timeindex")).expect("a free name");
     }
-    // Producers are known where the newest segment begins, as after a roll, and at the end, as after an
-    // orderly stop: else all would be read for them.
+    // Add producer snapshots at the start of the active segment, as after a roll, and at the end,
+    // as after a clean shutdown. Otherwise the node would read the whole log to rebuild producer
+    // state.
     let snapshot = file(folder, 1, "snapshot");
     for offset in [segments - 1, segments] {
         fs::copy(&snapshot, file(folder, offset, "snapshot")).expect("room");
@@ -151,7 +152,7 @@ fn serves_every_segment(node: &Node, segments: usize, produced: usize) {
         let topic = topic(number);
         let end = client.produce(&topic, &[b"one more"]).expect("an answer").expect("written");
         assert_eq!(end, (segments + produced) as i64, "{topic}");
-        // From everywhere, and never in order.
+        // Fetch from scattered offsets.
         for step in 0..60 {
             let offset = (step * 7_919 + number * 101) % segments;
             let values = client.fetch(&topic, offset as i64).expect("an answer").expect("records");
@@ -194,7 +195,7 @@ fn many_segments_with_a_thousand_descriptors() {
     println!("{per_segment} bytes of memory a segment");
     assert!(per_segment < BYTES_A_SEGMENT_MAX, "{per_segment} bytes a segment");
 
-    // Retention reaches them all.
+    // Deletion covers all of these segments.
     let folder = setup.data.join(format!("{}-0", topic(0)));
     let mut client = Client::to(node.address);
     let kept = (segments - SEGMENTS_KEPT) as i64;
@@ -206,7 +207,7 @@ fn many_segments_with_a_thousand_descriptors() {
     assert!(client.fetch(&topic(0), kept - 1).expect("an answer").is_err());
     assert_eq!(client.fetch(&topic(0), kept).expect("an answer").expect("records").len(), 1);
 
-    // After a crash no more than the newest segments are read.
+    // After a crash, only the newest segments are read.
     node.kill();
     let started = Instant::now();
     let node = setup.start();

@@ -1,7 +1,7 @@
-//! Several log directories: where topics go, what happens when one of them fails or is missing.
+//! Multiple log directories: partition placement, and failed or missing directories.
 //!
-//! A directory fails when a file takes its place: works for everyone. What lies in it is moved away and
-//! put back later, as a disk that is plugged out and in again.
+//! A test fails a directory by replacing it with a file, which works for any user. The contents are
+//! moved aside and restored later, like a disk that is unplugged and plugged back in.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -24,7 +24,7 @@ use crate::harness::wait::until;
 const KAFKA_STORAGE_ERROR: i16 = 56;
 const LEADER_NOT_AVAILABLE: i16 = 5;
 
-/// A node with three log directories that looks at its disks often.
+/// A node with three log directories and frequent disk checks.
 struct Disks {
     setup: Setup,
     paths: [PathBuf; 3],
@@ -47,7 +47,7 @@ impl Disks {
         self
     }
 
-    /// A file takes the directory's place.
+    /// Replaces the directory with a file.
     fn pull(&self, disk: usize) {
         let path = &self.paths[disk];
         fs::rename(path, away(path)).expect("renamed");
@@ -66,7 +66,7 @@ fn away(path: &Path) -> PathBuf {
     path.with_extension("away")
 }
 
-/// Each directory's error code and the partitions in it.
+/// Returns each directory's error code and partitions.
 fn described(client: &mut Client) -> BTreeMap<String, (i16, Vec<String>)> {
     let request = DescribeLogDirsRequest { topics: None, ..Default::default() };
     let response: DescribeLogDirsResponse = client.call(&request, 4).expect("an answer");
@@ -80,7 +80,7 @@ fn described(client: &mut Client) -> BTreeMap<String, (i16, Vec<String>)> {
     directories.collect()
 }
 
-/// The leader of partition 0 and its error.
+/// Returns the leader and error code of partition 0.
 fn leader(client: &mut Client, topic: &str) -> (i32, i16) {
     let request = MetadataRequest {
         topics: Some(vec![ottla_wire::messages::metadata_request::MetadataRequestTopic {
@@ -122,7 +122,7 @@ fn a_failed_directory_goes_offline_and_comes_back_with_its_records() {
     client.produce("later", &[b"new"]).expect("an answer").expect("written");
     node.stop();
 
-    // It is still missing at the next start: nothing is made anew in another place.
+    // The directory is still missing after a restart, and its logs are not recreated elsewhere.
     let node = disks.setup.start();
     let mut client = Client::to(node.address);
     assert_eq!(described(&mut client)["b"], (KAFKA_STORAGE_ERROR, vec![]));
@@ -140,7 +140,7 @@ fn a_failed_directory_goes_offline_and_comes_back_with_its_records() {
     assert!(!ended.output.contains("panicked"), "{}", ended.output);
 }
 
-/// Sets `cordoned.log.dirs` of the broker; the code of the answer.
+/// Sets the broker's `cordoned.log.dirs` and returns the error code.
 fn cordon(client: &mut Client, value: &str) -> i16 {
     let config = AlterableConfig {
         name: "cordoned.log.dirs".to_owned(),
@@ -159,7 +159,7 @@ fn cordon(client: &mut Client, value: &str) -> i16 {
     response.responses[0].error_code
 }
 
-/// The directories that are told to be cordoned.
+/// Returns the directories that the broker reports as cordoned.
 fn cordoned(client: &mut Client) -> Vec<String> {
     let request = DescribeLogDirsRequest { topics: None, ..Default::default() };
     let response: DescribeLogDirsResponse = client.call(&request, 5).expect("an answer");
@@ -185,7 +185,7 @@ fn cordoned_directories_take_nothing_new() {
         client.create_topic(topic, 1, &[]);
     }
     assert_eq!(described(&mut client)["c"].1.len(), 3);
-    // What lies there is served on.
+    // Existing partitions in the directory stay available.
     client.produce("before", &[b"value"]).expect("an answer").expect("written");
     assert_eq!(cordon(&mut client, "*"), 0);
     until("the controller knows", || {
@@ -267,12 +267,12 @@ fn directories_may_be_added_and_an_exchanged_metadata_directory_is_noticed() {
     let mut client = Client::to(node.address);
     client.create_topic("kept", 1, &[]);
     node.stop();
-    // A new, empty disk in place of one without metadata is formatted and used.
+    // An empty replacement for a disk without the metadata log is formatted and used.
     fs::remove_dir_all(&disks.paths[2]).expect("removed");
     let node = disks.setup.start();
     assert!(disks.paths[2].join("meta.properties").exists());
     node.stop();
-    // In place of the metadata log's it would make every record a stranger.
+    // Replacing the disk with the metadata log would orphan all records.
     fs::rename(&disks.paths[0], away(&disks.paths[0])).expect("renamed");
     let ended = disks.setup.fail();
     assert!(ended.output.contains("it should contain the metadata log"), "{}", ended.output);

@@ -1,4 +1,4 @@
-//! Leaders of partitions: preferred ones, those that are left, and those that an operator chooses.
+//! Leader elections: preferred, among the remaining replicas, and triggered by an operator.
 
 use ottla_wire::ErrorCode;
 
@@ -45,8 +45,9 @@ fn preferred_leader_leads_again_when_asked() {
     assert_eq!(cluster.client(preferred).read_all(TOPIC), ["before", "meanwhile"]);
 }
 
-/// Below `min.insync.replicas` nothing commits, so those that leave stay eligible. One whose process was killed may lack
-/// records, and does not lead unless an operator says so.
+/// Nothing is committed while the ISR is below `min.insync.replicas`, so replicas that leave it
+/// then stay eligible. A replica that was killed may have lost records, so it becomes leader only
+/// if an operator elects it.
 #[test]
 fn partition_waits_for_a_replica_that_has_all_records() {
     // The first two nodes are a majority of the controllers.
@@ -65,14 +66,14 @@ fn partition_waits_for_a_replica_that_has_all_records() {
     });
     let refused = cluster.client(first).produce(TOPIC, &[b"three"]).expect("an answer");
     assert_eq!(refused, Err(ErrorCode::NotEnoughReplicas.code()));
-    // Another broker may answer, and learn of it later than the leader.
+    // The request may go to a broker that learns about the change later than the leader.
     until("the other replica is eligible", || {
         let described = cluster.tool("topics", &["--describe", "--topic", TOPIC]);
         described.contains(&format!("Elr: {second}")).then_some(())
     });
     cluster.kill(first);
     led_by(&cluster, -1);
-    // It was killed: nothing proves that it has all.
+    // This broker was killed, so it may not have all records.
     cluster.restart(second);
     assert_eq!(cluster.partition(TOPIC, 0).map(|known| known.leader_id), Some(-1));
     cluster.restart(first);
@@ -95,7 +96,8 @@ fn partition_waits_for_a_replica_that_has_all_records() {
     assert_eq!(cluster.client(second).read_all(TOPIC), ["one", "two", "three", "four"]);
 }
 
-/// The last replica in sync comes back with an empty disk, while another one still has most records.
+/// The last in-sync replica returns with an empty disk, while another replica still has most
+/// records.
 #[test]
 fn emptied_replica_leaves_the_lead_to_one_with_records() {
     let mut cluster = Cluster::start(3, Voters::InLog, "");
@@ -111,7 +113,7 @@ fn emptied_replica_leaves_the_lead_to_one_with_records() {
     cluster.restart(second);
     cluster.restart(first);
     assert_eq!(cluster.partition(TOPIC, 0).map(|known| known.leader_id), Some(-1));
-    // Its log is there by now, and still has nothing.
+    // The broker's log exists by now, but is still empty.
     cluster.kill(first);
     cluster.restart(first);
     assert_eq!(cluster.partition(TOPIC, 0).map(|known| known.leader_id), Some(-1));
@@ -122,7 +124,7 @@ fn emptied_replica_leaves_the_lead_to_one_with_records() {
     assert_eq!(cluster.client(second).read_all(TOPIC), ["one", "two"]);
 }
 
-/// With all disks emptied there is nothing to keep, and the topic serves again.
+/// If all disks are wiped, there is no data to protect, and the topic becomes available again.
 #[test]
 fn emptied_replicas_lead_if_there_are_no_others() {
     let mut cluster = Cluster::start(3, Voters::InLog, "");
@@ -141,10 +143,11 @@ fn emptied_replicas_lead_if_there_are_no_others() {
     assert_eq!(cluster.client(cluster.leader(TOPIC, 0)).read_all(TOPIC), ["two"]);
 }
 
-/// Settings under which a replica with the throttle of [`hold_back`] copies its first kilobyte and then nothing.
+/// Settings under which a replica that is throttled by [`hold_back`] copies only its first
+/// kilobyte.
 const SMALL_FETCHES: &str = "replica.fetch.max.bytes=1000\n";
 
-/// Replicas that the throttle holds back.
+/// The setting that lists the throttled replicas.
 const THROTTLED: &str = "follower.replication.throttled.replicas";
 
 fn configure(cluster: &Cluster, (kind, name): (&str, &str), change: [&str; 2]) {
@@ -152,7 +155,7 @@ fn configure(cluster: &Cluster, (kind, name): (&str, &str), change: [&str; 2]) {
     cluster.tool("configs", &[&entity[..], &change].concat());
 }
 
-/// Keeps a broker from copying more than a part of the topic.
+/// Throttles a broker so that it replicates only part of the topic.
 fn hold_back(cluster: &Cluster, id: i32) {
     let value = "x".repeat(700);
     write(cluster, &[value.as_str(); 8]);
@@ -161,7 +164,8 @@ fn hold_back(cluster: &Cluster, id: i32) {
     configure(cluster, ("brokers", &id.to_string()), rate);
 }
 
-/// Has the last complete replica end while another one has a part of the records, and come back.
+/// Takes the last complete replica down while another replica has only some records, and brings it
+/// back.
 #[track_caller]
 fn ends_alone(cluster: &mut Cluster, complete: i32, count: usize) {
     let known = cluster.partition(TOPIC, 0).expect("the topic is known");
@@ -170,13 +174,14 @@ fn ends_alone(cluster: &mut Cluster, complete: i32, count: usize) {
     led_by(cluster, -1);
     cluster.restart(complete);
     led_by(cluster, complete);
-    // Nothing is committed, and read, before the other one is in sync.
+    // No records are committed or readable until the other replica is in sync.
     configure(cluster, ("topics", TOPIC), ["--delete-config", THROTTLED]);
     cluster.in_sync(TOPIC, 0, 2);
     assert_eq!(cluster.client(complete).read_all(TOPIC).len(), count);
 }
 
-/// A broker that is taken out for a repair comes back as another one: nothing says that it has its records.
+/// A broker that was unregistered for repair returns as a new broker, with no guarantee that it
+/// still has its records.
 #[test]
 fn unregistered_broker_leads_only_after_it_has_copied_all_records() {
     let mut cluster = Cluster::start(3, Voters::InLog, SMALL_FETCHES);
@@ -194,8 +199,8 @@ fn unregistered_broker_leads_only_after_it_has_copied_all_records() {
     ends_alone(&mut cluster, first, 8);
 }
 
-/// Gives a broker a second log directory, which takes all new partitions. Returns the first one and both, as `log.dirs` has
-/// them.
+/// Adds a second log directory, which receives all new partitions. Returns the `log.dirs` values
+/// for only the first directory and for both.
 fn add_directory(cluster: &mut Cluster, id: i32) -> (String, String) {
     let first = cluster.data(id).display().to_string();
     let second = cluster.setup(id).folder().join("second").display().to_string();
@@ -206,7 +211,7 @@ fn add_directory(cluster: &mut Cluster, id: i32) -> (String, String) {
     (first, both)
 }
 
-/// The other directories of the broker were closed in order, which says nothing about the one that is gone.
+/// A clean shutdown of the broker's other directories proves nothing about the removed directory.
 #[test]
 fn replica_of_a_removed_directory_leads_only_after_it_has_copied_all_records() {
     let mut cluster = Cluster::start(3, Voters::InLog, SMALL_FETCHES);
@@ -222,7 +227,7 @@ fn replica_of_a_removed_directory_leads_only_after_it_has_copied_all_records() {
     ends_alone(&mut cluster, first, 8);
 }
 
-/// The only replica with all records is in a directory without which its broker has run for a while.
+/// The only complete replica is in a directory that the broker ran without for a while.
 #[test]
 fn replica_of_a_directory_that_comes_back_leads_with_all_records() {
     let mut cluster = Cluster::start(3, Voters::InLog, "");

@@ -1,4 +1,5 @@
-//! Errors of `ottla VERB`: one line and a hint. The scripts in `bin` keep Java's words, streams and exit codes.
+//! `ottla` subcommands report errors as one line and a hint. The scripts in `bin` keep the Java
+//! tools' messages, output streams and exit codes.
 
 use std::process::{Child, Command, Output, Stdio};
 
@@ -6,7 +7,8 @@ use crate::commands::{OTTLA, run, text};
 use crate::harness::client::Client;
 use crate::harness::node::Setup;
 
-/// Verbs with a command line that is complete but for its brokers, which go in the place of `@`.
+/// Complete command lines for each subcommand. `@` is a placeholder for the bootstrap server
+/// option.
 const COMPLETE: [&str; 20] = [
     "acls @ --list",
     "broker-api-versions @",
@@ -30,8 +32,8 @@ const COMPLETE: [&str; 20] = [
     "transactions @ list",
 ];
 
-/// A mistake, the reason of `ottla VERB`, and of Apache's tool the exit code and the beginning of its standard output, or of
-/// its standard error after `!`.
+/// An invalid command line, Ottla's error message, and the exit code and start of the output of
+/// Kafka's tool. A leading `!` means standard error.
 const MISTAKES: [(&str, &str, i32, &str); 14] = [
     (
         "topics @ --create",
@@ -106,7 +108,7 @@ fn ended(child: Child) -> Output {
     child.wait_with_output().expect("it ends")
 }
 
-/// Asserts a failure of one line with this reason, and returns its hint.
+/// Asserts that the command failed with a one-line error for this reason, and returns the hint.
 #[track_caller]
 fn assert_plain(line: &str, output: &Output, reason: &str) -> Option<String> {
     let err = text(&output.stderr);
@@ -125,7 +127,7 @@ fn assert_plain(line: &str, output: &Output, reason: &str) -> Option<String> {
 #[test]
 fn unknown_options_of_every_verb_are_one_line_and_a_hint() {
     let verbs = text(&run(OTTLA, "__complete").stdout);
-    // The stand-ins for ZooKeeper take anything.
+    // The ZooKeeper stubs accept any arguments.
     let has_options = |verb: &&str| !verb.starts_with(['-', 'z']) && *verb != "help";
     for verb in verbs.lines().filter(has_options) {
         let line = format!("{verb} --nonsense");
@@ -140,7 +142,8 @@ fn unknown_options_of_every_verb_are_one_line_and_a_hint() {
 
 #[test]
 fn absent_brokers_end_every_tool_with_one_line_and_a_hint() {
-    // The address of a node that was not started, and a name that no resolver is asked for.
+    // The address of a node that was never started, and a host name that is rejected without a DNS
+    // query.
     let (address, name) = (Setup::new().address().to_string(), "no..host:9092");
     let unknown = spawn("ottla", "topics @ --list", name);
     let tools = COMPLETE.map(|line| (line, spawn("ottla", line, &address)));

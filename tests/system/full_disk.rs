@@ -1,5 +1,5 @@
-//! No room left on the disk. Two ways to get there: a limit on the size of files, which works for
-//! everyone, and a small file system, where the system lets this process mount one.
+//! Full disks, simulated in two ways: a file size limit, which works for any user, and a small file
+//! system, if this process may mount one.
 
 use std::fs;
 
@@ -13,14 +13,14 @@ const KAFKA_STORAGE_ERROR: i16 = 56;
 
 const VALUE_BYTES: usize = 500_000;
 
-/// Values that differ, and are told apart by their first bytes.
+/// Returns a value that is identified by its first bytes.
 fn value(number: usize) -> Vec<u8> {
     let mut value = format!("{number} ").into_bytes();
     value.resize(VALUE_BYTES, b'v');
     value
 }
 
-/// Writes until the disk is full; how many values were acknowledged.
+/// Writes until the disk is full, and returns the number of acknowledged values.
 #[track_caller]
 fn fill(client: &mut Client, topic: &str) -> usize {
     for number in 0..1_000 {
@@ -35,7 +35,7 @@ fn fill(client: &mut Client, topic: &str) -> usize {
     panic!("half a gigabyte fits");
 }
 
-/// After a start with room again everything that was acknowledged is there, and it goes on.
+/// Checks that, after a restart with free space, all acknowledged records exist and writes succeed.
 #[track_caller]
 fn recovered(node: &Node, topic: &str, acknowledged: usize) {
     let mut client = Client::to(node.address);
@@ -60,7 +60,7 @@ fn a_file_that_may_not_grow_stops_its_partition_alone() {
     let acknowledged = fill(&mut client, "filled");
     assert!(acknowledged > 10, "{acknowledged}");
     node.says("filled-0");
-    // It says so again, and everyone else is served: also new topics.
+    // The partition keeps returning the error, while other topics work, including new ones.
     let again = client.produce("filled", &[b"no"]).expect("an answer");
     assert_eq!(again, Err(KAFKA_STORAGE_ERROR));
     client.produce("other", &[b"after"]).expect("an answer").expect("written");
@@ -84,7 +84,7 @@ fn a_full_disk_refuses_records_and_loses_none() {
         println!("skipped: this system lets nobody mount a small file system (unshare, mount)");
         return;
     };
-    // Something else takes room, and will give it back.
+    // This file takes up space that the test frees later.
     fs::write(disk.path("ballast"), vec![0; 8 << 20]).expect("room");
     let setup = setup.within(&disk.prefix());
     let node = setup.start();
@@ -95,7 +95,7 @@ fn a_full_disk_refuses_records_and_loses_none() {
     let acknowledged = fill(&mut client, "filled");
     assert!(acknowledged > 5, "{acknowledged}");
     node.says("No space left on device");
-    // Reads are served, writes are refused.
+    // Reads succeed, and writes are rejected.
     assert_eq!(client.read_all("other"), ["before"]);
     let full = client.produce("other", &[&value(0)]).expect("an answer");
     assert_eq!(full, Err(KAFKA_STORAGE_ERROR));
@@ -112,7 +112,7 @@ fn a_full_disk_refuses_records_and_loses_none() {
     assert!(!ended.output.contains("panicked"), "{}", ended.output);
 }
 
-/// Changes of metadata are refused as well; reads are served.
+/// Metadata changes are rejected too, while reads succeed.
 #[test]
 fn a_full_disk_does_not_end_the_node() {
     let setup = Setup::new();

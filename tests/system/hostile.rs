@@ -1,5 +1,5 @@
-//! Bytes that are no requests. Each ends its own connection at most; the node goes on for everyone
-//! else, and its memory stays in proportion to what it was sent.
+//! Malformed requests. Each may close only its own connection. The node keeps serving other
+//! clients, and its memory usage stays proportional to the input.
 
 use std::io::Write;
 use std::net::{Shutdown, SocketAddr};
@@ -22,7 +22,7 @@ use crate::harness::wait::{PATIENCE, until_true};
 
 const MEGABYTE: u64 = 1 << 20;
 
-/// A node with one topic, and a neighbour that must not notice anything.
+/// A node with one topic, and a well-behaved client that must not be affected.
 struct Victim {
     node: Node,
     _setup: Setup,
@@ -42,7 +42,7 @@ impl Victim {
         self.node.address
     }
 
-    /// The neighbour still writes and reads.
+    /// Checks that the well-behaved client can still produce.
     #[track_caller]
     fn still_serves(&mut self) {
         let answer = self.neighbour.produce("kept", &[b"value"]).expect("the neighbour is served");
@@ -50,7 +50,7 @@ impl Victim {
         self.written += 1;
     }
 
-    /// A group's coordinator is there, and keeps a commit with much metadata.
+    /// Waits for the group's coordinator, and commits an offset with large metadata.
     #[track_caller]
     fn commits(&mut self, group: &str) {
         let commit = OffsetCommitRequest {
@@ -75,7 +75,7 @@ impl Victim {
         });
     }
 
-    /// Nothing was lost, and the node stops in order.
+    /// Checks that no records were lost and that the node shuts down cleanly.
     #[track_caller]
     fn ends_well(mut self) {
         self.still_serves();
@@ -85,16 +85,16 @@ impl Victim {
     }
 }
 
-/// Sends bytes and waits until the node closes the connection; returns what it answered.
+/// Sends bytes and waits until the node closes the connection. Returns the bytes received.
 #[track_caller]
 fn sent(address: SocketAddr, bytes: &[u8]) -> Vec<u8> {
     let mut client = Client::to(address);
-    // The node may hang up before it has seen everything.
+    // The node may close the connection before it has read everything.
     let _ = client.stream.write_all(bytes);
     client.read_to_end().expect("the node closes the connection")
 }
 
-/// A frame around `body`, behind a header of this API and version.
+/// Returns a frame with a header for this API and version, followed by `body`.
 fn frame(api: ApiKey, version: i16, body: &[u8]) -> Vec<u8> {
     let mut frame = BytesMut::new();
     frame.extend_from_slice(&api.number().to_be_bytes());
@@ -120,7 +120,7 @@ fn lengths_that_lie() {
     }
     assert!(sent(victim.address(), b"GET ").is_empty());
     victim.node.says("the client speaks HTTP");
-    // Nothing, and less than a header.
+    // An empty frame, and frames shorter than a header.
     for length in [0u32, 1, 7] {
         let mut bytes = length.to_be_bytes().to_vec();
         bytes.resize(4 + length as usize, 0);
@@ -149,7 +149,7 @@ fn unknown_apis_and_versions() {
         assert!(sent(victim.address(), &header(key, version)).is_empty(), "{key} v{version}");
         victim.still_serves();
     }
-    // ApiVersions alone answers any version: in version 0, with UNSUPPORTED_VERSION.
+    // Only ApiVersions responds to an unsupported version: in version 0, with UNSUPPORTED_VERSION.
     let mut client = Client::to(victim.address());
     client.stream.write_all(&frame(ApiKey::ApiVersions, 99, &[1, 1])).expect("sent");
     let answer = client.receive_frame().expect("an answer");
@@ -170,7 +170,7 @@ fn counts_that_lie() {
         (ApiKey::CreateTopics, 5, compact.to_vec()),
         (ApiKey::Produce, 3, [&[0xff, 0xff, 0, 1, 0, 0, 0, 1][..], &most].concat()),
         (ApiKey::OffsetFetch, 1, [&[0, 0][..], &most].concat()),
-        // Tagged fields: their number, and the length of one.
+        // An oversized tagged field count, and an oversized tagged field length.
         (ApiKey::ApiVersions, 3, [&[2, b'x', 2, b'y'][..], &compact].concat()),
         (ApiKey::ApiVersions, 3, [&[2, b'x', 2, b'y', 1, 0][..], &compact].concat()),
     ] {
@@ -182,7 +182,7 @@ fn counts_that_lie() {
     victim.ends_well();
 }
 
-/// Two bytes of a frame can stand for a structure of a hundred, and an answer of as much.
+/// Two bytes in a frame can decode to a 100-byte struct, and add as much to the response.
 #[test]
 fn a_frame_of_many_small_things_costs_no_more_than_is_bounded() {
     let mut victim = Victim::new(Setup::new());
@@ -214,7 +214,7 @@ fn frames_that_end_too_early() {
         client.stream.shutdown(Shutdown::Write).expect("half closed");
         assert!(client.read_to_end().expect("closed").is_empty());
     }
-    // A body that is shorter than it says, in a frame that is whole.
+    // A truncated body in a frame with a correct length.
     for end in (14..whole.len()).step_by(11) {
         let mut cut = whole[..end].to_vec();
         cut[..4].copy_from_slice(&((end - 4) as u32).to_be_bytes());
@@ -249,8 +249,8 @@ fn random_bytes() {
     victim.ends_well();
 }
 
-/// Noise alone, noise behind a length, noise behind a header, or a good request with some of its
-/// bytes changed.
+/// Returns random bytes (bare, after a length prefix, or after a header), or a valid request with
+/// some bytes changed.
 fn hostile(random: &mut Random) -> Vec<u8> {
     let count = random.below(600);
     let noise = random.bytes(count);
@@ -288,7 +288,7 @@ fn good(random: &mut Random) -> Vec<u8> {
         let count = (versions.end() - versions.start() + 1) as usize;
         let version = versions.start() + random.below(count) as i16;
         let request = R::default();
-        // What a version can't carry at all is left to another draw.
+        // Fall back to ApiVersions if this version cannot encode the request.
         match request.encoded_len(version) {
             Ok(_) => framed(&request, version, 1),
             Err(_) => framed(&ApiVersionsRequest::default(), 0, 1),
@@ -324,7 +324,7 @@ fn batches_that_grow_without_end() {
         let bomb = builder.build().expect("a batch").freeze();
         assert!(bomb.len() < 1_000_000, "{} bytes of {kind}", bomb.len());
         let mut client = Client::to(victim.address());
-        // Refused or written, both are answers.
+        // The batch may be rejected or accepted, as long as the node responds.
         client.call(&produce_request("bombed", bomb), 9).expect("an answer");
         victim.still_serves();
     }
@@ -333,7 +333,7 @@ fn batches_that_grow_without_end() {
     victim.ends_well();
 }
 
-/// Four bytes ask for the kilobytes of a commit's metadata, or for all that is known of a topic.
+/// Four request bytes can ask for kilobytes of offset metadata, or for all metadata of a topic.
 #[test]
 fn one_thing_named_without_end() {
     let mut victim = Victim::new(Setup::new());
@@ -366,7 +366,7 @@ fn one_thing_named_without_end() {
     ] {
         let mut client = Client::to(victim.address());
         let _ = client.stream.write_all(&frame(api, version, &body));
-        // Refused or answered once for all, both will do.
+        // The node may either reject the request or deduplicate its entries.
         let _ = client.receive_frame();
         victim.still_serves();
         let grown = victim.node.memory_peak().saturating_sub(before);
@@ -375,7 +375,7 @@ fn one_thing_named_without_end() {
     victim.ends_well();
 }
 
-/// The CPU time of a request does not grow with the square of the number of its names.
+/// A request's CPU time must not grow quadratically with the number of names in it.
 #[test]
 fn as_many_names_as_fit() {
     let mut victim = Victim::new(Setup::new());
@@ -416,7 +416,8 @@ fn as_many_names_as_fit() {
     victim.ends_well();
 }
 
-/// Neither many bad requests nor names of any length fill the disk with lines of the log, or forge one.
+/// Neither a flood of bad requests nor very long names can fill the disk with log lines, or forge a
+/// log line.
 #[test]
 fn lines_without_end() {
     let victim = Victim::new(Setup::new());

@@ -1,4 +1,5 @@
-//! Logins by SASL, byte by byte: what is answered before one, and how failures end.
+//! SASL authentication at the protocol level: which requests are allowed before it, and how
+//! failures are handled.
 
 use std::io::Write;
 use std::net::Ipv4Addr;
@@ -19,7 +20,7 @@ use crate::harness::wait::PATIENCE;
 const USERS: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required user_alice=\"secret\" \
                      user_bob=\"secret\";";
 
-/// A node whose one listener asks for a login.
+/// Starts a node whose only listener requires authentication.
 fn start(settings: &[(&str, &str)]) -> (Setup, Node) {
     let setup = Setup::new();
     let listeners = format!("SASL_PLAINTEXT://{}", setup.address());
@@ -50,12 +51,12 @@ fn authenticate(client: &mut Client, user: &str, password: &str) -> SaslAuthenti
 fn clients_are_served_once_they_are_logged_in() {
     let (_setup, node) = start(&[]);
     let mut client = Client::to(node.address);
-    // A version that nobody has is answered with those that there are.
+    // ApiVersions is allowed before authentication.
     client.call(&ApiVersionsRequest::default(), 3).expect("answered");
     assert_eq!(handshake(&mut client, "PLAIN"), (0, vec!["PLAIN".to_owned()]));
     assert_eq!(authenticate(&mut client, "alice", "secret").error_code, 0);
     client.create_topic("for-alice", 1, &[]);
-    // No renewal is due: the connection goes on.
+    // Reauthentication is not expected, so it is rejected, but the connection stays open.
     let refused = ErrorCode::IllegalSaslState.code();
     assert_eq!(handshake(&mut client, "PLAIN").0, refused);
     assert_eq!(authenticate(&mut client, "alice", "secret").error_code, refused);
@@ -113,7 +114,7 @@ fn clients_that_do_not_log_in_leave_room_for_others() {
     let mut other = from(Ipv4Addr::new(127, 9, 9, 11), node.address);
     assert_eq!(handshake(&mut other, "PLAIN").0, 0);
     assert_eq!(authenticate(&mut other, "alice", "secret").error_code, 0);
-    // The address of the idle ones has no more places.
+    // The idle connections have used up the limit for their IP address.
     let mut waiting = Client::to(node.address);
     waiting.send(&ApiVersionsRequest::default(), 0).expect("sent");
     waiting.stream.set_read_timeout(Some(Duration::from_millis(300))).expect("a timeout");
@@ -141,7 +142,7 @@ fn sessions_end_unless_they_are_renewed_by_the_same_user() {
     let told = "Cannot change principals during re-authentication from User.alice: User.bob";
     assert_eq!(refused.as_deref(), Some(told));
     assert!(other.read_to_end().expect("closed").is_empty());
-    // Past its end the next request closes the connection.
+    // After the session expires, the next request closes the connection.
     crate::harness::wait::until_true("the session ends", || !client.is_answered());
     node.stop();
 }
@@ -154,7 +155,7 @@ fn listeners_that_take_unsigned_tokens_say_so() {
     node.says("listener sasl_plaintext accepts unsigned tokens");
 }
 
-/// A producer that logs in as alice.
+/// Returns a producer that authenticates as alice.
 fn producer(address: std::net::SocketAddr, password: &str) -> Producer {
     let module = "org.apache.kafka.common.security.plain.PlainLoginModule";
     let login = format!("{module} required username=\"alice\" password=\"{password}\";");

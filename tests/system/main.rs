@@ -1,42 +1,50 @@
-//! Real processes and what can happen to them: hostile clients, faults of the disk, sudden death.
+//! System tests with real processes: hostile clients, disk faults and crashes.
 //!
-//! Each test starts its own node on a loopback address of its own, with its data in a temporary
-//! directory, and stops it by its process id. Nothing waits blindly: see [`harness::wait`].
+//! Each test starts its own node on a dedicated loopback address, with its data in a temporary
+//! directory, and stops it by process ID. Tests wait for conditions instead of sleeping: see
+//! [`harness::wait`].
 //!
 //! # Layout
-//! - `harness`: a node as a process, connections to it, load on it, and waiting
-//! - `hostile`: bytes that are no requests; `mutations`: requests that were spoiled; `slow`: clients that stall
-//! - `decoding`: small input that grows when it is decompressed or parsed
-//! - `logins`: SASL, right and wrong; `secured`: listeners with TLS and logins, between nodes too
-//! - `beside`: SQL and schemas beside a node; `workers`: Kafka Connect
+//! - `harness`: node processes, clients, load generators and wait helpers
+//! - `hostile`: malformed requests; `mutations`: randomly corrupted requests; `slow`: stalled
+//!   clients
+//! - `decoding`: small input that expands when it is decompressed or parsed
+//! - `logins`: successful and failed SASL authentication; `secured`: TLS and SASL listeners,
+//!   including between nodes
+//! - `beside`: the embedded SQL server and schema registry; `workers`: Kafka Connect
 //! - `console`: the web console over HTTP, `ottla status` and `ottla tail`
-//! - `security_page`: the commands of `docs/security.md`; `manual`: the other pages, and the files of `packaging/`
-//! - `cluster`: three nodes, of which one ends; `faults`: whatever else can happen to one of them under load
-//! - `voters`: controllers that join and leave; `elections`: leaders of partitions, also for want of a better one
-//! - `transactions`: several producers, while one of the nodes hangs
-//! - `queues`: share groups with order by key and dead letters, whose leader is killed
-//! - `connections`: many of them, and the limits on them; `descriptors`: none left, or fewer than files
-//! - `startup`: why a node does not start, and configurations of other days
-//! - `damage`: files that a crash or a disk has spoiled; `full_disk`: no room left
+//! - `security_page`: the commands in `docs/security.md`; `manual`: the other pages, and the files
+//!   in `packaging/`
+//! - `cluster`: three nodes, one of which goes down; `faults`: other node faults under load
+//! - `voters`: controllers that join and leave; `elections`: partition leader elections, including
+//!   unclean elections
+//! - `transactions`: several producers while a node hangs
+//! - `queues`: share groups with per-key ordering and a dead-letter queue, while the leader is
+//!   killed
+//! - `connections`: many connections and their limits; `descriptors`: file descriptor exhaustion
+//! - `startup`: startup errors, and legacy configurations
+//! - `damage`: files corrupted by a crash or a disk; `full_disk`: no free space
 //! - `directories`: several log directories, one of which fails
 //! - `deleted_records`: DeleteRecords in a cluster that loses nodes
-//! - `new_topics`: programs that create topics and read them at once
+//! - `new_topics`: programs that read a topic immediately after creating it
 //! - `moves`: logs that move to another directory
-//! - `tiered`: old segments in an object store; `bucket`, `server`: MinIO for them
-//! - `restore`: lost clusters that come back from their stores
-//! - `diskless`: records that the store acknowledges, while their brokers end, hang and lose their disks
-//! - `kept`: state that the last release has written
-//! - `life`: a company of all parts, and what happens to it in a hundred days
-//! - `schemas`: registries that end, hang and lose their brokers
-//! - `sql_queries`: results of generated and particular SQL queries, with several partitions
+//! - `tiered`: old segments in object storage; `bucket`, `server`: the MinIO server for these tests
+//! - `restore`: restoring a lost cluster from its bucket
+//! - `diskless`: diskless topics while brokers crash, hang and lose their disks
+//! - `kept`: state written by the last release
+//! - `life`: all components together, through a long series of failures and changes
+//! - `schemas`: registries that crash, hang and lose their brokers
+//! - `sql_queries`: results of generated and handwritten SQL queries, with several partitions
 //! - `permissions`: ACLs
-//! - `quotas`: rates of clients, partitions and connections; `credentials`: users and tokens of a cluster
-//! - `background_jobs`: failures that only the node sees, in `ottla status`
-//! - `client_metrics`: metrics of clients, on the page and at a collector
-//! - `crash`: kill -9 under load; `shutdown`: SIGTERM under load; `signals`: other signals, and a log on a full disk
+//! - `quotas`: client, partition and connection rate limits; `credentials`: users and tokens across
+//!   a cluster
+//! - `background_jobs`: internal failures, as reported by `ottla status`
+//! - `client_metrics`: client metrics on the metrics page and at a collector
+//! - `crash`: kill -9 under load; `shutdown`: SIGTERM under load; `signals`: other signals, and
+//!   logging to a full disk
 //! - `portable`: the implementations that macOS uses
-//! - `commands`, `errors`, `completion`: the command line as people type it
-//! - `windowed_keys`: counts of Kafka Streams on the console
+//! - `commands`, `errors`, `completion`: the command line
+//! - `windowed_keys`: windowed Streams counts in the console consumer
 
 // These tests need Linux: `/proc`, `ptrace`, namespaces and many loopback addresses.
 #![cfg(target_os = "linux")]

@@ -1,4 +1,5 @@
-//! Logs that move to another directory while they are written and read, and what can come in between.
+//! Moving logs to another directory while they are written and read, and interruptions of such
+//! moves.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -42,7 +43,7 @@ impl Disks {
         names(&self.paths[disk]).iter().any(|entry| name(entry))
     }
 
-    /// Returns the one of the two disks that has the log.
+    /// Returns the index of the disk that has the log.
     fn place(&self, topic: &str) -> usize {
         let log = format!("{topic}-0");
         let places: Vec<usize> =
@@ -63,7 +64,7 @@ fn is_copy(name: &str) -> bool {
     name.starts_with("moved-0.") && name.ends_with("-future")
 }
 
-/// Asks for a move; the code of the answer.
+/// Requests a move and returns the error code.
 fn move_to(client: &mut Client, topic: &str, path: &Path) -> i16 {
     let request = AlterReplicaLogDirsRequest {
         dirs: vec![AlterReplicaLogDir {
@@ -81,7 +82,7 @@ fn move_to(client: &mut Client, topic: &str, path: &Path) -> i16 {
     response.results[0].partitions[0].error_code
 }
 
-/// Description of the topic's partition in each directory.
+/// Returns the description of the topic's partition in each directory.
 fn described(client: &mut Client, topic: &str) -> Vec<(String, DescribeLogDirsPartition)> {
     let request = DescribeLogDirsRequest { topics: None, ..Default::default() };
     let response: DescribeLogDirsResponse = client.call(&request, 4).expect("an answer");
@@ -95,7 +96,7 @@ fn described(client: &mut Client, topic: &str) -> Vec<(String, DescribeLogDirsPa
     found
 }
 
-/// Waits until nothing is told of a copy any more.
+/// Waits until the broker no longer reports a future replica.
 fn moved(client: &mut Client, topic: &str, to: &Path) {
     until("the log has moved", || {
         let found = described(client, topic);
@@ -123,7 +124,8 @@ fn fill(client: &mut Client, topic: &str, count: usize) {
 
 #[track_caller]
 fn holds_all(client: &mut Client, topic: &str, count: usize) {
-    // After a crash a log of this size is opened while the node serves already.
+    // After a crash, a log of this size is recovered in the background while the node is already
+    // serving requests.
     until("the log is open", || client.fetch(topic, 0).expect("an answer").is_ok().then_some(()));
     let values = client.read_all(topic);
     assert_eq!(values.len(), count);
@@ -243,7 +245,7 @@ fn a_move_ends_with_its_topic_or_with_another_wish() {
     assert_eq!(move_to(&mut client, "moved", &there), 0);
     assert_eq!(move_to(&mut client, "moved", &there), 0, "asked for again");
     assert_eq!(described(&mut client, "moved").len(), 2);
-    // The wish to stay takes the move back.
+    // Requesting the current directory cancels the move.
     assert_eq!(move_to(&mut client, "moved", &here), 0);
     assert_eq!(described(&mut client, "moved").len(), 1);
     assert!(!disks.holds(1 - from, is_copy));
@@ -282,7 +284,7 @@ fn a_failing_destination_leaves_the_log_where_it_is() {
     let here = disks.paths[from].clone();
     assert_eq!(move_to(&mut client, "moved", &here), 0, "where it is");
     node.stop();
-    // The copy is still there when the disk is back, and goes on.
+    // The partial copy still exists when the disk returns, and the move resumes.
     fs::remove_file(&there).expect("removed");
     fs::rename(there.with_extension("away"), &there).expect("renamed");
     let fast = disks.setup.set("replica.alter.log.dirs.io.max.bytes.per.second", i64::MAX);

@@ -1,5 +1,5 @@
-//! Valid requests of every API and version, spoiled at random: whatever comes of it, the node serves
-//! its neighbours, does not panic, and needs no more memory than it may.
+//! Randomly corrupts valid requests of every API and version. The node must keep serving other
+//! clients, must not panic, and must stay within its memory limit.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::SocketAddr;
@@ -15,26 +15,26 @@ use crate::harness::client::{Client, batch, fetch_request, framed, produce_reque
 use crate::harness::node::{Node, Setup};
 use crate::harness::random::Random;
 
-/// Number of spoiled frames to send.
+/// Number of corrupted frames to send.
 const FRAMES: usize = 20_000;
 
-/// Frames that a connection carries before another is opened, if it lives that long.
+/// Maximum number of frames per connection.
 const FRAMES_PER_CONNECTION: usize = 40;
 
 /// Valid requests for each version of each API.
 const REQUESTS_PER_VERSION: usize = 3;
 
-/// The longest body that is made up, and how often it is tried.
+/// The maximum size of a generated body, and the number of attempts to generate a valid one.
 const BODY_BYTES_MAX: usize = 200;
 const ATTEMPTS: usize = 3_000;
 
 /// Memory bound for all mutations together.
 const MEMORY_BYTES_MAX: u64 = 400 << 20;
 
-/// Removes the node itself from its cluster, as it should.
+/// APIs to skip, because a valid request would remove the node from its cluster.
 const DEADLY: [ApiKey; 1] = [ApiKey::UnregisterBroker];
 
-/// Values at which arithmetic goes wrong.
+/// Boundary values that provoke arithmetic errors.
 const EDGES: [&[u8]; 9] = [
     &[0xff],
     &[0x7f],
@@ -96,7 +96,8 @@ impl Target {
         Target(target)
     }
 
-    /// Sends a frame. Whether the connection takes another: some end, and some have to wait.
+    /// Sends a frame and returns whether the connection can take another. Some requests close the
+    /// connection, and some block it.
     fn takes(&mut self, frame: &[u8]) -> bool {
         if self.0.stream.write_all(frame).is_err() {
             return false;
@@ -109,7 +110,7 @@ impl Target {
     }
 }
 
-/// Valid requests, each with its length before it.
+/// Returns valid request frames, including their length prefixes.
 fn valid_frames(client: &mut Client, random: &mut Random) -> Vec<Bytes> {
     let listed = client.call(&ApiVersionsRequest::default(), 0).expect("an answer");
     let mut frames = vec![
@@ -142,9 +143,10 @@ fn valid_frames(client: &mut Client, random: &mut Random) -> Vec<Bytes> {
     frames
 }
 
-/// A random request that can be decoded: most fields are small.
+/// Generates a random request that can be decoded. Most of its fields are small.
 fn made_up(api: ApiKey, version: i16, random: &mut Random) -> Option<Bytes> {
-    // First with texts in it; then with little but empty lists, which in newer versions are ones.
+    // Try bodies with strings first, then bodies of mostly empty arrays, which flexible versions
+    // encode as 1.
     const RICH: [u8; 8] = [0, 0, 0, 0, 1, 1, 2, b'a'];
     const POOR: [u8; 4] = [0, 0, 1, 1];
     let body = (0..ATTEMPTS).find_map(|attempt| {
@@ -170,7 +172,8 @@ fn made_up(api: ApiKey, version: i16, random: &mut Random) -> Option<Bytes> {
     Some([&length.to_be_bytes()[..], &frame].concat().into())
 }
 
-/// The frame with a few bytes changed, left out or put in. Its length is right most of the time.
+/// Returns the frame with a few bytes changed, removed or inserted. Its length prefix is usually
+/// correct.
 fn spoiled(frame: &Bytes, random: &mut Random) -> Vec<u8> {
     const LENGTH: usize = 4;
     let mut bytes = frame[LENGTH..].to_vec();

@@ -1,4 +1,5 @@
-//! Programs that create topics on a cluster and read them at once. Brokers hear of a new topic one after the other.
+//! Programs that read a topic immediately after creating it. Brokers learn about a new topic at
+//! different times.
 
 mod recreated;
 
@@ -9,7 +10,7 @@ use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::node::own_host;
 use crate::harness::part::Part;
 
-/// Attempts: in any of them all brokers may be quick.
+/// Number of attempts, because a single attempt may not hit the race.
 const ATTEMPTS: usize = 3;
 
 fn worker(folder: &Path, servers: &str, group: &str) -> Part {

@@ -1,4 +1,4 @@
-//! Permissions of clients, by the ACLs of the cluster.
+//! Authorization of clients with ACLs.
 
 use std::net::Ipv4Addr;
 
@@ -28,7 +28,7 @@ const ALTER: i8 = 7;
 const DENY: i8 = 2;
 const ALLOW: i8 = 3;
 
-/// An entry about a topic, for everybody on a host.
+/// Returns a topic ACL for all users on a host.
 fn entry(topic: &str, host: &str, operation: i8, permission_type: i8) -> AclCreation {
     AclCreation {
         resource_type: TOPIC,
@@ -50,7 +50,7 @@ fn create_acls(client: &mut Client, creations: Vec<AclCreation>) {
     }
 }
 
-/// Gives a topic its second partition.
+/// Adds a second partition to a topic, and returns the error code.
 #[track_caller]
 fn enlarge(client: &mut Client, topic: &str) -> i16 {
     let topic = CreatePartitionsTopic {
@@ -160,7 +160,8 @@ fn without_acls_super_users_alone_may_do_anything() {
     node.stop();
 }
 
-/// Three nodes that log in to each other as a super user. Everybody else is `User:ANONYMOUS`.
+/// Starts three nodes that authenticate to each other as a super user. All other clients are
+/// `User:ANONYMOUS`.
 fn cluster_with_super_nodes() -> Cluster {
     let setups = (0..3).map(|_| {
         let setup = Setup::new();
@@ -193,11 +194,11 @@ fn controllers_judge_the_clients_of_every_broker() {
         let all = entry(topic, "*", EVERYTHING, ALLOW);
         create_acls(&mut client, vec![all, entry(topic, &suspect.to_string(), ALTER, DENY)]);
     }
-    // At most one of the brokers has the active controller beside it.
+    // At most one of the brokers is on the same node as the active controller.
     for (topic, (id, address)) in topics.iter().zip((1..).zip(cluster.addresses())) {
         assert_eq!(enlarge(&mut from(suspect, address), topic), REFUSED, "by broker {id}");
     }
-    // A node that starts anew takes the entries over.
+    // A restarted node loads the ACLs.
     let address = cluster.addresses()[2];
     cluster.stop(3);
     cluster.restart(3);

@@ -26,7 +26,7 @@ fn produce(client: &mut Client, values: &[Vec<u8>]) {
 fn records_survive_a_kill_and_the_stop_command_finds_the_node() {
     // No other node has this id, so no other node is stopped.
     let id = 1_100_000_000 + std::process::id();
-    // The journal and preallocated segments both reserve disk space.
+    // The write-ahead log and preallocated segments both reserve disk space.
     let setup = Setup::new()
         .shell(PORTABLE)
         .set("node.id", id)
@@ -68,7 +68,7 @@ fn ignored_hangup_stays_ignored() {
     let node = setup.start();
     node.says(STARTUP_LINE);
     node.signal(Signal::HUP);
-    // SIGUSR1 is handled after SIGHUP, so its line shows that the node has outlived both signals.
+    // SIGUSR1 is handled after SIGHUP, so its log line shows that the node survived both signals.
     node.signal(Signal::USR1);
     node.says("signal ignored signal=\"SIGUSR1\"");
     assert!(Client::to(node.address).is_answered());

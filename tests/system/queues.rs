@@ -1,9 +1,11 @@
-//! Share groups on three nodes: order by key, dead letters and their way back, while a leader is killed.
+//! Share groups on three nodes: per-key ordering, dead-letter records and their redrive, while a
+//! leader is killed.
 //!
-//! - `single`: a node with one queue, for `changes` (settings and offsets of a running group) and `restarts`
-//! - `outages`: dead letters and their redrive while a broker is down
-//! - `workers`: members that are slow
-//! - `recreated_state`: services whose state topic is deleted and created again
+//! - `single`: a node with one queue, for `changes` (settings and offsets of a running group) and
+//!   `restarts`
+//! - `outages`: dead-letter records and their redrive while a broker is down
+//! - `workers`: slow members
+//! - `recreated_state`: services whose state topic is deleted and recreated
 
 mod changes;
 mod outages;
@@ -51,7 +53,7 @@ async fn member(servers: &str, settings: &[(&str, &str)]) -> ShareConsumer {
     member
 }
 
-/// Three nodes with the jobs on node 2, and their dead letters on node 3.
+/// Starts three nodes, with the jobs on node 2 and the dead-letter queue on node 3.
 async fn cluster_with_jobs() -> Cluster {
     let cluster = Cluster::start(3, Voters::Configured, SETTINGS);
     let allowed = [("errors.deadletterqueue.group.enable", "true")];
@@ -73,7 +75,7 @@ async fn cluster_with_jobs() -> Cluster {
     cluster
 }
 
-/// The offsets that dead letters name.
+/// Returns the source offsets of the dead-letter records.
 async fn dead_letters(cluster: &Cluster) -> BTreeSet<usize> {
     let letters = records::read(&at(&cluster.bootstrap()), LETTERS).await;
     let headers = letters.iter().flat_map(|letter| &letter.headers);
@@ -96,7 +98,7 @@ async fn order_and_dead_letters_outlast_a_leader_and_letters_go_back_once() {
         assert_eq!(keys.len(), records.len(), "a key has one record out");
         for record in &records {
             let job = job_of(record);
-            // A job comes again if its acknowledgement has died with the leader.
+            // A job is redelivered if its acknowledgment was lost with the leader.
             let expected =
                 last.insert(job % KEYS, job).map_or([job % KEYS; 2], |it| [it, it + KEYS]);
             assert!(expected.contains(&job), "job {job} has come instead of {expected:?}");

@@ -1,4 +1,4 @@
-//! Quotas that a running node keeps clients to, and the credentials that it stores.
+//! Quota enforcement on a running node, and persistence of quotas and credentials.
 
 use std::io;
 use std::thread;
@@ -32,8 +32,9 @@ fn set(client: &mut Client, entity: (&str, Option<&str>), key: &str, value: f64)
     assert_eq!(response.entries[0].error_code, 0, "{:?}", response.entries[0].error_message);
 }
 
-/// Bytes a second from the second second to the eleventh, of calls that return what they have moved. A client moves in
-/// bursts of a window, so that a shorter time would tell little.
+/// Returns the bytes per second between seconds 2 and 11. `call` returns the bytes that it
+/// transferred. A throttled client sends one burst per quota window, so a shorter measurement would
+/// be inaccurate.
 fn rate(mut call: impl FnMut() -> usize) -> f64 {
     let (begun, settled, total) = (Instant::now(), Duration::from_secs(2), Duration::from_secs(11));
     let (mut bytes, mut from) = (0, None);
@@ -53,7 +54,7 @@ fn rate(mut call: impl FnMut() -> usize) -> f64 {
 #[test]
 fn clients_that_ignore_their_delays_keep_to_their_rates() {
     const QUOTA: f64 = 200_000.0;
-    // Few windows, so that they are soon full.
+    // Use few quota windows, so that they fill up quickly.
     let node = Setup::new().set("quota.window.num", 2).start();
     let mut client = Client::to(node.address);
     client.create_topic("written", 1, &[]);
@@ -99,7 +100,7 @@ fn partitions_and_connections_have_quotas() {
     assert!(code == 89 && (1..=3000).contains(&delay_ms), "{code}, {delay_ms}");
     until_true("there is room for one more", || create(&mut client, "b", (1, 7)).0 == 0);
 
-    // Connections that are open stay open.
+    // Existing connections stay open.
     set(&mut client, ("ip", Some("127.0.0.1")), "connection_creation_rate", 1.0);
     let refused = || -> io::Result<bool> { Ok(!Client::open(node.address)?.is_answered()) };
     until_true("a connection is refused", || refused().expect("taken at first"));
@@ -107,7 +108,7 @@ fn partitions_and_connections_have_quotas() {
     node.stop();
 }
 
-/// Has a broker create a topic, the code and the delay of its answer.
+/// Creates a topic, and returns the error code and the throttle time.
 fn create(client: &mut Client, name: &str, (num_partitions, version): (i32, i16)) -> (i16, i32) {
     let topic = CreatableTopic {
         name: name.to_owned(),
@@ -130,7 +131,7 @@ fn partitions_of_a_client_are_counted_for_the_whole_cluster() {
     assert_eq!(create(&mut first, "a", (5, 7)), (0, 0));
     let (code, delay_ms) = create(&mut second, "b", (1, 7));
     assert!(code == 89 && (1..=3000).contains(&delay_ms), "{code}, {delay_ms}");
-    // An older client is served, and has to wait for its next request.
+    // An older client's request succeeds, and its next request is throttled.
     assert!(matches!(create(&mut second, "b", (3, 5)), (0, 1..)));
 }
 

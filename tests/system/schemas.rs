@@ -1,5 +1,5 @@
-//! Schemas while registries and brokers end, hang and come back: ids, versions, deletions and settings stay, and no id is
-//! given twice.
+//! The schema registry while registries and brokers crash, hang and recover. IDs, versions,
+//! deletions and settings must survive, and no ID may be assigned twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddrV4;
@@ -20,12 +20,12 @@ use crate::harness::part::Part;
 use crate::harness::tools::Tools;
 use crate::harness::wait::{until, until_true};
 
-/// Longer than any time-out of a registry.
+/// Longer than any registry timeout.
 const OUTAGE: Duration = Duration::from_secs(32);
-/// Registrations after which a disturbance counts as overcome.
+/// Number of successful registrations that show recovery from a fault.
 const PROGRESS: usize = 5;
 
-/// Changes with which each kind of record comes into the topic.
+/// Changes that write every kind of record to the topic.
 const CHANGES: [(&str, &str, &str); 15] = [
     ("POST", "/subjects/kept-a/versions", r#"{"schema":"\"int\""}"#),
     ("POST", "/subjects/kept-a/versions", r#"{"schema":"\"long\""}"#),
@@ -52,7 +52,7 @@ const CHANGES: [(&str, &str, &str); 15] = [
     ("DELETE", "/subjects/gone?permanent=true", ""),
 ];
 
-/// Everything that has to stay.
+/// Queries that cover all state that must survive.
 const QUESTIONS: [&str; 8] = [
     "/schemas?deleted=true&subjectPrefix=kept",
     "/schemas?deleted=true&subjectPrefix=:.eu:",
@@ -107,7 +107,7 @@ impl Registries {
         Registries { parts, setup, node, runtime: Runtime::new().expect("a runtime") }
     }
 
-    /// Answers to all questions, which both registries give.
+    /// Waits until both registries agree on all queries, and returns the responses.
     #[track_caller]
     fn inventory(&self) -> Vec<String> {
         until("both registries say the same", || {
@@ -122,7 +122,7 @@ impl Registries {
         client(&self.setup.address().to_string())
     }
 
-    /// Writes a record into the topic, as another program may.
+    /// Writes a record directly to the topic, as another program might.
     fn write(&self, key: &str, value: &str) {
         let (key, value) = (key.to_owned(), value.to_owned());
         let config = self.config(ProducerConfig::new);
@@ -134,7 +134,7 @@ impl Registries {
         });
     }
 
-    /// Keys in the topic, in their order, up to one that holds `last`.
+    /// Returns the topic's keys in order, up to the key that contains `last`.
     fn keys_to(&self, last: &str) -> Vec<String> {
         let config = self.config(|servers| ConsumerConfig {
             offset_reset: OffsetReset::Earliest,
@@ -156,7 +156,8 @@ impl Registries {
         })
     }
 
-    /// Waits until compaction has dropped the first of two settings. Segments end with the writes behind them.
+    /// Waits until compaction has removed the older of two configuration records. Further writes
+    /// make the segments roll.
     #[track_caller]
     fn compacted(&self) {
         let mut number = 0;
@@ -171,7 +172,7 @@ impl Registries {
     }
 }
 
-/// A client that registers one schema after another, each until it is acknowledged.
+/// A client that registers schemas one after another, retrying each until it is acknowledged.
 struct Registrations {
     client: JoinHandle<BTreeMap<String, i32>>,
     count: Arc<AtomicUsize>,
@@ -202,7 +203,7 @@ impl Registrations {
                     }
                     Err(error) => assert!(error.is_outage(), "{name}: {error}"),
                 }
-                // Leaves the processors to the servers.
+                // Leave CPU time for the servers.
                 thread::park_timeout(Duration::from_millis(20));
             }
             ids
@@ -220,14 +221,14 @@ impl Registrations {
         });
     }
 
-    /// Ends the client, and returns the ids by their subjects.
+    /// Stops the client and returns the IDs by subject.
     fn end(self) -> BTreeMap<String, i32> {
         self.is_over.store(true, Ordering::Relaxed);
         self.client.join().expect("the client has not failed")
     }
 }
 
-/// Restarts both registries, each while the other one serves.
+/// Performs a rolling restart of both registries.
 fn restart(registries: &mut Registries, end: fn(&mut Part)) {
     for part in &mut registries.parts {
         end(part);
@@ -260,7 +261,7 @@ fn schemas_stay_whatever_happens_to_registries_and_brokers() {
     check(&registries, "crashes");
     for hanging in 0..2 {
         registries.parts[hanging].process.signal(Signal::STOP);
-        // One of the two writes, and the other one does not wait for it.
+        // Only one registry is the writer, and the other must not wait for it while it hangs.
         let body = r#"{"compatibility":"NONE"}"#;
         registries.parts[1 - hanging].told("PUT", "/config/hanging", body);
         registrations.go_on();
@@ -284,7 +285,7 @@ fn schemas_stay_whatever_happens_to_registries_and_brokers() {
         assert_eq!(part.told("GET", "/schemas/ids/1/schema", ""), "\"int\"");
         assert_eq!(part.ask("GET", "/schemas/ids/99999", "").map(|answer| answer.0), Some(404));
     }
-    // A change of the client waits for the brokers, and nobody has to wait for that.
+    // A client's pending write is waiting for the brokers, which must not delay the shutdown.
     registries.parts[0].process.stop();
     assert!(begun.elapsed() < OUTAGE / 2, "stopped after {:?}", begun.elapsed());
     while let Some(left) = OUTAGE.checked_sub(begun.elapsed()) {

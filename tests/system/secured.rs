@@ -1,4 +1,4 @@
-//! Listeners with TLS and logins, as clients with Kafka's properties and other nodes use them.
+//! TLS and SASL listeners, used by clients with Kafka's properties and by other nodes.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -12,10 +12,10 @@ use crate::harness::node::{Node, Setup};
 use crate::harness::tools::Tools;
 use crate::harness::wait::{until, until_true};
 
-/// Certificates of a server and a client (`O=Ottla, CN=alice`), and of their authority.
+/// Server, client (`O=Ottla, CN=alice`) and CA certificates.
 pub const CERTIFICATES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/fixtures");
 
-/// The same certificate in each kind of store.
+/// The same certificate in each keystore format.
 const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../security/fixtures");
 
 const MODULES: &str = "org.apache.kafka.common.security";
@@ -25,7 +25,7 @@ const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorize
 /// Listeners of one node: name, protocol, port.
 type Listeners<'a> = &'a [(&'a str, &'a str, u16)];
 
-/// Starts a node with a plain listener, and these.
+/// Starts a node with a plaintext listener in addition to `listeners`.
 fn start(listeners: Listeners<'_>, settings: &[(&str, &str)]) -> (Setup, Node) {
     let setup = Setup::new();
     let host = *setup.address().ip();
@@ -43,7 +43,8 @@ fn start(listeners: Listeners<'_>, settings: &[(&str, &str)]) -> (Setup, Node) {
     (setup, node)
 }
 
-/// A client that trusts an authority. The nodes' addresses are in no certificate.
+/// Returns the properties of a client that trusts a CA. Hostname verification is off, because no
+/// certificate includes the nodes' addresses.
 fn trusting(protocol: &str, authority: &str) -> String {
     format!(
         "security.protocol={protocol}\nssl.truststore.type=PEM\nssl.truststore.location={authority}\n\
@@ -107,7 +108,7 @@ fn every_protocol_and_kind_of_store_is_served_at_once() {
     let listed = Tools::at(&setup, 9092, "").run("topics", &["--list"]).expect("answered");
     assert_eq!(listed, "by-9092\nby-9093\nby-9094\nby-9095\nby-9096\n");
 
-    // Each wrong way ends with its reason.
+    // Each misconfiguration fails with a specific reason.
     for (port, properties, reason) in [
         (9093, trusting("SSL", &other_root), "no trusted authority"),
         (
@@ -191,7 +192,7 @@ fn new_certificates_are_served_while_the_node_runs() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("server.pem");
     let place = |file: &str| {
-        // As tools replace certificates: a new file takes the place of the old one.
+        // Rename a new file over the old one, as certificate rotation tools do.
         let new = folder.path().join("new");
         fs::copy(Path::new(CERTIFICATES).join(file), &new).expect("a copy");
         fs::rename(new, &path).expect("a new file");
@@ -203,7 +204,7 @@ fn new_certificates_are_served_while_the_node_runs() {
         ("listener.name.ssl.ssl.keystore.location", location),
     ];
     let (setup, node) = start(&[("SSL", "SSL", 9093)], &settings);
-    // It trusts an authority that the first certificate does not come from.
+    // The client trusts a CA that did not issue the first certificate.
     let authority = format!("{CERTIFICATES}/below-authority.pem");
     let client = Tools::at(&setup, 9093, trusting("SSL", &authority));
     client.run("topics", &["--list"]).expect_err("not trusted");
@@ -252,7 +253,7 @@ fn mistakes_in_settings_are_told_at_the_start() {
     }
 }
 
-/// Settings of nodes that encrypt what they tell each other, and log in with a password.
+/// Returns the settings for TLS and password authentication between nodes.
 fn between_nodes() -> String {
     format!(
         "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,INTERNAL:SASL_SSL,CONTROLLER:SASL_SSL\n\
@@ -291,7 +292,7 @@ fn nodes_encrypt_and_log_in_among_each_other() {
         cluster.restart(id);
         cluster.in_sync("shared", 0, 3);
     }
-    // Neither listener takes a stranger.
+    // Neither listener accepts an unauthenticated client.
     let mut addresses = cluster.addresses();
     for port in [9093, 9094] {
         addresses[0].set_port(port);
@@ -315,7 +316,7 @@ fn brokers_move_to_encrypted_connections_one_after_the_other() {
         });
         written += 1;
     };
-    // The others must know a listener before a broker looks for it.
+    // All nodes must have the listener before any broker uses it.
     for (id, address) in (1..).zip(cluster.addresses()) {
         let host = address.ip();
         let listeners =

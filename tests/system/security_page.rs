@@ -1,4 +1,4 @@
-//! The commands of `docs/security.md`, as they stand there.
+//! Runs the commands in `docs/security.md` exactly as written.
 
 use std::os::unix::fs::symlink;
 use std::path::Path;
@@ -6,8 +6,8 @@ use std::process::{Command, Output};
 
 const PAGE: &str = include_str!("../../docs/security.md");
 
-/// Runs a script in namespaces of its own, with ports of localhost that nobody else has. Whatever still runs at its end ends
-/// with it.
+/// Runs a script in separate namespaces, with a private localhost. Any remaining processes are
+/// killed when it exits.
 pub fn run_apart(script: &str, folder: &Path) -> Output {
     let apart = ["--user", "--map-root-user", "--net", "--pid", "--fork", "--mount-proc"];
     Command::new("timeout")
@@ -20,7 +20,7 @@ pub fn run_apart(script: &str, folder: &Path) -> Output {
         .expect("timeout can be started")
 }
 
-/// The commands of a section.
+/// Returns the commands in a section.
 fn commands(title: &str) -> String {
     let (_, section) = PAGE.split_once(&format!("\n## {title}\n")).expect("a section");
     let section = section.split("\n## ").next().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! SIGTERM: what was accepted is finished, and the next start has nothing to repair.
+//! On SIGTERM, accepted requests complete, and the next startup needs no recovery.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -40,7 +40,7 @@ fn under_load_what_was_accepted_is_finished() {
     node.stop();
 }
 
-/// Clients that wait for records, or for nothing, don't keep a node from stopping.
+/// Long-polling and idle clients do not delay the shutdown.
 #[test]
 fn waiting_clients_do_not_hold_it_up() {
     let setup = Setup::new();

@@ -32,12 +32,13 @@ fn hangup_in_the_foreground_is_a_clean_shutdown() {
 
 #[test]
 fn hangup_in_the_background_is_ignored() {
-    // As `nohup` and as `-daemon` start a node.
+    // These mimic starting a node with `nohup` and with `-daemon`.
     for commands in ["trap '' HUP", "export OTTLA_BACKGROUND=1"] {
         let setup = Setup::new().shell(commands);
         let node = setup.start();
         node.signal(Signal::HUP);
-        // Handled after the first signal, so its line shows that the node has outlived both.
+        // This is handled after the first signal, so its log line shows that the node survived
+        // both.
         node.signal(Signal::USR1);
         node.says("signal ignored signal=\"SIGUSR1\"");
         assert!(Client::to(node.address).is_answered(), "{commands}");

@@ -1,4 +1,4 @@
-//! Clients that stall: they cost a connection, and other clients nothing.
+//! A stalled client occupies a connection, but does not affect other clients.
 
 use std::io::{Read, Write};
 use std::net::Shutdown;
@@ -28,7 +28,7 @@ fn connections_that_say_nothing_or_half_a_thing_are_closed_when_idle() {
         assert!(client.read_to_end().expect("closed").is_empty());
     }
     assert!(begun.elapsed() >= Duration::from_millis(1000), "{:?}", begun.elapsed());
-    // One that speaks now and then is not idle, however long it is there.
+    // A connection with occasional requests is not idle, however old it is.
     let mut client = Client::to(node.address);
     let begun = Instant::now();
     while begun.elapsed() < Duration::from_millis(2500) {
@@ -50,8 +50,8 @@ fn a_client_that_has_said_all_it_wants_still_gets_its_answer() {
     node.stop();
 }
 
-/// Requests that were announced and do not come hold what `queued.max.request.bytes` allows, until
-/// another client needs it.
+/// Incomplete requests hold memory from `queued.max.request.bytes` only until another client needs
+/// it.
 #[test]
 fn stalled_requests_do_not_keep_others_out_of_memory() {
     let setup = Setup::new()
@@ -60,7 +60,7 @@ fn stalled_requests_do_not_keep_others_out_of_memory() {
     let node = setup.start();
     let mut client = Client::to(node.address);
     client.create_topic("served", 1, &[]);
-    // Some have only announced a request, some have begun to send it.
+    // Some clients send only the length prefix, and some also send part of the request.
     let stalled: Vec<Client> = (0..16)
         .map(|number| {
             let mut stalled = Client::to(node.address);
@@ -79,7 +79,7 @@ fn stalled_requests_do_not_keep_others_out_of_memory() {
     node.stop();
 }
 
-/// A long poll holds a connection, not the room for requests.
+/// A long poll holds a connection, but no request memory.
 #[test]
 fn long_polls_do_not_keep_others_out_of_memory() {
     // The polls and the produced record do not fit together.
@@ -104,7 +104,7 @@ fn long_polls_do_not_keep_others_out_of_memory() {
     node.stop();
 }
 
-/// One that asks for a lot and takes nothing.
+/// A client that requests a lot of data and never reads it.
 #[test]
 fn answers_that_nobody_takes_are_given_up() {
     let setup = Setup::new().set("connections.max.idle.ms", 2000);
@@ -130,14 +130,14 @@ fn answers_that_nobody_takes_are_given_up() {
     assert!(grown < 64 * MEGABYTE, "{grown} bytes");
     for client in &mut greedy {
         let mut bytes = Vec::new();
-        // What was on its way arrives, then the connection ends.
+        // Buffered data still arrives, and then the connection closes.
         let _ = client.stream.read_to_end(&mut bytes);
         assert!(bytes.len() < 20 * 4 * value.len());
     }
     node.stop();
 }
 
-/// As many requests as large as they may be, all at once: memory stays at what was set.
+/// With many concurrent maximum-size requests, memory stays within the configured limit.
 #[test]
 fn large_requests_wait_for_room() {
     const BUDGET: u64 = 16 * MEGABYTE;
@@ -167,7 +167,8 @@ fn large_requests_wait_for_room() {
     });
     assert_eq!(client.end_offset("crowded"), 60);
     let grown = node.memory_peak().saturating_sub(before);
-    // Twice: room grows by doubling, and the allocator keeps some.
+    // Allow twice the budget, because buffers grow by doubling and the allocator retains some
+    // memory.
     assert!(grown < 2 * BUDGET + 32 * MEGABYTE, "{grown} bytes");
     node.stop();
 }

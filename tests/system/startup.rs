@@ -1,5 +1,5 @@
-//! Why a node does not start, said so that a person knows what to do; configurations of other days; and a node
-//! that is known by the machine's own name.
+//! Actionable startup errors, legacy configurations, and a node that advertises the machine's host
+//! name.
 
 use std::fs;
 use std::io::Write as _;
@@ -12,7 +12,7 @@ use rustix::system::uname;
 use crate::harness::client::Client;
 use crate::harness::node::{Ended, Setup};
 
-/// Every failed start says what, why and what next, and does so once.
+/// Asserts that a failed startup reports the error, its cause and a hint exactly once.
 #[track_caller]
 fn tells(ended: &Ended, parts: &[&str]) {
     let output = &ended.output;
@@ -39,18 +39,18 @@ fn a_taken_port_is_found_before_anything_is_written() {
 
 #[test]
 fn a_directory_that_cannot_be_written_to() {
-    // A file stands in its place: root would be let into any directory.
+    // Use a file instead of a directory, because root can access any directory.
     let setup = Setup::new();
     fs::write(&setup.data, "not a directory").expect("a writable folder");
     tells(&setup.fail(), &["cannot open log directory"]);
     assert_eq!(fs::read_to_string(&setup.data).expect("still there"), "not a directory");
 
-    // A directory in the place of a file that has to be written.
+    // A directory in place of a file that must be written.
     let setup = Setup::new();
     fs::create_dir_all(setup.data.join(".lock")).expect("a writable folder");
     tells(&setup.fail(), &["cannot open log directory", ".lock"]);
 
-    // A file that can be read and never written, for root too.
+    // A path that is readable but not writable, even for root.
     let setup = Setup::new().set("log.dirs", "/proc/self");
     tells(&setup.fail(), &["cannot open log directory", "/proc/self"]);
 }
@@ -200,7 +200,7 @@ fn a_file_of_kraft_days_starts_as_it_is() {
          log.dirs={data}\n{SHIPPED}"
     ));
     let node = setup.start();
-    // Keys of what is not there yet are told; everything else holds without a word.
+    // Unsupported settings cause a warning. All other settings are accepted silently.
     let is_surprising =
         |line: &&str| line.contains(" WARN ") && !line.contains("have no effect in this version");
     let warned: Vec<String> =
@@ -228,7 +228,7 @@ fn two_nodes_on_one_host_need_other_listeners_and_directories_and_nothing_more()
 
 const TOPIC: &str = "manhattan_message_refund";
 
-/// The machine's name and the loopback address that it stands for, if it does.
+/// Returns the machine's host name and its address, if it resolves to a loopback address.
 fn own_name() -> Option<(String, IpAddr)> {
     let name = uname().nodename().to_str().ok()?.to_owned();
     let mut addresses = (name.as_str(), 0).to_socket_addrs().ok()?;
@@ -236,7 +236,7 @@ fn own_name() -> Option<(String, IpAddr)> {
     Some((name, address.ip()))
 }
 
-/// Runs a launcher as tutorials do, from the folder that holds it.
+/// Runs a launcher from its own directory, as tutorials do.
 fn run(launcher: &str, arguments: &[&str], input: &str) -> Output {
     let bin = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../bin");
     let mut command = Command::new(format!("./{launcher}"));
@@ -265,7 +265,7 @@ fn clients_come_by_the_advertised_name_and_are_sent_on_by_it() {
     let (host, port) = advertised.rsplit_once(':').expect("host and port");
     assert_eq!(host, name);
 
-    // The producer begins at the address; metadata leads it to the name.
+    // The producer bootstraps from the IP address, and the metadata redirects it to the host name.
     let by_address = format!("{address}:{port}");
     let sent = run(
         "kafka-console-producer.sh",
@@ -279,7 +279,7 @@ fn clients_come_by_the_advertised_name_and_are_sent_on_by_it() {
     assert_eq!(String::from_utf8_lossy(&read.stdout), "one\ntwo\n", "{read:?}");
     assert_eq!(String::from_utf8_lossy(&read.stderr), "Processed a total of 2 messages\n");
 
-    // What a broker says of itself is the name, not the address.
+    // The broker advertises its host name, not its address.
     let told = run("kafka-broker-api-versions.sh", &["--bootstrap-server", &by_address], "");
     let told = String::from_utf8_lossy(&told.stdout).into_owned();
     assert!(told.starts_with(&format!("{name}:{port} (id: 1 ")), "{told}");

@@ -1,4 +1,4 @@
-//! Transactions of several producers in a cluster, of which one node hangs: the others go on.
+//! Transactions from several producers keep making progress while one node of the cluster hangs.
 
 use std::time::{Duration, Instant};
 
@@ -15,12 +15,12 @@ use crate::harness::client::{now_ms, produce_request};
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::wait::until;
 
-/// A hung node keeps its leaderships and its places in sync for longer than a test waits. One partition has all
-/// transactions, whose coordinator has no followers.
+/// A hung node keeps its leaderships and ISR memberships for longer than the test waits. All
+/// transactions share one coordinator partition, which has no followers.
 const SETTINGS: &str = "broker.session.timeout.ms=60000\ntransaction.state.log.num.partitions=1\n\
                         transaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\n";
 
-/// Less than the 10 seconds for which brokers try to connect, and the 30 for which they wait for an answer.
+/// Shorter than the brokers' connect timeout (10 s) and request timeout (30 s).
 const SOON: Duration = Duration::from_secs(8);
 
 const TRANSACTION: i8 = 1;
@@ -66,7 +66,7 @@ impl<'a> Producer<'a> {
         })
     }
 
-    /// Writes one record to the topic's leader, as the first of the transaction there.
+    /// Writes the transaction's first record for this topic to its leader.
     fn write(&self, (topic, leader): (&str, i32)) {
         let mut builder = BatchBuilder::new(BatchOptions {
             producer_id: self.producer_id,
@@ -85,7 +85,7 @@ impl<'a> Producer<'a> {
         until("the record is written", || {
             let written = client.call(&request, 12).expect("an answer");
             let code = written.responses[0].partition_responses[0].error_code;
-            // The leader may not have heard of the topic yet.
+            // The leader may not know about the topic yet.
             let again = [
                 ErrorCode::ConcurrentTransactions,
                 ErrorCode::NotLeaderOrFollower,
@@ -110,7 +110,7 @@ impl<'a> Producer<'a> {
     }
 }
 
-/// Waits until consumers that read committed records have this many, markers included.
+/// Waits until the last stable offset reaches `expected`, which includes markers.
 #[track_caller]
 fn readable(cluster: &Cluster, (topic, leader): (&str, i32), expected: i64) {
     let partition = ListOffsetsPartition { timestamp: -1, ..ListOffsetsPartition::default() };
@@ -140,8 +140,9 @@ fn create(cluster: &Cluster, topic: &str, replicas: &[i32]) {
     cluster.tool("topics", &[&["--create", "--topic", topic][..], &assignment].concat());
 }
 
-/// The nodes beside the coordinator of all transactions: one that stays well, and one that is about to hang. The latter is
-/// not the active controller, whose successor would fence it at once.
+/// Returns the two nodes other than the transaction coordinator: one that stays healthy, and one
+/// that will hang. The latter is not the active controller, whose successor would fence it
+/// immediately.
 fn others(cluster: &Cluster, coordinator: i32) -> (i32, i32) {
     let controller = cluster.active_controller();
     match (1..=3).filter(|id| *id != coordinator).collect::<Vec<i32>>()[..] {
@@ -186,7 +187,7 @@ fn partition_that_does_not_replicate_delays_no_other_transaction() {
     producers[0].commit();
     producers[1].commit();
     readable(&cluster, ("healthy", leader), 4);
-    // Its partition has to join the transaction first, of which the leader asks the coordinator.
+    // The leader first has to ask the coordinator to add the partition to the transaction.
     producers[2].write(("healthy", leader));
     producers[2].commit();
     readable(&cluster, ("healthy", leader), 6);

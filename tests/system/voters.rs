@@ -1,4 +1,5 @@
-//! Controllers that join the quorum and leave it, while the cluster works, and one that is all that is left of it.
+//! Adding and removing controllers in a running cluster, and recovering the quorum from its last
+//! controller.
 
 use std::fs;
 
@@ -10,17 +11,17 @@ use crate::harness::wait::until;
 
 const TOPIC: &str = "kept";
 
-/// The directory with which a node is among these replicas.
+/// Returns a node's directory ID, if the node is among these replicas.
 fn directory(replicas: &[ReplicaState], id: i32) -> Option<Uuid> {
     let found = replicas.iter().find(|replica| replica.replica_id == id);
     found.map(|replica| replica.replica_directory_id)
 }
 
-/// Makes a node a voter that has begun to follow.
+/// Promotes an observer to a voter.
 #[track_caller]
 pub fn add(cluster: &Cluster, id: i32) {
     let file = cluster.file(id);
-    // Refused until it has caught up.
+    // This is rejected until the node has caught up.
     cluster.tool_in_time(id, "metadata-quorum", &["--command-config", &file, "add-controller"]);
     assert!(directory(&cluster.quorum().current_voters, id).is_some(), "{:?}", cluster.quorum());
 }
@@ -42,7 +43,7 @@ fn quorum_moves_to_another_node() {
     let fourth = cluster.join();
     assert_eq!(directory(&cluster.quorum().current_voters, fourth), None);
     add(&cluster, fourth);
-    // A leader that is removed hands over, and its broker goes on.
+    // A removed leader hands over leadership, and its broker keeps running.
     let former = cluster.active_controller();
     remove(&cluster, former);
     until("another controller is active", || (cluster.active_controller() != former).then_some(()));
@@ -58,7 +59,7 @@ fn quorum_moves_to_another_node() {
     cluster.client(next).create_replicated("at-last", (1, 2), &[]);
 }
 
-/// The voter of before counts until it is removed: its vote is on the lost disk.
+/// The old voter, whose state was on the lost disk, counts toward the quorum until it is removed.
 #[test]
 fn node_without_its_disk_takes_its_place_again() {
     let mut cluster = Cluster::start(3, Voters::InLog, "");
@@ -80,7 +81,7 @@ fn node_without_its_disk_takes_its_place_again() {
     remove(&cluster, lost);
     add(&cluster, lost);
     cluster.in_sync(TOPIC, 0, 3);
-    // It has copied the records, and can lead with them.
+    // The node has replicated the records and can become the leader.
     let others: Vec<i32> = (1..=3).filter(|id| *id != lost).collect();
     cluster.lead(TOPIC, lost);
     assert_eq!(cluster.client(lost).read_all(TOPIC), ["one", "two"]);
@@ -88,7 +89,8 @@ fn node_without_its_disk_takes_its_place_again() {
     cluster.client(lost).create_replicated("after", (1, 2), &[]);
 }
 
-/// A copy of its metadata log takes the place of a lost voter, as `docs/cluster.md` tells.
+/// A lost voter is replaced using a copy of the surviving controller's metadata log, as described
+/// in `docs/cluster.md`.
 #[test]
 fn quorum_is_restored_from_its_last_controller() {
     const LOG: &str = "__cluster_metadata-0";
@@ -121,7 +123,7 @@ fn quorum_is_restored_from_its_last_controller() {
     fs::write(&properties, renamed.collect::<String>()).expect("written");
     cluster.start_together(&[2, 3]);
     until("the topic is there", || cluster.partition(TOPIC, 0));
-    // The partition has no leader if the last one known was on a lost disk.
+    // The partition has no leader if its last known leader was on a lost disk.
     cluster.tool("leader-election", &["--election-type", "unclean", "--all-topic-partitions"]);
     cluster.restart(1);
     remove(&cluster, 1);

@@ -1,4 +1,4 @@
-//! Counts of Kafka Streams by window, printed by the console consumer.
+//! The console consumer prints the windowed counts of a Streams application.
 
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
@@ -13,7 +13,7 @@ use ottla_streams::{KStream, KafkaStreams, StreamsBuilder, StreamsConfig, TimeWi
 use crate::harness::node::Setup;
 
 const OTTLA: &str = env!("CARGO_BIN_EXE_ottla");
-/// As tutorials have it.
+/// The command as it appears in tutorials.
 const COMMAND: &str = r"bin/kafka-console-consumer.sh --bootstrap-server localhost:9092 --topic os-check --from-beginning --property value.deserializer=org.apache.kafka.common.serialization.LongDeserializer --property print.key=true --property key.deserializer=org.apache.kafka.streams.kstream.TimeWindowedDeserializer --property key.deserializer.default.windowed.key.serde.inner=org.apache.kafka.common.serialization.Serdes\$StringSerde";
 const WINDOW_MS: i64 = 2_000;
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -23,7 +23,7 @@ struct Consumer(Child);
 
 impl Drop for Consumer {
     fn drop(&mut self) {
-        // It may have ended already.
+        // The process may already have exited.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
@@ -68,7 +68,7 @@ fn console_consumer_prints_windowed_counts() {
     thread::spawn(move || {
         output.lines().map_while(Result::ok).try_for_each(|line| printed.send(line))
     });
-    // The script says so on standard output, as Apache's does.
+    // The script prints the deprecation warning to standard output, as Kafka's does.
     let deprecated = lines.recv_timeout(PATIENCE).expect("a line");
     assert!(deprecated.starts_with("Option --property is deprecated"), "{deprecated}");
     for (system, start, count) in [
@@ -77,7 +77,7 @@ fn console_consumer_prints_windowed_counts() {
         ("android", start, 1),
         ("linux", start + WINDOW_MS, 1),
     ] {
-        // The bytes have no end, and the command names no size of the windows.
+        // The serialized key has no window end, and the command sets no window size.
         let expected = format!("[{system}@{start}/{}]\t{count}", i64::MAX);
         assert_eq!(lines.recv_timeout(PATIENCE).as_ref(), Ok(&expected));
     }
@@ -92,7 +92,7 @@ async fn write(address: &str, records: &[(&str, i64)]) {
     }
 }
 
-/// Starts to count systems by window, and writes each count.
+/// Starts an application that counts operating systems per window and emits every update.
 fn count(address: &str, folder: &Path) -> KafkaStreams {
     let state = folder.join("state").display().to_string();
     let config = StreamsConfig::new([

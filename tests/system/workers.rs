@@ -1,4 +1,4 @@
-//! Workers of Kafka Connect: what is left when they stop, and the files that they give away.
+//! Connect workers: the state they leave when they stop, and which files they expose.
 
 use std::net::SocketAddrV4;
 
@@ -8,10 +8,10 @@ use crate::harness::part::Part;
 use crate::harness::tools::Tools;
 use crate::harness::wait::until_true;
 
-/// Words of a worker whose group does not answer.
+/// The message that a worker logs when its group coordinator does not respond.
 const GIVES_UP: &str = "stopping tasks, other workers may run them";
 
-/// A worker of a group in front of a node.
+/// Returns a distributed worker that connects to the node.
 pub fn worker(setup: &Setup, more: &str) -> Part {
     let topics = ["config", "offset", "status"].map(|topic| {
         format!("{topic}.storage.topic=connect-{topic}\n{topic}.storage.replication.factor=1\n")
@@ -60,7 +60,8 @@ fn workers_whose_group_does_not_answer_stop_their_tasks_and_go_on_with_it() {
         .set("group.initial.rebalance.delay.ms", 0)
         .set("group.min.session.timeout.ms", 100);
     let node = setup.start();
-    // Work that a worker has given up by itself does not rest until another one would get it.
+    // Tasks that a worker stopped on its own restart without waiting for the scheduled rebalance
+    // delay.
     let settings = "session.timeout.ms=1000\nheartbeat.interval.ms=200\n\
                     scheduled.rebalance.max.delay.ms=300000\n";
     let mut worker = worker(&setup, settings);
@@ -82,7 +83,7 @@ fn workers_whose_group_does_not_answer_stop_their_tasks_and_go_on_with_it() {
         tools.run("console-consumer", &[&["--topic", "connect-status"], &print[..]].concat());
     let statuses = statuses.expect("read");
     let of_task = statuses.lines().filter(|line| line.starts_with("status-task-views-0"));
-    // Each start has one before it, and each end one behind it.
+    // An UNASSIGNED status precedes each start and follows each stop.
     let rests = of_task.filter(|status| status.contains("UNASSIGNED")).count();
     assert!(rests >= 3, "{statuses}");
 }
@@ -157,7 +158,7 @@ fn workers_that_other_machines_reach_give_away_named_files_alone() {
         ("PUT", "/connectors/other/config", config("secret"), paths),
         ("PUT", "/connectors/new/config", config("shared/../secret"), paths),
         ("PATCH", "/connectors/new/config", r#"{"file":"/etc/hostname"}"#.to_owned(), paths),
-        // Without signatures it could be anybody's.
+        // Without request signatures, anyone could send this request.
         ("POST", "/connectors/new/tasks", format!("[{}]", config("secret")), paths),
         ("PUT", "/connectors/mirror/config", mirror, "oauthbearer.allowed.urls"),
     ] {

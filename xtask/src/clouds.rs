@@ -9,10 +9,11 @@ use tooling::{Clients, cache_folder, linted, target_folder};
 
 const AZURITE: &str = "azurite@3.37.0";
 const FAKE_GCS_SERVER: &str = "github.com/fsouza/fake-gcs-server@v1.56.1";
-/// Readers of Azure. An extension has the version of DuckDB in `tests/conformance/iceberg/requirements.txt`.
+/// Python packages that read from Azure. The extension's version must match DuckDB's in
+/// `tests/conformance/iceberg/requirements.txt`.
 const PYTHON_PACKAGES: [&str; 2] = ["adlfs==2026.8.0", "duckdb-extension-azure==1.5.5"];
 
-/// Installs the emulators, and runs the tests against `OTTLA_BINARY` or the tests' build.
+/// Installs the emulators, and runs the tests against `OTTLA_BINARY` or the test build.
 pub fn run(root: &Path) -> Result<()> {
     let clients = Clients { root: root.to_owned(), cache: cache_folder()? };
     let python = clients.iceberg_python()?;
@@ -24,7 +25,7 @@ pub fn run(root: &Path) -> Result<()> {
     succeed(
         Command::new(clients.go_tool()?).args(["install", FAKE_GCS_SERVER]).env("GOBIN", &gcs),
     )?;
-    // The tests' build includes the examples and the node.
+    // The test build includes the examples and the node.
     succeed(&mut linted(root, &["test", "--quiet", "--workspace", "--no-run"])?)?;
 
     let mut pytest = Command::new(python);

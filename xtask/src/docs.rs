@@ -1,6 +1,6 @@
-//! `cargo xtask docs`: writes the pages, and the parts of pages, that are made from the code.
+//! `cargo xtask docs`: regenerates the pages and sections that are derived from the code.
 //!
-//! The tests that compare them write them when they are told to.
+//! The tests that normally check these pages write them instead when `OTTLA_WRITE_DOCS` is set.
 
 use std::path::Path;
 
@@ -9,7 +9,7 @@ use tooling::linted;
 
 use crate::tidy::generated;
 
-/// Tests that know a page.
+/// The tests that generate a page.
 const PAGES: [&str; 6] = [
     "the_page_of_keys_is_current",
     "the_page_of_client_keys_is_current",

@@ -30,7 +30,7 @@ pub struct Options {
     jobs: Option<u64>,
 }
 
-/// Runs the nodes of the tests' build.
+/// Runs the fault tests against the test build.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
     let filter = if options.seeds.is_some() {
         SHAPE_TEST

@@ -10,7 +10,7 @@ use anyhow::{Result, ensure};
 
 use crate::commands;
 
-/// Returns whether a folder in `PATH` has this program.
+/// Returns whether a directory in `PATH` contains this program.
 pub fn is_on_path(program: &str) -> bool {
     let path = env::var_os("PATH").unwrap_or_default();
     env::split_paths(&path).any(|folder| folder.join(program).is_file())
@@ -22,9 +22,9 @@ pub fn path_with(folders: Vec<PathBuf>) -> Result<OsString> {
     Ok(env::join_paths(folders.into_iter().chain(env::split_paths(&path)))?)
 }
 
-/// Packages from conda-forge in one folder of the cache.
+/// A set of conda-forge packages, installed in one cache directory.
 pub struct CondaEnvironment<'a> {
-    /// Name of the folder.
+    /// Name of the directory.
     pub name: &'a str,
     /// Packages in the form `name=version`.
     pub packages: &'a [&'a str],
@@ -34,7 +34,7 @@ pub struct CondaEnvironment<'a> {
 }
 
 impl CondaEnvironment<'_> {
-    /// Installs the packages unless they are present, and returns the folder.
+    /// Installs the packages unless they are present, and returns the directory.
     pub fn install(&self) -> Result<PathBuf> {
         let folder = tooling::cache_folder()?.join(self.name);
         let lock = File::create(folder.with_extension("lock"))?;

@@ -1,5 +1,5 @@
-//! `cargo xtask life`: a small company on three nodes, whose parts fail, move and change for as long as one likes. The run
-//! itself is `tests/system/life`.
+//! `cargo xtask life`: runs a small company's workload on three nodes for a given time, while
+//! components fail, move and are reconfigured. The test itself is in `tests/system/life`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,29 +13,31 @@ const TEST: &str = "life::results";
 /// Commit of the last release.
 const RELEASE_BEFORE: &str = "aa91d491";
 
-/// Length of a run that begins with an upgrade by itself.
+/// Runs of at least this length always start with an upgrade.
 const LONG_MINUTES: f64 = 30.0;
 
 /// Length of the run
 #[derive(Debug, clap::Args)]
 pub struct Options {
-    /// Minutes in which something happens
+    /// Minutes during which events are injected
     #[arg(long, default_value_t = 5.0)]
     minutes: f64,
-    /// Repeat the events of a run that has printed this seed
+    /// Replay the events of the run that printed this seed
     #[arg(long)]
     seed: Option<u64>,
-    /// Only these events, such as `StreamsKilled,NodeCutOff`; a name stands for all that begin with it
+    /// Inject only these events, such as `StreamsKilled,NodeCutOff`; each name is matched as a
+    /// prefix
     #[arg(long)]
     only: Option<String>,
-    /// Begin with the last release, and upgrade; runs of 30 minutes and more do so anyway
+    /// Start on the last release and upgrade; runs of 30 minutes or more always do
     #[arg(long)]
     upgrade: bool,
 }
 
-/// Runs the nodes of the tests' build.
+/// Runs the test against the test build.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
-    // As the tests are built: for one package alone much would be compiled anew.
+    // Select the whole workspace, as the test build does. Selecting one package would recompile
+    // many crates.
     let arguments = ["test", "--quiet", "--workspace", "--test", "system", TEST];
     let mut command = linted(root, &arguments)?;
     command.args(["--", "--nocapture"]);
@@ -55,7 +57,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
     Ok(())
 }
 
-/// The binary of the last release, which is built once.
+/// Returns the binary of the last release, building it on first use.
 fn release_before(root: &Path) -> Result<PathBuf> {
     let folder = target_folder(root).join("releases");
     let binary = folder.join(format!("ottla-{RELEASE_BEFORE}"));

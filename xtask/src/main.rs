@@ -1,8 +1,10 @@
-//! The project's own commands: `cargo xtask <verb>`, one module a verb.
+//! Development commands: `cargo xtask <subcommand>`, with one module per subcommand.
 //!
-//! Judges, drills and benches live with what they test: `tests/judges`, `bench/runner`. `programs` builds and runs them.
+//! Reference checks, crash tests and benchmarks are separate programs in `tests/judges` and
+//! `bench/runner`. The `programs` module builds and runs them.
 //!
-//! Only `test-portable` exists on Windows. The other verbs depend on Unix processes, permissions or paths.
+//! Only `test-portable` exists on Windows. The other subcommands depend on Unix processes,
+//! permissions or paths.
 
 #[cfg(unix)]
 mod clients;
@@ -46,7 +48,7 @@ use programs::Words;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-/// The project's own commands
+/// Development commands for Ottla
 #[derive(Debug, Parser)]
 #[command(name = "cargo xtask", bin_name = "cargo xtask")]
 struct Arguments {
@@ -68,29 +70,30 @@ enum Verb {
 enum UnixVerb {
     /// Generate the protocol's messages from Kafka's definitions
     Gen(generate::Options),
-    /// Judge a fresh server through real clients
+    /// Test a fresh server with real clients
     Conformance(Words),
-    /// Ask Apache Kafka and Ottla the same, and compare their answers
+    /// Send the same requests to Apache Kafka and Ottla, and compare the responses
     Differ(Words),
-    /// Copy a topic exactly once, by programs on four clients, while the node is killed
+    /// Copy a topic exactly once with each of four clients while the node is repeatedly killed
     Drill(Words),
     /// Inject faults into a cluster under load, and into clusters whose shapes are drawn from seeds
     Faults(faults::Options),
-    /// Let everything happen to a company that works on three nodes, and judge its results after each event
+    /// Inject failures and changes into a company's workload on three nodes, and verify the results
+    /// after each event
     Life(life::Options),
     /// Run nodes on emulators of Azure Blob Storage and Google Cloud Storage
     Clouds,
     /// Run applications on ottla-streams and on Kafka Streams, and compare their results
     Streams(Words),
-    /// Measure Ottla beside Apache Kafka
+    /// Benchmark Ottla against Apache Kafka
     Bench(Words),
-    /// Write the pages that are made from the code
+    /// Regenerate the documentation that is derived from the code
     Docs,
-    /// Check arrows, sizes, names and purity
+    /// Check crate dependencies, purity, generated files and forbidden patterns
     Tidy,
-    /// Send an access log through the classic commands, with kill -9 on the way
+    /// Send an access log through Kafka's command-line tools, with kill -9 along the way
     Nginx(Words),
-    /// Follow an access log through Kafka Connect and Kafka Streams, with kill -9 on the way
+    /// Send an access log through Kafka Connect and Kafka Streams, with kill -9 along the way
     Pipeline(Words),
     /// Write archives, Debian packages and the files of an image, with checksums
     Package(package::Options),
@@ -98,20 +101,20 @@ enum UnixVerb {
     Platforms(platforms::Options),
     /// Check licenses, workflows, and the packaging, documentation and features of the public crates
     ReleaseCheck(release_check::Options),
-    /// Crash logs on a simulated disk, from seeds
+    /// Run seeded crash tests of the log on a simulated disk
     Sim(sim::Options),
-    /// Run the long lanes with new seeds, starting with those that ran least recently
+    /// Run the long test suites with new seeds, least recently run first
     Soak(soak::Options),
     /// Check format, lints and every Rust test, or only the tests that a change can affect
     Test(test::Options),
-    /// Have real clients, and Apache Kafka itself, judge this build
+    /// Test this build against real clients and Apache Kafka itself
     Clients(clients::Options),
 }
 
 fn main() -> ExitCode {
     let root = tooling::root();
     let mut words: Vec<OsString> = std::env::args_os().collect();
-    // `help bench` is `bench --help`, which the program of that verb answers.
+    // Rewrite `help bench` as `bench --help`, so that the subcommand's program prints its own help.
     if words.len() == 3 && words[1] == "help" {
         words.swap(1, 2);
         words[2] = "--help".into();

@@ -1,4 +1,4 @@
-//! Programs of the workspace whose words begin with `cargo xtask`. They live with what they test.
+//! Builds and runs the separate workspace programs that implement some `cargo xtask` subcommands.
 
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt as _;
@@ -8,7 +8,7 @@ use std::process::Command;
 use anyhow::{Context as _, Result, ensure};
 use tooling::{linted, target_folder};
 
-/// A program, and a test of its package: cargo builds both together.
+/// A program and an integration test in its package. Building the test also builds the program.
 #[derive(Clone, Copy, Debug)]
 pub struct Program {
     name: &'static str,
@@ -19,7 +19,7 @@ pub const JUDGES: Program = Program { name: "ottla-judges", test: "judges" };
 pub const BENCH: Program = Program { name: "ottla-bench", test: "bench" };
 pub const SIMULATOR: Program = Program { name: "ottla-sim-log", test: "disk" };
 
-/// Words that the program reads itself, `--help` among them.
+/// Arguments that are passed through to the program, including `--help`.
 #[derive(Debug, clap::Args)]
 #[command(disable_help_flag = true)]
 pub struct Words {
@@ -27,7 +27,8 @@ pub struct Words {
     words: Vec<OsString>,
 }
 
-/// Compiles a program as the tests' build does, which for one package alone would compile much anew.
+/// Builds a program as part of the test build. Building only its package would recompile many
+/// crates.
 pub fn build(root: &Path, program: Program) -> Result<PathBuf> {
     let Program { name, test } = program;
     let arguments = ["test", "--quiet", "--workspace", "--no-run", "--test", test];
@@ -36,7 +37,7 @@ pub fn build(root: &Path, program: Program) -> Result<PathBuf> {
     Ok(target_folder(root).join("debug").join(name))
 }
 
-/// Goes on as this program, with a verb and its words.
+/// Replaces this process with `program`, passing the subcommand and its arguments.
 pub fn become_program(root: &Path, program: Program, words: &[OsString]) -> Result<()> {
     let binary = build(root, program)?;
     let error = Command::new(&binary).args(words).exec();

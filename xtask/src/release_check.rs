@@ -53,7 +53,7 @@ struct Crate {
     features: BTreeMap<String, Vec<String>>,
 }
 
-/// Runs every selected step, also after one has failed.
+/// Runs every selected step, even if an earlier step failed.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
     if let Some(tag) = &options.tag {
         check_tag(tag, env!("CARGO_PKG_VERSION"))?;
@@ -161,7 +161,7 @@ fn run_without_warnings(mut command: Command) -> Result<()> {
     let mut warnings = Vec::new();
     for line in stderr.lines().map_while(Result::ok) {
         eprintln!("{line}");
-        // A download that succeeds on a later attempt is no defect of the crates.
+        // A download that succeeds on retry is not a problem with the crates.
         if line.starts_with("warning:") && !line.contains("spurious network error") {
             warnings.push(line);
         }

@@ -1,4 +1,4 @@
-//! `cargo xtask sim`: seeds of the deterministic disk, by the simulator itself.
+//! `cargo xtask sim`: runs the deterministic disk simulator over a range of seeds.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -14,16 +14,16 @@ pub struct Options {
     /// Number of seeds to run
     #[arg(long)]
     seeds: Option<u64>,
-    /// The first of them
+    /// First seed to run
     #[arg(long)]
     from: Option<u64>,
-    /// Run this seed alone, and tell what happens
+    /// Run only this seed, and print a trace
     #[arg(long, conflicts_with_all = ["seeds", "from"])]
     seed: Option<u64>,
-    /// Promise of an acknowledgement: os or fsync
+    /// Durability of acknowledged writes: os or fsync
     #[arg(long, default_value = "os")]
     durability: String,
-    /// With an optimised build: worth it from ten thousand seeds on
+    /// Use an optimized build; worthwhile for 10,000 seeds or more
     #[arg(long)]
     release: bool,
 }
@@ -44,7 +44,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
     Ok(())
 }
 
-/// The simulator that the tests' build has compiled, or an optimised one.
+/// Returns the simulator from the test build, or from an optimized build.
 fn build(root: &Path, optimised: bool) -> Result<PathBuf> {
     if !optimised {
         return programs::build(root, programs::SIMULATOR);

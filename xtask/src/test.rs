@@ -1,8 +1,9 @@
-//! `cargo xtask test`: format, lints and every Rust test of the workspace.
+//! `cargo xtask test`: checks formatting and lints, and runs every Rust test in the workspace.
 //!
-//! Needs cargo and a C compiler, and installs nothing. Real clients are `cargo xtask clients`.
-//! Clippy's driver builds the tests, so that the workspace is compiled once for lints and tests.
-//! With `--changed`, only the targets that the changed files can affect are built and run.
+//! It needs cargo and a C compiler, and installs nothing. Tests with real clients run in
+//! `cargo xtask clients`. Clippy's driver builds the tests, so the workspace is compiled once for
+//! both lints and tests. With `--changed`, only the targets that the changed files can affect are
+//! built and run.
 
 mod binaries;
 mod changed;
@@ -56,7 +57,7 @@ impl Scope {
     }
 }
 
-/// Runs every stage, also after one failed, and fails if any did.
+/// Runs every stage, even after a failure, and returns an error if any stage failed.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
     if !options.changed {
         return run_stages(root, &Scope::workspace());
@@ -73,11 +74,12 @@ fn run_stages(root: &Path, scope: &Scope) -> Result<()> {
     let mut report = Report::default();
     report.add(stage("format", cargo(root, &FORMAT))?);
 
-    // Without a choice of targets, cargo builds each example once, as the program that lanes run.
+    // When no targets are selected, cargo builds each example once, as the program that the test
+    // suites run.
     let mut build = linted(root, &["test", "--quiet", "--no-run"])?;
     build.args(&scope.targets);
     let build = stage("lints, build of the tests", build)?;
-    // Code with findings is not built with them as errors, but its tests run all the same.
+    // If the lints fail, the tests are built without lints so that they still run.
     let is_clean = build.failed == 0;
     report.add(build);
     if is_clean && scope.binaries.is_none() {
@@ -141,7 +143,7 @@ fn documentation(mut command: Command) -> Result<Entry> {
     let output = String::from_utf8_lossy(&done.stdout);
     println!("{output}");
     let (passed, mut failed) = binaries::counts(&output);
-    // An example that does not compile may leave no closing line.
+    // An example that does not compile may not produce a summary line.
     if !done.status.success() && failed == 0 {
         failed = 1;
     }
@@ -149,7 +151,7 @@ fn documentation(mut command: Command) -> Result<Entry> {
     Ok(Entry { name, passed, failed, skipped: None, took: begun.elapsed() })
 }
 
-/// A command as it would be typed.
+/// Formats a command as it would be typed.
 fn words(command: &Command) -> String {
     let arguments = command.get_args().map(|argument| argument.to_string_lossy());
     std::iter::once("cargo".into()).chain(arguments).collect::<Vec<_>>().join(" ")

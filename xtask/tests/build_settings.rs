@@ -1,8 +1,8 @@
-//! Checks the settings of the workspace that cargo would otherwise get wrong without a message.
+//! Checks workspace build settings whose mistakes cargo would not report.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The third-party crates that a selection of packages compiles, each with its sets of features.
+/// Returns the third-party crates that the selected packages compile, each with its feature sets.
 fn dependencies(selection: &[&str]) -> BTreeMap<String, BTreeSet<String>> {
     let mut tree = tooling::cargo(tooling::root(), &["tree", "--locked", "--prefix", "none"]);
     let output = tree.args(["--format", "{p}|{f}"]).args(selection).output().expect("cargo runs");
@@ -34,7 +34,7 @@ fn tests_reuse_the_dependencies_of_cargo_run() {
     }
 }
 
-/// The optimization levels that a table of the root manifest gives to single packages.
+/// Returns the per-package optimization levels in a table of the root manifest.
 fn optimization_levels(table: &str) -> BTreeMap<String, char> {
     let manifest = std::fs::read_to_string(tooling::root().join("Cargo.toml")).expect("a manifest");
     assert!(!manifest.contains(&format!("[{table}.")), "list packages inside [{table}]");

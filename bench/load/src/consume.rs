@@ -1,6 +1,7 @@
-//! Fetches behind a producer: how old the records are when they arrive.
+//! Measures end-to-end latency by tailing a topic while a producer writes to it.
 //!
-//! Every consumer reads all partitions from their ends, with a fetch session as real consumers have.
+//! Every consumer reads all partitions from the latest offset and uses a fetch session, as real
+//! consumers do.
 
 use crate::lanes::{Lane, Watch, open};
 use crate::peer::{Peer, encoded};
@@ -40,19 +41,19 @@ pub struct Options {
     consumers: usize,
     #[arg(long, default_value_t = 10.0)]
     seconds: f64,
-    /// Seconds at the start that do not count into the ages
+    /// Initial seconds that are excluded from the latencies
     #[arg(long, default_value_t = 0.0)]
     warm_up: f64,
 }
 
-/// One consumer's place in its partitions.
+/// A consumer's fetch session and its position in each partition.
 struct Consumer {
     session_id: i32,
     epoch: i32,
     positions: Vec<i64>,
 }
 
-/// Consumes and reports.
+/// Consumes records and returns the measurements.
 pub fn run(options: &Options) -> Result<Value> {
     let positions = ends(options)?;
     let mut lanes = open(&options.bootstrap, options.consumers)?;
@@ -159,7 +160,7 @@ impl Consumer {
         Ok(())
     }
 
-    /// Takes an answer in; the partitions whose position moved.
+    /// Processes a fetch response and returns the partitions whose position advanced.
     fn take(
         &mut self,
         options: &Options,

@@ -1,5 +1,5 @@
-//! Brokers without disks: alive for the controller, and in charge of partitions that only the metadata has. So one machine
-//! shows what a million of them cost.
+//! Simulated brokers without storage. They heartbeat to the controller and lead partitions that
+//! exist only in the metadata, so one machine can measure the cost of a million partitions.
 
 use crate::peer::{CLIENT_ID, PATIENCE, Peer};
 use anyhow::{Context, Result, ensure};
@@ -25,7 +25,7 @@ const PAUSE: Duration = Duration::from_millis(5);
 /// Options of `diskless`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
-    /// host:port of a node's listener for clients
+    /// host:port of a node's client listener
     #[arg(long)]
     bootstrap: String,
     /// host:port of the active controller
@@ -41,10 +41,10 @@ pub struct Options {
 /// Options of `await-lost`.
 #[derive(Debug, clap::Args)]
 pub struct Lost {
-    /// host:port of each node that is asked, with commas
+    /// Comma-separated host:port of the nodes to query
     #[arg(long, value_delimiter = ',')]
     bootstrap: Vec<String>,
-    /// The node that is lost
+    /// ID of the failed node
     #[arg(long)]
     node: i32,
 }
@@ -52,13 +52,13 @@ pub struct Lost {
 /// A registered broker that sends heartbeats.
 struct Broker {
     epoch: i64,
-    /// Takes connections, by which the controller sees that the broker is alive.
+    /// Accepts the connections that the controller uses to check that the broker is alive.
     _listener: TcpListener,
     is_over: Arc<AtomicBool>,
     heartbeats: JoinHandle<Result<()>>,
 }
 
-/// Creates the partitions, then loses a broker and gets it back; says how long each took.
+/// Creates the partitions, stops a broker and restarts it. Returns the duration of each step.
 pub fn run(options: &Options) -> Result<Value> {
     let mut brokers = Vec::new();
     for id in IDS {
@@ -89,7 +89,8 @@ pub fn run(options: &Options) -> Result<Value> {
     }))
 }
 
-/// Waits until every node has noticed that another one is lost: its partitions have other leaders then, or none.
+/// Waits until every node has noticed the failure. By then the failed node's partitions have a new
+/// leader or are offline.
 pub fn await_lost(options: &Lost) -> Result<Value> {
     let begun = Instant::now();
     let request = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
@@ -128,7 +129,7 @@ fn create(peer: &mut Peer, name: &str) -> Result<()> {
 }
 
 impl Broker {
-    /// Registers a broker, and returns when the controller lets it lead.
+    /// Registers a broker and waits until the controller unfences it.
     fn start(options: &Options, id: i32, previous_broker_epoch: i64) -> Result<Broker> {
         let mut peer = Peer::connect(&options.controller)?;
         let asked = ApiVersionsRequest {
@@ -136,7 +137,7 @@ impl Broker {
             client_software_version: "1".to_owned(),
             ..ApiVersionsRequest::default()
         };
-        // Older versions leave out the features that begin with level 0.
+        // Older versions omit features whose minimum level is 0.
         let features = peer.call(&asked, 4)?.supported_features.into_iter().map(|known| Feature {
             name: known.name,
             min_supported_version: known.min_version,
@@ -169,7 +170,7 @@ impl Broker {
             let answer = peer.call(&registration, 4)?;
             match ErrorCode::from_code(answer.error_code) {
                 ErrorCode::None => break answer.broker_epoch,
-                // The session of the process before it has not ended.
+                // The previous incarnation's session has not expired yet.
                 ErrorCode::DuplicateBrokerRegistration if begun.elapsed() < PATIENCE => {
                     thread::sleep(PAUSE);
                 }
@@ -192,7 +193,7 @@ impl Broker {
         Ok(Broker { epoch, _listener: listener, is_over, heartbeats })
     }
 
-    /// Ends it without a word, and returns its epoch.
+    /// Stops the broker without a controlled shutdown, and returns its epoch.
     fn stop(self) -> Result<i64> {
         self.is_over.store(true, Ordering::Relaxed);
         self.heartbeats.join().map_err(|_| anyhow::anyhow!("the heartbeats panicked"))??;
@@ -208,12 +209,13 @@ fn heartbeat(
     let request = BrokerHeartbeatRequest {
         broker_id,
         broker_epoch,
-        // It follows no log, so it is never behind.
+        // The broker does not fetch the metadata log, so it always claims to be caught up.
         current_metadata_offset: i64::MAX / 2,
         ..BrokerHeartbeatRequest::default()
     };
     let response = peer.call(&request, 1)?;
-    // A busy controller drops heartbeats that have waited too long, and brokers send the next.
+    // A busy controller drops heartbeats that have been queued too long. Brokers simply send the
+    // next heartbeat.
     let code = ErrorCode::from_code(response.error_code);
     let is_usual = matches!(code, ErrorCode::None | ErrorCode::RequestTimedOut);
     ensure!(is_usual, "the heartbeat of broker {broker_id} failed: {response:?}");

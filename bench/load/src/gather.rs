@@ -1,4 +1,5 @@
-//! Much for coordinators to remember: groups with a member and offsets, and transactional ids whose transaction is open.
+//! Fills the coordinators with state: groups with a member and committed offsets, and transactional
+//! IDs with an open transaction.
 
 use crate::membership::{Kind, Member, Protocol, ask, find, for_each, join};
 use crate::offsets::commit_request;
@@ -18,10 +19,11 @@ use std::time::Instant;
 
 const COMMIT_VERSION: i16 = 8;
 const INIT_VERSION: i16 = 4;
-/// The last that clients send, and the last version of Produce that goes with it.
+/// The latest `AddPartitionsToTxn` version that clients send, and the latest Produce version that
+/// goes with it.
 const ADD_VERSION: i16 = 3;
 const PRODUCE_VERSION: i16 = 11;
-/// The longest that brokers allow by themselves.
+/// The maximum transaction timeout that brokers allow by default.
 const TIMEOUT_MS: i32 = 900_000;
 
 /// Options of `gather`.
@@ -34,21 +36,22 @@ pub struct Options {
     topic: String,
     #[arg(long)]
     partitions: i32,
-    /// Groups of one member of the classic protocol
+    /// Number of classic groups, each with one member
     #[arg(long)]
     groups: usize,
-    /// Offsets that each of them commits, of different partitions
+    /// Number of partitions for which each group commits an offset
     #[arg(long)]
     offsets: i32,
-    /// Transactional ids, each with a record in an open transaction
+    /// Number of transactional IDs, each with one record in an open transaction
     #[arg(long)]
     transactional_ids: usize,
-    /// Connections of groups. A new group's first member waits, and its connection with it
+    /// Connections for creating groups. Each join blocks its connection for the initial rebalance
+    /// delay
     #[arg(long)]
     connections: usize,
 }
 
-/// Makes them; says how long that took.
+/// Creates the groups and transactions, and returns how long that took.
 pub fn run(options: &Options) -> Result<Value> {
     let begun = Instant::now();
     let names = |what: &str, count: usize| -> Vec<String> {
@@ -78,7 +81,7 @@ fn commit(peer: &mut Peer, member: &Member, options: &Options) -> Result<()> {
     Ok(())
 }
 
-/// Begins a transaction, as clients do before KIP-890, with one record.
+/// Begins a transaction with the protocol from before KIP-890, and writes one record.
 fn begin(peer: &mut Peer, id: &str, options: &Options) -> Result<()> {
     find(peer, Kind::Transaction, id)?;
     let request = InitProducerIdRequest {

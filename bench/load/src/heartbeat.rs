@@ -1,4 +1,4 @@
-//! Members that join, each a group of its own, and their heartbeats at a fixed rate.
+//! Creates single-member groups, and sends their heartbeats at a fixed rate.
 
 use crate::lanes::open;
 use crate::membership::{Kind, Member, Protocol, find, for_each, join};
@@ -12,9 +12,9 @@ use std::path::PathBuf;
 
 const CLASSIC_VERSION: i16 = 4;
 const CONSUMER_VERSION: i16 = 1;
-/// Length, API, version.
+/// The correlation ID follows the frame length, API key and version.
 const CORRELATION_ID_AT: usize = 8;
-/// Correlation id, tagged fields, throttle time: answers of both protocols begin like this.
+/// In both protocols, the error code follows the correlation ID, tagged fields and throttle time.
 const ERROR_CODE_AT: usize = 4 + 1 + 4;
 
 /// Options of `join`.
@@ -23,12 +23,12 @@ pub struct Joining {
     /// host:port
     #[arg(long)]
     bootstrap: String,
-    /// The topic that everybody subscribes to
+    /// The topic that all members subscribe to
     #[arg(long)]
     topic: String,
     #[arg(long, value_enum)]
     protocol: Protocol,
-    /// Begins the names of the groups
+    /// Prefix of the group names
     #[arg(long)]
     group: String,
     #[arg(long, default_value_t = 1000)]
@@ -43,7 +43,7 @@ pub struct Beating {
     /// host:port
     #[arg(long)]
     bootstrap: String,
-    /// Report of `join`
+    /// File with the output of `join`
     #[arg(long)]
     members: PathBuf,
     #[arg(long, value_enum)]
@@ -54,7 +54,7 @@ pub struct Beating {
     pace: Pace,
 }
 
-/// Members join; reports their ids.
+/// Joins the groups and returns the members' IDs and epochs.
 pub fn join_all(options: &Joining) -> Result<Value> {
     let names: Vec<String> =
         (0..options.members).map(|index| format!("{}-{index}", options.group)).collect();
@@ -66,7 +66,7 @@ pub fn join_all(options: &Joining) -> Result<Value> {
     Ok(Value::Array(told.collect()))
 }
 
-/// They beat; says how long the answers took.
+/// Sends heartbeats and returns their latencies.
 pub fn beat(options: &Beating) -> Result<Value> {
     let told: Vec<(String, String, i32)> = serde_json::from_slice(&fs::read(&options.members)?)?;
     let members = told.into_iter().map(|(group, id, epoch)| Member { group, id, epoch });
@@ -77,7 +77,7 @@ pub fn beat(options: &Beating) -> Result<Value> {
     Ok(open_loop(&options.pace, lanes, beats, check)?.report())
 }
 
-/// Heartbeats by turns, built beforehand.
+/// Pre-encoded heartbeats, sent round-robin.
 struct Beats(Vec<Vec<u8>>);
 
 impl Frames for Beats {
@@ -90,7 +90,7 @@ impl Frames for Beats {
     }
 }
 
-/// Heartbeat of a member without changes.
+/// Encodes a heartbeat that reports no changes.
 fn frame(protocol: Protocol, member: &Member) -> Result<Vec<u8>> {
     let (group_id, member_id) = (member.group.clone(), member.id.clone());
     match protocol {

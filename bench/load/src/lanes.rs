@@ -1,4 +1,4 @@
-//! Many connections, watched together by one thread.
+//! Polls many connections from one thread.
 
 use anyhow::{Context, Result, bail};
 use rustix::buffer::spare_capacity;
@@ -8,10 +8,10 @@ use std::io::Read;
 use std::net::TcpStream;
 use std::time::Duration;
 
-/// Events that are taken at once.
+/// Maximum number of events per poll.
 const EVENTS_MAX: usize = 256;
 
-/// A connection and what of an answer has come.
+/// A connection and its partially received response.
 #[derive(Debug)]
 pub struct Lane {
     pub stream: TcpStream,
@@ -28,14 +28,14 @@ pub fn open(bootstrap: &str, count: usize) -> Result<Vec<Lane>> {
     (0..count).map(lane).collect()
 }
 
-/// Tells which connections have something to read.
+/// Reports which connections are readable.
 pub struct Watch {
     epoll: OwnedFd,
     events: Vec<epoll::Event>,
 }
 
 impl Watch {
-    /// Watches connections; each is known by its place.
+    /// Registers the connections, which are identified by their index.
     pub fn new(lanes: &[Lane]) -> Result<Watch> {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         for (place, lane) in lanes.iter().enumerate() {
@@ -45,7 +45,7 @@ impl Watch {
         Ok(Watch { epoll, events: Vec::with_capacity(EVENTS_MAX) })
     }
 
-    /// The places of the connections that have something to read, up to `patience` from now.
+    /// Waits up to `patience` and returns the indexes of the readable connections.
     pub fn ready(&mut self, patience: Duration) -> Result<Vec<usize>> {
         self.events.clear();
         let timeout = Timespec::try_from(patience)?;
@@ -60,7 +60,7 @@ impl Watch {
 }
 
 impl Lane {
-    /// Reads what is there. Blocks when nothing is.
+    /// Reads the available bytes, blocking if there are none.
     pub fn read(&mut self, scratch: &mut [u8]) -> Result<()> {
         let count = self.stream.read(scratch)?;
         if count == 0 {
@@ -70,7 +70,8 @@ impl Lane {
         Ok(())
     }
 
-    /// Hands over each complete frame, without its length.
+    /// Passes each complete frame to `take`, without its length prefix. Returns the number of
+    /// frames.
     pub fn frames(&mut self, mut take: impl FnMut(&[u8]) -> Result<()>) -> Result<usize> {
         let (mut at, mut count) = (0, 0);
         while let Some(prefix) = self.received[at..].first_chunk::<4>() {

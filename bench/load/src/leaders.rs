@@ -1,4 +1,4 @@
-//! The leaders of a topic's partitions, as any node of a cluster names them.
+//! Looks up the leaders of a topic's partitions on any node of a cluster.
 
 use crate::peer::{PATIENCE, Peer};
 use crate::template::now_ns;
@@ -12,25 +12,25 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 const METADATA_VERSION: i16 = 12;
-/// Time without an answer after which a node is left for another connection.
+/// Timeout after which the connection to an unresponsive node is abandoned.
 const NODE_PATIENCE: Duration = Duration::from_millis(500);
-/// Pause between two questions.
+/// Interval between metadata requests.
 pub const PAUSE: Duration = Duration::from_millis(10);
 
 /// Options of `await-leaders`.
 #[derive(Debug, clap::Args)]
 pub struct Awaiting {
-    /// host:port of each node that is asked, with commas
+    /// Comma-separated host:port of the nodes to query
     #[arg(long, value_delimiter = ',')]
     bootstrap: Vec<String>,
     #[arg(long)]
     topic: String,
     #[arg(long)]
     partitions: usize,
-    /// Replicas that are in sync
+    /// Required number of in-sync replicas
     #[arg(long, default_value_t = 1)]
     in_sync: usize,
-    /// A node that leads nothing any more
+    /// A node that must no longer lead any partition
     #[arg(long)]
     without: Option<i32>,
 }
@@ -62,12 +62,12 @@ pub fn ask(
     Ok((partitions, nodes))
 }
 
-/// A connection to a node that may stop answering.
+/// Connects with a short timeout, because the node may stop responding.
 pub fn connect(address: &str) -> Result<Peer> {
     Peer::connect_within(address, NODE_PATIENCE)
 }
 
-/// Waits until every node names a leader for each partition, with as many replicas in sync as wanted.
+/// Waits until every node reports a leader and enough in-sync replicas for each partition.
 pub fn wait(options: &Awaiting) -> Result<Value> {
     let begun = Instant::now();
     let is_ready = |partition: &MetadataResponsePartition| {

@@ -1,23 +1,24 @@
-//! `ottla-load`: load for benchmarks, for any Kafka cluster, most of it for one node.
+//! `ottla-load`: a benchmark load generator for any Kafka cluster. Most subcommands target a single
+//! node.
 //!
-//! Requests are built once and patched, so that the generator is not what is measured. Each verb
-//! prints one line of JSON. Latencies count from the moment a request was due, not from the moment
-//! it could be sent.
+//! Requests are encoded once and then patched, so that the generator is not the bottleneck. Each
+//! subcommand prints one line of JSON. Latency is measured from the time a request was scheduled,
+//! not from the time it could be sent.
 //!
 //! # Layout
-//! - `peer`: a blocking connection that sends one request and reads its answer
-//! - `template`: a produce request that is patched instead of built anew
-//! - `lanes`: many connections, watched together
+//! - `peer`: a blocking connection with one request in flight
+//! - `template`: a produce request that is patched instead of re-encoded
+//! - `lanes`: polling of many connections
 //! - `pace`: requests at a fixed rate
-//! - `produce`: as fast as answers come, or at a fixed rate
-//! - `consume`: fetches behind a producer, and how old the records are when they arrive
-//! - `share_join`, `share_consume`: members of a share group; they acquire and accept records
-//! - `topics`: creating topics, and waiting until every partition acknowledges
-//! - `leaders`, `silence`: a cluster whose nodes go away
-//! - `diskless`: brokers whose partitions only the metadata has
-//! - `put`: writes to an object store, without a node
-//! - `membership`: coordinators are found, groups joined
-//! - `heartbeat`, `gather`, `offsets`: what coordinators do, remember and load
+//! - `produce`: producing at maximum throughput or at a fixed rate
+//! - `consume`: tailing consumers and end-to-end latency
+//! - `share_join`, `share_consume`: share group members that acquire and accept records
+//! - `topics`: creating topics, and waiting until every partition accepts writes
+//! - `leaders`, `silence`: leadership and unavailability during node failures
+//! - `diskless`: simulated brokers whose partitions exist only in the metadata
+//! - `put`: direct writes to object storage
+//! - `membership`: finding coordinators and joining groups
+//! - `heartbeat`, `gather`, `offsets`: coordinator throughput, memory usage and load time
 
 mod consume;
 mod diskless;
@@ -41,7 +42,7 @@ use anyhow::Result;
 use clap::{Parser, Subcommand};
 use std::process::ExitCode;
 
-/// Load for benchmarks
+/// Load generator for benchmarks
 #[derive(Debug, Parser)]
 #[command(name = "ottla-load")]
 struct Arguments {
@@ -51,7 +52,7 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Wait for a server and say when it acknowledged its first record
+    /// Wait for a server and report when it acknowledged its first record
     FirstAck(topics::FirstAck),
     /// Create a topic
     Create(topics::Create),
@@ -59,21 +60,21 @@ enum Verb {
     Delete(topics::Delete),
     /// Produce one record to every partition, until all are acknowledged
     AckAll(topics::AckAll),
-    /// Wait until all nodes of a cluster name the leaders of a topic
+    /// Wait until all nodes of a cluster report leaders for a topic
     AwaitLeaders(leaders::Awaiting),
-    /// Wait until all nodes of a cluster have noticed that one is lost
+    /// Wait until all nodes of a cluster have noticed a node failure
     AwaitLost(diskless::Lost),
-    /// Give a controller many partitions of brokers without disks, and lose one of these
+    /// Create many partitions on simulated brokers, then fail one of the brokers
     Diskless(diskless::Options),
-    /// Produce to a cluster, and say how long a partition was silent
+    /// Produce to a cluster and report the longest unavailability of a partition
     Silence(silence::Options),
-    /// Produce
+    /// Produce records
     Produce(produce::Options),
-    /// Write objects to a store, one after the other
+    /// Write objects to object storage sequentially
     Put(put::Options),
-    /// Fetch behind a producer
+    /// Tail a topic and measure end-to-end latency
     Consume(consume::Options),
-    /// Join a share group with several members, until they have all partitions
+    /// Join a share group with several members and wait until all partitions are assigned
     ShareJoin(share_join::Options),
     /// Acquire and accept records as the members of a share group
     ShareConsume(share_consume::Options),
@@ -81,9 +82,9 @@ enum Verb {
     Join(heartbeat::Joining),
     /// Send the heartbeats of members that have joined
     Beat(heartbeat::Beating),
-    /// Make groups and open transactions
+    /// Create groups and open transactions
     Gather(gather::Options),
-    /// Commit offsets of many groups of one partition
+    /// Commit offsets for many groups that share one partition of the offsets topic
     Commit(offsets::Committing),
     /// Wait until a group's offsets are loaded
     AwaitOffsets(offsets::Awaiting),

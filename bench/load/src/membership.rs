@@ -1,4 +1,4 @@
-//! Coordinators: found, waited for, joined.
+//! Finds coordinators, waits until they are ready, and joins groups.
 
 use crate::peer::{PATIENCE, Peer};
 use anyhow::{Context, Result, bail, ensure};
@@ -20,28 +20,28 @@ const FIND_VERSION: i16 = 3;
 const JOIN_VERSION: i16 = 9;
 const SYNC_VERSION: i16 = 5;
 const CONSUMER_HEARTBEAT_VERSION: i16 = 1;
-/// Pause before a coordinator that is not ready is asked again.
+/// Backoff before retrying a coordinator that is not ready.
 const PAUSE: Duration = Duration::from_millis(2);
-/// Brokers' longest default: no member has to send a heartbeat.
+/// The maximum session timeout that brokers allow by default, so members do not need to heartbeat.
 const SESSION_MS: i32 = 1_800_000;
 
-/// Which protocol the members of a group speak.
+/// The group protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Protocol {
     Classic,
     Consumer,
 }
 
-/// The one member of a group.
+/// The only member of a group.
 #[derive(Clone, Debug)]
 pub struct Member {
     pub group: String,
     pub id: String,
-    /// Its generation or epoch.
+    /// The group generation or member epoch.
     pub epoch: i32,
 }
 
-/// Kind of name that a coordinator serves.
+/// The coordinator type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Group = 0,
@@ -58,7 +58,8 @@ pub fn find(peer: &mut Peer, kind: Kind, key: &str) -> Result<()> {
     ask(peer, &request, FIND_VERSION, |response| response.error_code).map(|_| ())
 }
 
-/// Asks until the coordinator is ready. `code` is the error code of an answer.
+/// Retries a request until the coordinator is ready. `code` extracts the error code from a
+/// response.
 pub fn ask<R: Request>(
     peer: &mut Peer,
     request: &R,
@@ -82,7 +83,8 @@ pub fn ask<R: Request>(
     }
 }
 
-/// Does something for each of `names`, over so many connections at once; in their order.
+/// Calls `each` for every name, using `connections` parallel connections. Returns the results in
+/// input order.
 pub fn for_each<T: Send>(
     bootstrap: &str,
     connections: usize,
@@ -106,7 +108,7 @@ pub fn for_each<T: Send>(
     })
 }
 
-/// Joins a group as its only member, and is assigned partition 0 of `topic`.
+/// Joins a group as its only member, with partition 0 of `topic` assigned.
 pub fn join(peer: &mut Peer, protocol: Protocol, group: &str, topic: &str) -> Result<Member> {
     match protocol {
         Protocol::Classic => join_classic(peer, group, topic),
@@ -131,7 +133,7 @@ fn join_classic(peer: &mut Peer, group: &str, topic: &str) -> Result<Member> {
         }],
         ..JoinGroupRequest::default()
     };
-    // The first answer brings the id to join with.
+    // The first response provides the member ID to join with.
     let needs_id = ErrorCode::MemberIdRequired.code();
     let code = |response: &JoinGroupResponse| match response.error_code {
         code if code == needs_id => 0,

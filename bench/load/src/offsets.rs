@@ -1,4 +1,5 @@
-//! Many offsets in one partition of the offsets' topic, and waiting until they are there again after a start.
+//! Commits many offsets to one partition of `__consumer_offsets`, and waits for them to be loaded
+//! after a restart.
 
 use crate::membership::{Kind, ask, find, for_each};
 use crate::peer::{PATIENCE, Peer};
@@ -16,11 +17,11 @@ use std::time::{Duration, Instant};
 
 const COMMIT_VERSION: i16 = 8;
 const FETCH_VERSION: i16 = 7;
-/// The commit that every client sends.
+/// The offset that every group commits.
 const OFFSET: i64 = 7;
-/// `offsets.topic.num.partitions`, as brokers have it by themselves.
+/// The default of `offsets.topic.num.partitions`.
 const OFFSETS_PARTITIONS: i32 = 50;
-/// Pause before a server that is not there yet is asked again.
+/// Backoff before retrying a server that is not ready.
 const PAUSE: Duration = Duration::from_millis(1);
 
 /// Options of `commit`.
@@ -31,10 +32,11 @@ pub struct Committing {
     bootstrap: String,
     #[arg(long)]
     topic: String,
-    /// Of as many partitions each group commits an offset
+    /// Number of partitions for which each group commits an offset
     #[arg(long)]
     partitions: i32,
-    /// Groups whose offsets lie in the same partition; one more lies elsewhere
+    /// Number of groups that share one partition of the offsets topic; one extra group uses another
+    /// partition
     #[arg(long)]
     groups: usize,
     #[arg(long, default_value_t = 8)]
@@ -53,7 +55,8 @@ pub struct Awaiting {
     group: String,
 }
 
-/// A commit without membership: an offset for each of the first partitions.
+/// Returns a request that commits an offset for each of the first `partitions` partitions, without
+/// group membership.
 pub fn commit_request(group: &str, topic: &str, partitions: i32) -> OffsetCommitRequest {
     let partition = |partition_index| OffsetCommitRequestPartition {
         partition_index,
@@ -72,7 +75,8 @@ pub fn commit_request(group: &str, topic: &str, partitions: i32) -> OffsetCommit
     }
 }
 
-/// Commits; says the names of the last group of the many and of the one elsewhere.
+/// Commits the offsets. Returns the names of the last group in the shared partition and of the
+/// group in another partition.
 pub fn commit(options: &Committing) -> Result<Value> {
     let mut names = names_together(options.groups);
     let last = names.last().context("a group")?.clone();
@@ -91,7 +95,7 @@ pub fn commit(options: &Committing) -> Result<Value> {
     Ok(json!({ "last": last, "alone": alone }))
 }
 
-/// Asks until a group's offset is told; says when that was.
+/// Polls until the group's committed offset is available, and returns that time.
 pub fn wait(options: &Awaiting) -> Result<Value> {
     let request = OffsetFetchRequest {
         group_id: options.group.clone(),
@@ -116,7 +120,7 @@ pub fn wait(options: &Awaiting) -> Result<Value> {
     }
 }
 
-/// None: its coordinator is not ready.
+/// Fetches the committed offset. Returns `None` if the coordinator is not ready.
 fn told(
     peer: &mut Option<Peer>,
     bootstrap: &str,
@@ -131,16 +135,16 @@ fn told(
     Ok(partition.filter(|_| response.error_code == 0).map(|each| each.committed_offset))
 }
 
-/// Names whose groups are kept in one partition.
+/// Returns group names that all map to the same partition.
 fn names_together(count: usize) -> Vec<String> {
     let all = (0..).map(|number: u64| format!("group-of-consumers-{number}"));
     let place = place_of("group-of-consumers-0");
     all.filter(|name| place_of(name) == place).take(count).collect()
 }
 
-/// The partition that keeps a group: what Java makes of its name.
+/// Returns the `__consumer_offsets` partition of a group, based on the Java hash code of its name.
 fn place_of(group: &str) -> i32 {
-    // The one hash without an absolute value counts as zero.
+    // `i32::MIN` has no absolute value and maps to zero.
     group.hash_code().checked_abs().unwrap_or(0) % OFFSETS_PARTITIONS
 }
 

@@ -1,7 +1,8 @@
-//! Requests at a fixed rate, whatever the answers do.
+//! Open-loop load: sends requests at a fixed rate, regardless of the responses.
 //!
-//! One thread sends what is due and another reads answers. Request `n` is due at `start + n / rate`, so its number
-//! alone, which comes back as correlation id, gives its latency.
+//! One thread sends requests and another reads responses. Request `n` is scheduled for
+//! `start + n / rate`, and `n` is its correlation ID, so the response alone is enough to compute
+//! the latency.
 
 use crate::lanes::{Lane, Watch};
 use crate::peer::PATIENCE;
@@ -20,19 +21,19 @@ pub const SCRATCH_BYTES: usize = 64 * 1024;
 /// Rate and duration of the load.
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub struct Pace {
-    /// Requests a second of all connections together; 0: as fast as answers come
+    /// Requests per second across all connections; 0 sends as fast as responses arrive
     #[arg(long, default_value_t = 0)]
     pub rate: u64,
     #[arg(long, default_value_t = 10.0)]
     pub seconds: f64,
-    /// Seconds at the start that do not count into the latencies
+    /// Initial seconds that are excluded from the latencies
     #[arg(long, default_value_t = 0.0)]
     pub warm_up: f64,
 }
 
-/// Requests as bytes, one after the other.
+/// A sequence of encoded requests.
 pub trait Frames: Send {
-    /// The frame whose correlation id is this number, due at this moment.
+    /// Returns the frame with correlation ID `number`, scheduled for `due_ns`.
     fn frame(&mut self, number: u64, due_ns: u64) -> Result<&[u8]>;
 }
 
@@ -45,7 +46,7 @@ pub struct Seen {
 }
 
 impl Seen {
-    /// Figures of every report.
+    /// Returns the measurements that all reports include.
     pub fn report(&self) -> Value {
         let latency = |quantile| self.latencies.value_at_quantile(quantile) as f64 / 1000.0;
         json!({
@@ -59,13 +60,13 @@ impl Seen {
     }
 }
 
-/// Latencies in nanoseconds.
+/// Creates a histogram for latencies in nanoseconds.
 pub fn histogram() -> Result<Histogram<u64>> {
     Ok(Histogram::new_with_bounds(1, 600_000_000_000, 3)?)
 }
 
-/// Sends what is due, when it is due, over connections by turns. `check` says the correlation id of an answer, which has
-/// no length any more, if it is the right one.
+/// Sends each request at its scheduled time, round-robin across the connections. `check` validates
+/// a response without its length prefix, and returns its correlation ID.
 pub fn open_loop(
     pace: &Pace,
     mut lanes: Vec<Lane>,

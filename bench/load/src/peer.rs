@@ -1,4 +1,4 @@
-//! A blocking connection that sends one request and reads its answer.
+//! A blocking connection that sends one request and reads its response.
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
@@ -10,10 +10,10 @@ use std::io::{Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
-/// The name that the load gives itself.
+/// The load generator's client ID.
 pub const CLIENT_ID: &str = "ottla-load";
 
-/// Time without an answer after which the server counts as stuck.
+/// Timeout after which an unresponsive server is considered stuck.
 pub const PATIENCE: Duration = Duration::from_secs(120);
 
 /// A connection to the server.
@@ -24,7 +24,7 @@ pub struct Peer {
 }
 
 impl Peer {
-    /// Connects.
+    /// Connects with the default read timeout.
     pub fn connect(bootstrap: &str) -> Result<Peer> {
         let stream = TcpStream::connect(bootstrap).with_context(|| bootstrap.to_owned())?;
         stream.set_nodelay(true)?;
@@ -32,7 +32,7 @@ impl Peer {
         Ok(Peer { stream, next_id: 0 })
     }
 
-    /// Connects to a node that may be away, or not answer.
+    /// Connects with a custom timeout, for a node that may be down or unresponsive.
     pub fn connect_within(address: &str, patience: Duration) -> Result<Peer> {
         let resolved = address.to_socket_addrs()?.next().with_context(|| address.to_owned())?;
         let stream = TcpStream::connect_timeout(&resolved, patience)?;
@@ -41,7 +41,7 @@ impl Peer {
         Ok(Peer { stream, next_id: 0 })
     }
 
-    /// Sends a request and waits for its answer.
+    /// Sends a request and waits for the response.
     pub fn call<R: Request>(&mut self, request: &R, version: i16) -> Result<R::Response> {
         let id = self.next_id;
         self.next_id = id.wrapping_add(1);
@@ -58,7 +58,7 @@ impl Peer {
     }
 }
 
-/// A request as the bytes of its frame, length included.
+/// Encodes a request frame, including its length prefix.
 pub fn encoded<R: Request>(request: &R, version: i16, correlation_id: i32) -> Result<Vec<u8>> {
     let mut writer = Writer::contiguous(1024);
     write_request(&mut writer, request, version, correlation_id, Some(CLIENT_ID))?;

@@ -1,4 +1,4 @@
-//! Produces as fast as answers come, or at a fixed rate whatever the answers do.
+//! Produces as fast as responses arrive (closed loop) or at a fixed rate (open loop).
 
 use crate::lanes::{Lane, Watch, open};
 use crate::pace::{Frames, Pace, SCRATCH_BYTES, Seen, histogram, open_loop};
@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 use std::io::Write;
 use std::time::{Duration, Instant};
 
-/// Header, topic count, topic name's length, partition count, partition.
+/// Bytes before the error code, excluding the topic name: header, topic count, name length,
+/// partition count and partition index.
 const ERROR_CODE_AFTER_NAME: usize = 4 + 1 + 1 + 1 + 1 + 4;
 
 /// Options of `produce`.
@@ -25,7 +26,7 @@ pub struct Options {
     /// Producers, one connection each
     #[arg(long, default_value_t = 1)]
     connections: usize,
-    /// Requests of a connection that may be unanswered, without a rate
+    /// Maximum in-flight requests per connection, if no rate is set
     #[arg(long, default_value_t = 1)]
     in_flight: usize,
     #[command(flatten)]
@@ -34,7 +35,7 @@ pub struct Options {
     shape: Shape,
 }
 
-/// Produces and reports.
+/// Produces records and returns the measurements.
 pub fn run(options: &Options) -> Result<Value> {
     let lanes = open(&options.bootstrap, options.connections)?;
     let seen = match options.pace.rate {
@@ -50,7 +51,7 @@ pub fn run(options: &Options) -> Result<Value> {
     Ok(report)
 }
 
-/// Produce requests, to partitions by turns.
+/// Produce requests that cycle through the partitions.
 struct Produced<'a> {
     options: &'a Options,
     template: Template,
@@ -69,7 +70,7 @@ impl Frames for Produced<'_> {
     }
 }
 
-/// Partitions by turns, so that neighbours in time meet different logs.
+/// Picks a partition such that consecutive requests go to different logs.
 fn partition_of(options: &Options, number: u64) -> Result<i32> {
     Ok(i32::try_from(number.wrapping_mul(0x9e37_79b9) % options.partitions)?)
 }

@@ -1,4 +1,4 @@
-//! Writes objects to a store one after the other, as the journal of diskless topics does.
+//! Writes objects to object storage sequentially, as the journal of diskless topics does.
 
 use crate::pace::{Seen, histogram};
 use crate::template::now_ns;
@@ -8,7 +8,7 @@ use ottla_object_store::{Environment, StoreSettings};
 use serde_json::Value;
 use std::time::Instant;
 
-/// Options of `put`. Endpoint and credentials are those of the environment.
+/// Options of `put`. The endpoint and credentials come from the environment.
 #[derive(Debug, clap::Args)]
 pub struct Options {
     /// s3://BUCKET/PREFIX
@@ -21,14 +21,14 @@ pub struct Options {
     objects: u64,
 }
 
-/// Writes and reports.
+/// Writes the objects and returns the measurements.
 pub fn run(options: &Options) -> Result<Value> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let settings = StoreSettings::new(&options.url, Environment::new(std::env::vars_os()));
         let store = settings.open().map_err(anyhow::Error::msg)?;
         let (object, run) = (Bytes::from(vec![b'x'; options.bytes]), now_ns());
-        // The first request connects.
+        // The first request opens the connection, so it is not measured.
         store.put(&format!("{run}/first"), object.clone()).await?;
         let (mut latencies, begun) = (histogram()?, Instant::now());
         for number in 0..options.objects {

@@ -1,7 +1,7 @@
-//! Members of a share group acquire records and accept them all, each on a connection of its own.
+//! Share group members that acquire and accept all records, each on a separate connection.
 //!
-//! Records are counted by their acquired offsets, and read only where their age is asked for. There are no heartbeats, so a
-//! run must end within the members' session of 45 s.
+//! Records are counted by their acquired offsets, and are decoded only to measure latency. No
+//! heartbeats are sent, so a run must finish within the session timeout of 45 s.
 
 use crate::leaders::PAUSE;
 use crate::pace::{Seen, histogram};
@@ -37,22 +37,23 @@ pub struct Options {
     bootstrap: String,
     #[arg(long)]
     group: String,
-    /// The report of `share-join`
+    /// The output of `share-join`
     #[arg(long)]
     joined: String,
-    /// Records that a fetch asks for
+    /// Maximum number of records per fetch
     #[arg(long, default_value_t = 500)]
     fetch_records: i32,
-    /// Ends after so many records
+    /// Stop after this many records
     #[arg(long, default_value_t = u64::MAX)]
     records: u64,
-    /// Ends after so many seconds
+    /// Stop after this many seconds
     #[arg(long, default_value_t = 10.0)]
     seconds: f64,
-    /// Acknowledge at once instead of with the next fetch, and measure the time from a record's due time until then
+    /// Acknowledge immediately instead of with the next fetch, and measure the latency from each
+    /// record's scheduled send time
     #[arg(long)]
     commit: bool,
-    /// Seconds at the start whose records do not count into the latencies
+    /// Initial seconds that are excluded from the latencies
     #[arg(long, default_value_t = 0.0)]
     warm_up: f64,
 }
@@ -75,11 +76,11 @@ struct Member<'a> {
     /// Partitions whose records are acquired and not acknowledged.
     held: Vec<PartitionData>,
     latencies: Histogram<u64>,
-    /// Time from the start of the run until its last records came.
+    /// Time from the start of the run until the member last received records.
     busy: Duration,
 }
 
-/// Consumes and reports.
+/// Consumes records and returns the measurements.
 pub fn run(options: &Options) -> Result<Value> {
     let joined: Value = serde_json::from_str(&options.joined)?;
     let members: Vec<Vec<i32>> = serde_json::from_value(joined["members"].clone())?;
@@ -134,7 +135,7 @@ fn consume<'a>(run: &'a Run<'a>, number: usize, partitions: &[i32]) -> Result<Me
 }
 
 impl Member<'_> {
-    /// Accepts the records that are held, and acquires the next ones.
+    /// Accepts the acquired records and fetches more.
     fn fetch(&mut self, added: &[i32]) -> Result<()> {
         let options = self.run.options;
         let added = added.iter().map(|&partition_index| FetchPartition {
@@ -189,7 +190,7 @@ impl Member<'_> {
         Ok(())
     }
 
-    /// Accepts the records that are held, and waits until that is stored.
+    /// Accepts the acquired records and waits until the acknowledgment is persisted.
     fn acknowledge(&mut self, epoch: i32) -> Result<()> {
         let held = std::mem::take(&mut self.held);
         let accepted = held.iter().map(|data| AcknowledgePartition {
@@ -226,7 +227,8 @@ impl Member<'_> {
         Ok(())
     }
 
-    /// Notes the ages of acquired records, whose values begin with their due times.
+    /// Records the latency of each acquired record, whose value starts with its scheduled send
+    /// time.
     fn measure(&mut self, data: &PartitionData, stored_ns: u64) -> Result<()> {
         let bytes = data.records.as_ref().and_then(|records| records.bytes());
         for batch in BatchViews::new(bytes.context("acquired offsets without records")?) {

@@ -1,4 +1,5 @@
-//! Members join a share group that begins at the first record, and wait until they have all partitions.
+//! Joins members to a share group that starts at the earliest offset, and waits until all
+//! partitions are assigned.
 
 use crate::leaders::PAUSE;
 use crate::membership::{Kind, ask, find};
@@ -34,12 +35,12 @@ pub struct Options {
     members: usize,
 }
 
-/// The id of the member with this number.
+/// Returns the ID of the member with this number.
 pub fn member_id(number: usize) -> String {
     format!("member-{number}")
 }
 
-/// Joins; reports the topic's id and the partitions of each member.
+/// Joins the group, and returns the topic ID and each member's partitions.
 pub fn run(options: &Options) -> Result<Value> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(prepare(options))?;
@@ -50,7 +51,7 @@ pub fn run(options: &Options) -> Result<Value> {
     loop {
         let (before, mut assigned) = (epochs.clone(), Vec::new());
         for (number, epoch) in epochs.iter_mut().enumerate() {
-            // With the topics in it, each heartbeat is answered with the assignment.
+            // Including the subscription makes every response contain the assignment.
             let request = ShareGroupHeartbeatRequest {
                 group_id: options.group.clone(),
                 member_id: member_id(number),
@@ -76,7 +77,7 @@ pub fn run(options: &Options) -> Result<Value> {
     }
 }
 
-/// Switches share groups on if they are off, and has the group begin at the first record.
+/// Enables share groups if necessary, and configures the group to start at the earliest offset.
 async fn prepare(options: &Options) -> Result<()> {
     let admin = Admin::new(Cluster::new(ClientConfig::new(&options.bootstrap))?);
     let finalized = admin.describe_features(None).await?.finalized;

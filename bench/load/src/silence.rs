@@ -1,7 +1,8 @@
-//! Silence: the longest time in which a partition acknowledges nothing, whatever happens to its leader.
+//! Measures unavailability: the longest time during which a partition acknowledges no writes, for
+//! example during a failover.
 //!
-//! One request of each partition is on its way at a time. It is dropped as soon as any node names another leader, as
-//! clients do that do not wait for a time-out.
+//! Each partition has one request in flight. The request is abandoned as soon as any node reports a
+//! new leader, which models a client that does not wait for the request timeout.
 
 use crate::leaders::{self, Leader, PAUSE};
 use crate::peer::Peer;
@@ -18,18 +19,18 @@ use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Records have all replicas in sync behind them.
+/// Records are produced with `acks=all`.
 const SHAPE: Shape = Shape { record_bytes: 100, batch_records: 1, codec: Codec::None, acks: -1 };
-/// Pause after an acknowledgement.
+/// Pause after an acknowledgment.
 const INTERVAL: Duration = Duration::from_millis(5);
-/// Time after which an answer that is awaited may have become pointless.
+/// Interval at which a producer that is waiting for a response checks for a new leader.
 const GLANCE: Duration = Duration::from_millis(5);
 const CONNECT_PATIENCE: Duration = Duration::from_millis(200);
 
 /// Options of `silence`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
-    /// host:port of each node, with commas
+    /// Comma-separated host:port of the nodes
     #[arg(long, value_delimiter = ',')]
     bootstrap: Vec<String>,
     #[arg(long)]
@@ -40,7 +41,7 @@ pub struct Options {
     seconds: f64,
 }
 
-/// The leader of each partition with the highest epoch that any node has named.
+/// For each partition, the leader with the highest epoch that any node has reported.
 struct Leaders(Mutex<Vec<Option<Leader>>>);
 
 impl Leaders {
@@ -48,7 +49,7 @@ impl Leaders {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)[partition].clone()
     }
 
-    /// Takes over what a node says.
+    /// Updates the leaders from one node's metadata.
     fn ask(&self, peer: &mut Peer, topic: &str) -> Result<()> {
         let (partitions, nodes) = leaders::ask(peer, topic)?;
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -66,7 +67,8 @@ impl Leaders {
     }
 }
 
-/// Produces to every partition for the given time, and reports the longest silence.
+/// Produces to every partition for the given time, and returns the longest gap between
+/// acknowledgments.
 pub fn run(options: &Options) -> Result<Value> {
     let leaders = Leaders(Mutex::new(vec![None; options.partitions]));
     let end = Instant::now() + Duration::from_secs_f64(options.seconds);
@@ -90,7 +92,7 @@ pub fn run(options: &Options) -> Result<Value> {
     Ok(json!({ "longest_ms": longest.as_secs_f64() * 1000.0, "records": records }))
 }
 
-/// Asks one node for the leaders again and again.
+/// Polls one node for the leaders until `end`.
 fn watch(address: &str, topic: &str, leaders: &Leaders, end: Instant) {
     let mut peer = None;
     while Instant::now() < end {
@@ -106,7 +108,8 @@ fn watch(address: &str, topic: &str, leaders: &Leaders, end: Instant) {
     }
 }
 
-/// Produces to one partition until the end. Returns its longest silence and its records.
+/// Produces to one partition until `end`. Returns the longest gap between acknowledgments and the
+/// number of records.
 fn produce(
     topic: &str,
     partition: usize,
@@ -148,7 +151,8 @@ fn connect(address: &str) -> Result<TcpStream> {
     Ok(stream)
 }
 
-/// Sends a request and waits for its answer while that is of use. Returns true if the records were taken.
+/// Sends a request and waits for the response as long as `is_of_use` holds. Returns whether the
+/// records were accepted.
 fn exchange(stream: &mut TcpStream, frame: &[u8], is_of_use: impl Fn() -> bool) -> Result<bool> {
     stream.write_all(frame)?;
     let mut length = [0; 4];

@@ -1,7 +1,7 @@
-//! A produce request for one partition that is patched instead of built anew.
+//! A produce request for one partition that is patched instead of re-encoded.
 //!
-//! The first eight bytes of every record's value are the moment the request was due, in nanoseconds
-//! of the Unix epoch, so that readers of the records know how old they are.
+//! The first eight bytes of every record's value hold the request's scheduled send time, in
+//! nanoseconds since the Unix epoch, so that consumers can compute the end-to-end latency.
 
 use crate::peer::encoded;
 use anyhow::{Context, Result};
@@ -15,34 +15,34 @@ use ottla_wire::records::{
 };
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// The newest version that names topics by name, with leader hints.
+/// The latest version that identifies topics by name. It includes leader hints.
 pub const PRODUCE_VERSION: i16 = 12;
 
 const CORRELATION_ID_AT: usize = 8;
 const CRC_AT: usize = 17;
 const CHECKED_FROM: usize = 21;
 const STAMP_BYTES: usize = 8;
-/// Stands where the due time will be; it occurs nowhere else.
+/// Placeholder for the scheduled send time. This byte sequence occurs nowhere else in the frame.
 const STAMP: [u8; STAMP_BYTES] = *b"\0\x01due\x02\x03\0";
 
 /// Shape of the records.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Shape {
-    /// Bytes of a record's value
+    /// Size of a record's value in bytes
     #[arg(long, default_value_t = 1024)]
     pub record_bytes: usize,
-    /// Records of a batch
+    /// Records per batch
     #[arg(long, default_value_t = 1)]
     pub batch_records: usize,
     /// Compression of the batches
     #[arg(long, value_enum, default_value = "none")]
     pub codec: Codec,
-    /// Acknowledgement that is asked for
+    /// The producer's acks setting
     #[arg(long, default_value_t = 1, allow_negative_numbers = true)]
     pub acks: i16,
 }
 
-/// Codecs of a batch.
+/// The compression codec of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Codec {
     None,
@@ -60,7 +60,7 @@ impl Codec {
     }
 }
 
-/// A frame whose ids, partition and due time can be changed.
+/// A frame whose correlation ID, partition and scheduled send time can be patched.
 #[derive(Clone, Debug)]
 pub struct Template {
     frame: Vec<u8>,
@@ -98,7 +98,7 @@ impl Template {
         Ok(Template { batch_at, partition_at: batch_at - length_bytes - 4, stamps, frame })
     }
 
-    /// The frame for this request.
+    /// Patches the frame for one request and returns it.
     pub fn patched(&mut self, correlation_id: i32, partition: i32, due_ns: u64) -> &[u8] {
         let length = u32::from_be_bytes(
             self.frame[self.batch_at + 8..self.batch_at + 12].try_into().unwrap_or_default(),
@@ -121,7 +121,7 @@ impl Template {
     }
 }
 
-/// One batch of records, their values letters by chance.
+/// Builds a batch of records whose values are random letters.
 pub fn batch(shape: &Shape) -> Result<Bytes> {
     let options =
         BatchOptions { compression: shape.codec.compression(), ..BatchOptions::default() };
@@ -137,13 +137,13 @@ pub fn batch(shape: &Shape) -> Result<Bytes> {
     Ok(builder.build()?.freeze())
 }
 
-/// Nanoseconds of the Unix epoch.
+/// Returns the time in nanoseconds since the Unix epoch.
 pub fn now_ns() -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(now.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// Letters as Kafka's own performance tool draws them, the same in every run.
+/// Generates random letters like Kafka's performance tool, with the same sequence in every run.
 struct Letters(u64);
 
 impl Letters {

@@ -1,4 +1,4 @@
-//! Creating topics, and waiting until the server acknowledges.
+//! Creates topics and waits until they accept writes.
 
 use crate::peer::{PATIENCE, Peer};
 use crate::template::{Codec, PRODUCE_VERSION, Shape, batch, now_ns};
@@ -14,9 +14,9 @@ use std::time::{Duration, Instant};
 
 const CREATE_VERSION: i16 = 7;
 const DELETE_VERSION: i16 = 6;
-/// Pause before a server that is not there yet is asked again.
+/// Backoff before retrying a server that is not ready.
 const PAUSE: Duration = Duration::from_micros(300);
-/// Partitions of one request: a batch each.
+/// Partitions per request, with one batch each.
 const PARTITIONS_AT_ONCE: i32 = 500;
 
 /// Options of `first-ack`.
@@ -27,7 +27,7 @@ pub struct FirstAck {
     bootstrap: String,
     #[arg(long)]
     topic: String,
-    /// The topic is there already
+    /// The topic already exists
     #[arg(long)]
     existing: bool,
 }
@@ -44,7 +44,7 @@ pub struct Create {
     partitions: i32,
     #[arg(long, default_value_t = 1)]
     replicas: i16,
-    /// A configuration of the topic, key=value
+    /// A topic setting, as key=value
     #[arg(long)]
     config: Vec<String>,
     /// Create this many topics, named TOPIC-1, TOPIC-2 and so on
@@ -76,7 +76,7 @@ pub struct AckAll {
     shape: Shape,
 }
 
-/// Asks until a record is acknowledged; says when that was.
+/// Retries until a record is acknowledged, and returns that time.
 pub fn first_ack(options: &FirstAck) -> Result<Value> {
     let deadline = Instant::now() + PATIENCE;
     let mut created = options.existing;
@@ -106,7 +106,7 @@ fn try_once(options: &FirstAck, created: &mut bool, produce: &ProduceRequest) ->
             return Ok(false);
         }
     }
-    // The leader may need a moment to learn that it leads.
+    // The broker may take a moment to learn that it is the leader.
     for _ in 0..1000 {
         if failed_partitions(&mut peer, produce)?.is_empty() {
             return Ok(true);
@@ -183,7 +183,7 @@ pub fn delete(options: &Delete) -> Result<Value> {
     Ok(json!({ "seconds": begun.elapsed().as_secs_f64() }))
 }
 
-/// Produces a batch to every partition and asks again for those that refuse, until all have it.
+/// Produces a batch to every partition, retrying failed partitions until all have accepted it.
 pub fn ack_all(options: &AckAll) -> Result<Value> {
     let begun = Instant::now();
     let records = batch(&options.shape)?;
@@ -236,7 +236,7 @@ fn produce_request(topic: &str, data: Vec<PartitionProduceData>, acks: i16) -> P
     }
 }
 
-/// The partitions that did not take their records.
+/// Sends the request and returns the partitions that failed.
 fn failed_partitions(peer: &mut Peer, request: &ProduceRequest) -> Result<Vec<i32>> {
     let response = peer.call(request, PRODUCE_VERSION)?;
     let partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);

@@ -1,5 +1,5 @@
-//! L1: `ottla-client` beside librdkafka and beside Kafka's Java client. All work on one node of Ottla: the side is the
-//! client.
+//! L1: compares `ottla-client` with librdkafka and Kafka's Java client. All of them use the same
+//! Ottla node.
 
 use super::produce::{delete_topic, fresh_topic};
 use super::server::{Home, Process, Side};
@@ -12,10 +12,11 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::Instant;
 
 const PARTITIONS: u64 = 4;
-/// Tenths of the records after which the clock starts: until then the JVM compiles what runs often.
+/// Fraction of the records, in tenths, that is not measured, to let the JVM's JIT compiler warm up.
 const WARM_TENTHS: u64 = 3;
 
-/// The settings of a producer. Those that are defaults of Kafka's client are others in librdkafka.
+/// Producer settings. They are explicit because librdkafka's defaults differ from the Java
+/// client's.
 const PRODUCER: [&str; 4] =
     ["acks=all", "enable.idempotence=true", "linger.ms=5", "batch.size=16384"];
 /// The settings of a consumer.
@@ -45,7 +46,7 @@ impl fmt::Display for Library {
     }
 }
 
-/// L1.
+/// Runs benchmark L1.
 pub fn libraries(suite: &mut Suite) -> Result<()> {
     let mut home = Home::prepare(&suite.tools, Side::Ottla)?;
     let node = home.start()?;
@@ -71,7 +72,8 @@ pub fn libraries(suite: &mut Suite) -> Result<()> {
                 let settings = [&CONSUMER[..], &[&group]].concat();
                 load.measure(suite, &node, library, ["consume", &input], &settings)
             };
-            // The input may have left the page cache meanwhile, and the first side would pay for that alone.
+            // The input may have been evicted from the page cache, which would penalize only the
+            // client that runs first.
             consume(suite, Library::Ottla)?;
             suite.compare(&format!("{size} consumed, beside {other}"), sides, consume)?;
         }
@@ -98,7 +100,7 @@ impl Load {
         self.measure(suite, node, library, ["produce", topic], &PRODUCER)
     }
 
-    /// Runs a client over all records; the first ones do not count.
+    /// Runs a client over all records, excluding the warm-up records from the measurement.
     fn measure(
         self,
         suite: &Suite,
@@ -123,7 +125,7 @@ impl Load {
     }
 }
 
-/// A client at work. Dropping it kills it.
+/// A running client process, which is killed on drop.
 struct Client {
     child: Child,
     lines: Lines<BufReader<ChildStdout>>,
@@ -137,7 +139,8 @@ impl Client {
         Ok(Client { child, lines })
     }
 
-    /// Waits for the next of the two lines that it prints. Returns when that was, and its processor time until then.
+    /// Waits for the client's next progress line. Returns the current time and the client's CPU
+    /// time so far.
     fn reach(&mut self) -> Result<(Instant, f64)> {
         self.lines.next().context("the client has ended early")??;
         Ok((Instant::now(), cpu_seconds(self.child.id())?))
@@ -146,7 +149,7 @@ impl Client {
 
 impl Drop for Client {
     fn drop(&mut self) {
-        // Both fail only when the process has ended already, which is what is wanted.
+        // Both calls fail only if the process has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

@@ -1,4 +1,5 @@
-//! Three nodes beside three nodes. H3: silence when a leader goes away. P6: P1 with three replicas. M3: many partitions.
+//! Benchmarks of three-node clusters. H3: unavailability when a leader fails. P6: P1 with three
+//! replicas. M3: many partitions.
 
 pub mod metadata;
 
@@ -14,12 +15,12 @@ use std::time::{Duration, Instant};
 use tooling::free_port;
 
 const NODES: usize = 3;
-/// Partitions that a node's end is felt by.
+/// Number of partitions in the failover benchmark.
 const PARTITIONS: u64 = 12;
-/// Time of load before something happens.
+/// How long the load runs before the fault.
 const BEFORE: Duration = Duration::from_secs(2);
 
-/// The end of a leader.
+/// How the leader is taken down.
 #[derive(Clone, Copy, Debug)]
 enum End {
     Killed,
@@ -27,11 +28,11 @@ enum End {
     Restarted,
 }
 
-/// Three nodes of one server, each a broker and a controller.
+/// A cluster of three combined broker and controller nodes.
 struct Trio {
     homes: Vec<Home>,
     processes: Vec<Option<Process>>,
-    /// The node that goes away next. The last one that did leads nothing yet.
+    /// The node to take down next. The previous one does not lead any partitions yet.
     next: usize,
 }
 
@@ -48,7 +49,7 @@ impl Trio {
             Home::formatted(tools, side, *ports, |data| settings(id, *ports, data, &voters))
         };
         let mut homes: Vec<Home> = (1..).zip(&ports).map(home).collect::<Result<_>>()?;
-        // A controller alone has no quorum, so none is waited for before all are there.
+        // A single controller has no quorum, so start all nodes before waiting for any of them.
         let processes: Vec<_> =
             homes.iter_mut().map(|home| home.spawn().map(Some)).collect::<Result<_>>()?;
         Ok(Trio { homes, processes, next: 0 })
@@ -67,7 +68,7 @@ impl Trio {
         let arguments =
             ["create", "--bootstrap", address, "--topic", topic, "--partitions", &count];
         let wanted = ["--replicas", "3"];
-        // The first node is there before it knows the others.
+        // The first node is up before it has learned about the others.
         let mut tries = 0;
         while let Err(error) = tools.load(&[&arguments[..], &wanted].concat()) {
             tries += 1;
@@ -123,7 +124,7 @@ fn settings(id: usize, ports: Ports, data: &Path, voters: &str) -> String {
     )
 }
 
-/// H3.
+/// Runs benchmark H3.
 pub fn silences(suite: &mut Suite) -> Result<()> {
     let mut trios =
         [Trio::start(&suite.tools, Side::Ottla)?, Trio::start(&suite.tools, Side::Kafka)?];
@@ -148,7 +149,8 @@ pub fn silences(suite: &mut Suite) -> Result<()> {
     Ok(())
 }
 
-/// The longest silence of a partition while a node goes away, which then comes back.
+/// Takes a node down and brings it back. Returns the longest unavailability of any partition, in
+/// milliseconds.
 fn silence(suite: &Suite, side: Side, trio: &mut Trio, end: End) -> Result<f64> {
     // Apache Kafka notices after `broker.session.timeout.ms`, 9 s.
     let seconds = if side == Side::Kafka { 20 } else { 10 };
@@ -192,7 +194,7 @@ fn longest_ms(load: Running) -> Result<f64> {
     number(&load.report()?, "longest_ms")
 }
 
-/// P6.
+/// Runs benchmark P6.
 pub fn replicated(suite: &mut Suite) -> Result<()> {
     let trios = [Trio::start(&suite.tools, Side::Ottla)?, Trio::start(&suite.tools, Side::Kafka)?];
     let mut number = 0;
@@ -200,7 +202,7 @@ pub fn replicated(suite: &mut Suite) -> Result<()> {
         number += 1;
         load_replicated(suite, &trios[usize::from(side == Side::Kafka)], &format!("load-{number}"))
     };
-    // Compilers and caches are warm after a round.
+    // One round warms up the JIT compiler and the caches.
     for side in Side::BOTH {
         produce(suite, side)?;
     }

@@ -1,4 +1,4 @@
-//! K1: Kafka Connect's worker, with a file source and a file sink, before the same node.
+//! K1: compares Connect workers that run a file source and a file sink against the same node.
 
 pub mod changes;
 mod mariadb;
@@ -20,10 +20,10 @@ use super::tools::Tools;
 const PATIENCE: Duration = Duration::from_secs(300);
 const LOOK_AGAIN: Duration = Duration::from_millis(2);
 const LINE: &str = r#"203.0.113.7 - - [07/Nov/2020:11:22:33 +0800] "GET /page HTTP/1.1" 200 512 "-" "Mozilla/5.0""#;
-/// Apache's source leaves up to a batch of lines for later, when the file ends there.
+/// Kafka's file source can hold back up to one batch of lines at the end of the file.
 const REST: u64 = 2000;
 
-/// K1.
+/// Runs benchmark K1.
 pub fn files(suite: &mut Suite) -> Result<()> {
     let mut home = Home::prepare(&suite.tools, Side::Ottla)?;
     let node = home.start()?;
@@ -69,7 +69,7 @@ pub fn files(suite: &mut Suite) -> Result<()> {
     node.stop()
 }
 
-/// Files of one measurement, with a name that its topic and its connectors have too.
+/// The files of one measurement. Its topic and connectors use the same name.
 struct Place {
     folder: PathBuf,
     name: String,
@@ -94,7 +94,7 @@ impl Place {
         Ok(file.flush()?)
     }
 
-    /// Lines that the sink has written.
+    /// Returns the number of lines that the sink has written.
     fn lines_out(&self) -> Result<u64> {
         let bytes = fs::metadata(self.folder.join("out.txt"))?.len();
         Ok(bytes / (LINE.len() as u64 + 1))
@@ -137,7 +137,7 @@ impl Place {
 
 impl Drop for Place {
     fn drop(&mut self) {
-        // Files that cannot be removed lie in a temporary folder.
+        // Errors are ignored because the files are in a temporary directory.
         let _ = fs::remove_dir_all(&self.folder);
     }
 }

@@ -16,14 +16,14 @@ const PAGE_LOADS: u64 = 21;
 /// The first page of the list. With `whole`, the console waits for the slow parts of the page.
 const PAGE: &str = "/topics?filter=many-&whole";
 
-/// W1.
+/// Runs benchmark W1.
 pub fn topic_list(suite: &mut Suite) -> Result<()> {
     let brokers = Duo::start(&suite.tools)?;
     for side in Side::BOTH {
         let bootstrap = brokers.of(side).bootstrap();
         let create = ["create", "--bootstrap", bootstrap, "--topic", "many", "--count", TOPICS];
         suite.tools.load(&create)?;
-        // The broker has created all logs when the last topic takes a record.
+        // Once the last topic accepts a record, the broker has created all logs.
         let last = format!("many-{TOPICS}");
         suite.tools.load(&[
             "first-ack",

@@ -1,4 +1,4 @@
-//! H1: heartbeats. G1: memory of groups and open transactions. G2: a million offsets are loaded.
+//! H1: heartbeats. G1: memory usage of groups and open transactions. G2: loading a million offsets.
 
 use super::produce::{fresh_topic, warm_duo};
 use super::server::{Home, Process, Side};
@@ -12,23 +12,24 @@ use std::time::Duration;
 
 const BEATS_A_SECOND: &str = "10000";
 const WARM_UP_SECONDS: u64 = 20;
-/// Of one topic; as many offsets each group commits.
+/// Number of partitions in the topic. Each group in G2 commits an offset for all of them.
 const PARTITIONS: u64 = 100;
-/// Offsets that a group of G1 commits.
+/// Number of offsets that each group commits in G1.
 const OFFSETS: &str = "10";
-/// A group's first member waits for others (`group.initial.rebalance.delay.ms`), and its connection with it.
+/// Groups per connection. Each first join blocks its connection for
+/// `group.initial.rebalance.delay.ms`.
 const GROUPS_A_CONNECTION: u64 = 10;
 /// Time that a server idles before its memory is read.
 const IDLE: Duration = Duration::from_secs(5);
 
-/// Groups are never joined twice.
+/// Counter that makes group names unique.
 static NEXT_GROUP: AtomicU64 = AtomicU64::new(0);
 
-/// H1.
+/// Runs benchmark H1.
 pub fn heartbeats(suite: &mut Suite) -> Result<()> {
     let duo = warm_duo(suite)?;
     for (case, protocol) in [("classic", "classic"), ("consumer protocol", "consumer")] {
-        // Records alone have warmed it.
+        // So far only the produce path has been warmed up.
         let seconds = suite.seconds(WARM_UP_SECONDS);
         beat(suite, duo.of(Side::Kafka), protocol, seconds)?;
         suite.pairs(case, |suite, side| beat(suite, duo.of(side), protocol, suite.seconds(10)))?;
@@ -36,7 +37,7 @@ pub fn heartbeats(suite: &mut Suite) -> Result<()> {
     Ok(())
 }
 
-/// A thousand members, each a group of its own.
+/// Measures the heartbeats of 1,000 single-member groups.
 fn beat(suite: &Suite, process: &Process, protocol: &str, seconds: u64) -> Result<Figures> {
     let topic = fresh_topic(suite, process, 1, &[])?;
     let group = format!("beating-{}", NEXT_GROUP.fetch_add(1, Ordering::Relaxed));
@@ -58,7 +59,7 @@ fn beat(suite: &Suite, process: &Process, protocol: &str, seconds: u64) -> Resul
     ])
 }
 
-/// G1.
+/// Runs benchmark G1.
 pub fn memory(suite: &mut Suite) -> Result<()> {
     let (groups, ids) = (suite.scaled(5_000), suite.scaled(10_000));
     suite.pairs(&format!("{groups} groups, {ids} open transactions"), |suite, side| {
@@ -97,7 +98,8 @@ pub fn memory(suite: &mut Suite) -> Result<()> {
     })
 }
 
-/// G2: everything lies in one partition, but for one group, which must not wait for the others.
+/// Runs benchmark G2. All groups share one offsets partition, except for one group, which must not
+/// have to wait for the others.
 pub fn loading(suite: &mut Suite) -> Result<()> {
     let groups = suite.scaled(10_000);
     let offsets = groups * PARTITIONS;
@@ -130,7 +132,7 @@ pub fn loading(suite: &mut Suite) -> Result<()> {
     })
 }
 
-/// Asks all the time until a group's offsets are there.
+/// Starts a process that polls until the group's offsets are loaded.
 fn await_offsets(tools: &Tools, bootstrap: &str, topic: &str, group: &str) -> Result<Running> {
     let arguments = ["await-offsets", "--bootstrap", bootstrap, "--topic", topic];
     tools.spawn_load(&[&arguments[..], &["--group", group]].concat())

@@ -1,12 +1,12 @@
-//! P5: acknowledged only after the disk has it.
+//! P5: writes that are acknowledged only after they are flushed to disk.
 
 use super::produce::{Own, keep, own_load, warm_duo};
 use super::server::Side;
 use super::suite::{Suite, number_of};
 use anyhow::Result;
 
-/// P5: Ottla's journal beside Kafka's `flush.messages=1`, and each beside its own page cache, measured
-/// right after.
+/// Runs benchmark P5: Ottla's write-ahead log against Kafka's `flush.messages=1`. Each side is also
+/// compared with its own throughput without flushing, measured immediately afterward.
 pub fn flushed(suite: &mut Suite) -> Result<()> {
     let duo = warm_duo(suite)?;
     for producers in [1, 16, 64] {

@@ -1,4 +1,4 @@
-//! F1: fetching what the page cache holds, and right behind a producer. F2: catching up meanwhile.
+//! F1: fetching from the page cache, and tailing a producer. F2: catch-up reads while producing.
 
 use super::produce::{Own, delete_topic, fresh_topic, warm_duo};
 use super::server::{Process, Side};
@@ -8,7 +8,7 @@ use anyhow::Result;
 const PARTITIONS: u64 = 16;
 const RECORD_BYTES: u64 = 1024;
 
-/// F1.
+/// Runs benchmark F1.
 pub fn cached(suite: &mut Suite) -> Result<()> {
     let duo = warm_duo(suite)?;
     let bytes = suite.scaled(2_000_000_000);
@@ -28,12 +28,12 @@ pub fn cached(suite: &mut Suite) -> Result<()> {
     Ok(())
 }
 
-/// A topic with this many bytes.
+/// Creates a topic and fills it with at least `bytes` bytes.
 pub fn filled(suite: &Suite, process: &Process, bytes: u64) -> Result<String> {
     filled_with(suite, process, bytes, &[])
 }
 
-/// The same with settings of the topic.
+/// Like `filled`, with topic settings.
 pub fn filled_with(
     suite: &Suite,
     process: &Process,
@@ -57,12 +57,12 @@ pub fn filled_with(
     Ok(topic)
 }
 
-/// Kafka's own consumer tool over a topic from its start.
+/// Reads a topic from the beginning with Kafka's consumer performance tool.
 pub fn read_all(suite: &Suite, process: &Process, topic: &str, bytes: u64) -> Result<Figures> {
     read_all_through(suite, process, topic, bytes, process.bootstrap(), &[])
 }
 
-/// The same through another listener, with more options of the tool.
+/// Like `read_all`, through another listener and with extra options for the tool.
 pub fn read_all_through(
     suite: &Suite,
     process: &Process,
@@ -101,7 +101,7 @@ pub fn read_all_through(
     Ok(vec![("cpu_s_per_gb", cpu / read_gb), ("mb_per_s", fetch_rate * 1.048_576)])
 }
 
-/// Consumers right behind one producer at a fixed rate.
+/// Measures consumers that tail a fixed-rate producer.
 fn tail(suite: &Suite, process: &Process, consumers: u64) -> Result<Figures> {
     let topic = fresh_topic(suite, process, PARTITIONS, &[])?;
     let seconds = suite.seconds(10);
@@ -143,7 +143,8 @@ fn tail(suite: &Suite, process: &Process, consumers: u64) -> Result<Figures> {
     ])
 }
 
-/// F2: a consumer reads everything while a producer goes on at a fixed rate; from the disk, and from memory.
+/// Runs benchmark F2: a consumer reads a whole topic, from disk or from the page cache, while a
+/// producer writes at a fixed rate.
 pub fn catch_up(suite: &mut Suite) -> Result<()> {
     let duo = warm_duo(suite)?;
     let bytes = suite.scaled(4_000_000_000);

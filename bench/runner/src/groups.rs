@@ -1,4 +1,4 @@
-//! H2: members of one group come and go, and how long until every partition is consumed again.
+//! H2: time until every partition is consumed again after members join or leave a group.
 
 use super::produce::{fresh_topic, warm_duo};
 use super::server::Process;
@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 
 const PARTITIONS: u64 = 200;
-/// The figures of `bench/members`.
+/// The measurements that `bench/members` reports.
 const FIGURES: [&str; 8] = [
     "start_ms",
     "start_stall_ms",
@@ -19,13 +19,13 @@ const FIGURES: [&str; 8] = [
     "kill_stall_ms",
 ];
 
-/// H2.
+/// Runs benchmark H2.
 pub fn rebalances(suite: &mut Suite) -> Result<()> {
     let duo = warm_duo(suite)?;
     let assignor = |name: &str| {
         format!("partition.assignment.strategy=org.apache.kafka.clients.consumer.{name}Assignor")
     };
-    // A session of 45 s would be all that is seen of a member that is killed.
+    // The default session timeout of 45 s would dominate the result for a killed member.
     let session = "session.timeout.ms=6000".to_owned();
     let cases = [
         ("classic, eager", vec![assignor("Range"), session.clone()]),
@@ -38,7 +38,7 @@ pub fn rebalances(suite: &mut Suite) -> Result<()> {
     Ok(())
 }
 
-/// Java consumers of one process, through all the changes.
+/// Runs Java consumers in one process through all membership changes.
 fn come_and_go(suite: &Suite, process: &Process, settings: &[String]) -> Result<Figures> {
     let topic = fresh_topic(suite, process, PARTITIONS, &[])?;
     let mut arguments = vec![process.bootstrap(), &topic];

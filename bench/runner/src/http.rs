@@ -12,7 +12,7 @@ use super::server::Process;
 const TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// Median time of a request, in microseconds.
+/// Returns the median request latency in microseconds.
 pub fn median_us(count: u64, mut ask: impl FnMut(u64) -> Result<()>) -> Result<f64> {
     let mut times = Vec::new();
     for number in 0..count {

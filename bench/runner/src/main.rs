@@ -1,8 +1,8 @@
-//! `cargo xtask bench`: Ottla beside Apache Kafka, on the same machine in the same run.
+//! `cargo xtask bench`: compares Ottla with Apache Kafka on the same machine in the same run.
 //!
-//! Measurements come in pairs, in the order A B B A; what counts is the median of a pair's ratios.
-//! Every measurement is a line of `bench/results`, from which the table of `docs/benchmarks.md` is
-//! written. `docs/benchmarks.md` tells the method.
+//! Measurements are taken in pairs, in the order A B B A, and the result is the median of the
+//! pairs' ratios. Each measurement is stored as a line in `bench/results`, from which the table in
+//! `docs/benchmarks.md` is generated. That page also describes the method.
 
 mod clients;
 mod cluster;
@@ -37,59 +37,59 @@ use std::process::ExitCode;
 
 use suite::Suite;
 
-/// The project's own command that this program runs
+/// The xtask subcommand that this program implements
 #[derive(Debug, Parser)]
 #[command(name = "cargo xtask", bin_name = "cargo xtask")]
 enum Verb {
-    /// Measure Ottla beside Apache Kafka
+    /// Benchmark Ottla against Apache Kafka
     Bench(Options),
 }
 
 /// Options of `cargo xtask bench`.
 #[derive(Debug, clap::Args)]
 struct Options {
-    /// The workloads; S1, S2, P1 and P2 when none is named
+    /// The workloads to run; S1, S2, P1 and P2 by default
     #[arg(value_enum, ignore_case = true)]
     workloads: Vec<Workload>,
-    /// Every workload: an hour or two for one pair
+    /// Run every workload, which takes one to two hours per pair
     #[arg(long, conflicts_with = "workloads")]
     all: bool,
-    /// Only the cases whose name holds this
+    /// Run only the cases whose name contains this text
     #[arg(long, value_name = "TEXT")]
     case: Option<String>,
     /// Number of pairs of measurements
     #[arg(long, default_value_t = 5)]
     pairs: usize,
-    /// One short pair of each on a development build, to see that it works; nothing is recorded
+    /// Run one short pair of each case on a development build, as a smoke test; nothing is recorded
     #[arg(long)]
     smoke: bool,
     /// Measure this binary instead of building one; nothing is recorded
     #[arg(long, value_name = "PATH")]
     binary: Option<PathBuf>,
-    /// Take no measurement, only write the table anew
+    /// Regenerate the tables without measuring
     #[arg(long)]
     table: bool,
 }
 
-/// Workloads.
+/// A benchmark workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 #[value(rename_all = "UPPER")]
 enum Workload {
-    /// Start to first acknowledged record: empty, and with 1,000 partitions
+    /// Time from startup to the first acknowledged record: empty, and with 1,000 partitions
     S1,
     /// Memory: idle, and after P1
     S2,
     /// 16 partitions, batches of 16 KB, four producers
     P1,
-    /// Requests of one record, 64 producers, 128 partitions
+    /// Single-record requests, 64 producers, 128 partitions
     P2,
     /// Compressed batches of 1 MB
     P3,
-    /// Latency at half of what Kafka can do
+    /// Latency at 20%, 50% and 80% of Kafka's maximum throughput
     P4,
-    /// Acknowledged after flush.messages=1
+    /// Durable writes, compared with flush.messages=1
     P5,
-    /// Fetching what is in the page cache, and right behind a producer
+    /// Fetching from the page cache, and tailing a producer
     F1,
     /// Producing while a consumer catches up
     F2,
@@ -99,58 +99,60 @@ enum Workload {
     C1,
     /// 9,999 partitions, as many as one request may create
     M1,
-    /// Killed with data in 1,000 partitions, until all acknowledge again
+    /// Recovery time after kill -9 with data in 1,000 partitions
     S3,
-    /// Three nodes: the longest silence of a partition when its leader is killed, stopped or restarted
+    /// Three nodes: the longest unavailability of a partition when its leader is killed, paused or
+    /// restarted
     H3,
     /// Three nodes: P1 with three replicas
     P6,
     /// Three nodes: 9,999 partitions, one node restarted, one lost
     M3,
-    /// 45,000 partitions on three nodes, up to a million in the metadata alone
+    /// 45,000 partitions on three nodes, and up to a million in the metadata only
     M4,
     /// 20 members on 200 partitions: join, leave, kill
     H2,
-    /// Transactions of 100 ms beside none
+    /// Transactions of 100 ms, compared with no transactions
     T1,
-    /// Heartbeats of members of both protocols
+    /// Heartbeats in both group protocols
     H1,
-    /// Memory of 5,000 groups and 10,000 open transactions
+    /// Memory usage of 5,000 groups and 10,000 open transactions
     G1,
-    /// A million offsets are loaded
+    /// Loading a million committed offsets
     G2,
-    /// Share groups: a backlog, and right behind a producer
+    /// Share groups: draining a backlog, and tailing a producer
     Q1,
     /// Kafka Connect: a file through a topic into another file
     K1,
-    /// Kafka Connect: a table of MariaDB and its changes, beside Debezium
+    /// Kafka Connect: change data capture from MariaDB, compared with Debezium
     K2,
-    /// Applications on ottla-streams beside Kafka Streams
+    /// Applications on ottla-streams, compared with Kafka Streams
     X1,
-    /// Queries in SQL beside the same topologies written by hand
+    /// SQL queries, compared with equivalent handwritten topologies
     X2,
     /// Schema registry with 10,000 schemas: start, lookups, memory
     R1,
     /// The web console's list of 5,000 topics
     W1,
-    /// The client library beside librdkafka and Kafka's Java client
+    /// The client library, compared with librdkafka and Kafka's Java client
     L1,
-    /// Old records from an object store beside local disk; needs minio
+    /// Reading old records from object storage, compared with local disk; needs minio
     O1,
-    /// Producing to a diskless topic beside the store's own writes; needs minio
+    /// Producing to a diskless topic, compared with direct writes to object storage; needs minio
     O2,
 }
 
 impl Workload {
     const USUAL: [Workload; 4] = [Workload::S1, Workload::S2, Workload::P1, Workload::P2];
 
-    /// True for those that leave nothing behind and measure no memory: one after the other, they warm up once.
+    /// Returns whether the workload leaves no state and measures no memory, so that consecutive
+    /// workloads can share warmed-up servers.
     fn shares_servers(self) -> bool {
         use Workload::{F1, F2, P1, P2, P3, P4, P5, T1};
         matches!(self, P1 | P2 | P3 | P4 | P5 | F1 | F2 | T1)
     }
 
-    /// True unless it does without the programs of `bench/load`.
+    /// Returns whether the workload needs the programs in `bench/load`.
     fn needs_load(self) -> bool {
         !matches!(self, Workload::K1 | Workload::K2)
     }
@@ -167,7 +169,7 @@ fn main() -> ExitCode {
     tooling::exit_code(run(tooling::root(), &options))
 }
 
-/// Measures, prints, records.
+/// Runs the selected workloads, and prints and records the results.
 fn run(root: &Path, options: &Options) -> Result<()> {
     if options.table {
         return results::write_table(root);

@@ -1,4 +1,4 @@
-//! C1: many connections. M1: many partitions. S3: killed with much data.
+//! C1: many connections. M1: many partitions. S3: crash recovery with a lot of data.
 
 use super::produce::{Own, delete_topic, fresh_topic, keep, own_load, warm_duo};
 use super::server::{Home, Process};
@@ -7,7 +7,7 @@ use super::tools::Tools;
 use anyhow::Result;
 use serde_json::Value;
 
-/// C1: memory a connection while 10,000 requests a second come over all of them.
+/// C1: memory per connection, at 10,000 requests per second across all connections.
 pub fn connections(suite: &mut Suite) -> Result<()> {
     let duo = warm_duo(suite)?;
     let connections = suite.scaled(5000);
@@ -42,7 +42,7 @@ pub fn connections(suite: &mut Suite) -> Result<()> {
     })
 }
 
-/// M1: as many partitions as one request may create, a record to each, a restart.
+/// M1: creates as many partitions as one request allows, produces a record to each, and restarts.
 pub fn partitions(suite: &mut Suite) -> Result<()> {
     let partitions = suite.scaled(9_999);
     suite.pairs(&format!("{partitions} partitions"), |suite, side| {
@@ -58,7 +58,8 @@ pub fn partitions(suite: &mut Suite) -> Result<()> {
         let back = on_topic(&suite.tools, &process, "ack-all", partitions)?;
         let restart = (number(&back, "acked_at_ns")? - process.started_ns as f64) / 1e9;
         process.stop()?;
-        // Kafka answers before the partitions are there, so creating ends with the last record.
+        // Kafka responds before the partitions exist, so creation is only complete once the last
+        // record is acknowledged.
         let (created, produced) = (number(&created, "seconds")?, number(&produced, "seconds")?);
         Ok(vec![
             ("create_s", created),
@@ -70,7 +71,8 @@ pub fn partitions(suite: &mut Suite) -> Result<()> {
     })
 }
 
-/// S3: kill -9 with data in 1,000 partitions; until every partition acknowledges again.
+/// S3: time until every partition accepts writes again after kill -9, with data in 1,000
+/// partitions.
 pub fn killed(suite: &mut Suite) -> Result<()> {
     let partitions = suite.scaled(1000);
     suite.pairs(&format!("{partitions} partitions, 4 MB each"), |suite, side| {

@@ -1,4 +1,4 @@
-//! P1 to P4: producing.
+//! P1 to P4: produce benchmarks.
 
 use super::server::{Duo, Process, Side};
 use super::suite::{Figures, Suite, number};
@@ -10,11 +10,11 @@ pub const GIGABYTE: f64 = 1e9;
 pub const PRODUCERS: u64 = 4;
 const WARM_UP_SECONDS: u64 = 60;
 
-/// Acknowledgement that a producer asks for.
+/// The producer's `acks` setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Acks {
     One,
-    /// With idempotence, as Kafka's producer does by itself.
+    /// Includes idempotence, which Kafka's producer enables by default.
     All,
 }
 
@@ -27,10 +27,10 @@ impl Acks {
     }
 }
 
-/// Topics are never used twice.
+/// Counter that makes topic names unique.
 static NEXT_TOPIC: AtomicU64 = AtomicU64::new(0);
 
-/// A fresh topic whose partitions all acknowledge, with a small record in each.
+/// Creates a topic and writes a small record to each partition, to make sure that all are ready.
 pub fn fresh_topic(
     suite: &Suite,
     process: &Process,
@@ -56,7 +56,8 @@ pub fn delete_topic(suite: &Suite, process: &Process, topic: &str) -> Result<()>
     suite.tools.load(&arguments).map(|_| ())
 }
 
-/// Both servers, warm: a minute of batches and of single records each, unless the last workload has left them so.
+/// Returns both servers, warmed up with batches and single records. Reuses the previous workload's
+/// servers if they are still running.
 pub fn warm_duo(suite: &mut Suite) -> Result<Rc<Duo>> {
     if let Some(duo) = &suite.warm {
         return Ok(Rc::clone(duo));
@@ -67,12 +68,12 @@ pub fn warm_duo(suite: &mut Suite) -> Result<Rc<Duo>> {
     Ok(duo)
 }
 
-/// Feeds both servers with batches and with single records.
+/// Warms up both servers with batches and single records.
 pub fn warm_up(suite: &Suite, duo: &Duo) -> Result<()> {
     for side in Side::BOTH {
         let seconds = match side {
             Side::Kafka => suite.seconds(WARM_UP_SECONDS) / 2,
-            // Nothing is compiled while it runs; the page cache alone wants warming.
+            // There is no JIT compiler, so only the page cache needs warming up.
             Side::Ottla => suite.seconds(4) / 2,
         };
         for batch_records in [1, 16] {
@@ -82,7 +83,7 @@ pub fn warm_up(suite: &Suite, duo: &Duo) -> Result<()> {
     Ok(())
 }
 
-/// P1: Kafka's own performance tool, four of it.
+/// P1: four instances of Kafka's producer performance tool.
 pub fn batches(suite: &mut Suite) -> Result<()> {
     let duo = warm_duo(suite)?;
     for acks in [Acks::One, Acks::All] {
@@ -111,12 +112,12 @@ pub fn batches(suite: &mut Suite) -> Result<()> {
     Ok(())
 }
 
-/// One measurement of P1.
+/// Takes one measurement of P1.
 pub fn load_batches(suite: &Suite, process: &Process, acks: Acks) -> Result<Figures> {
     load_batches_through(suite, process, acks, process.bootstrap(), &[])
 }
 
-/// The same through another listener, with more properties of the producers.
+/// Like `load_batches`, through another listener and with extra producer settings.
 pub fn load_batches_through(
     suite: &Suite,
     process: &Process,
@@ -152,14 +153,15 @@ pub fn load_batches_through(
     Ok(vec![("cpu_s_per_gb", cpu / gigabytes), ("records_per_s", records_per_s)])
 }
 
-/// From the tool's last line: "1000 records sent, 27027.0 records/sec (26.39 MB/sec), ...".
+/// Parses records per second from the tool's last line: "1000 records sent, 27027.0 records/sec
+/// (26.39 MB/sec), ...".
 pub fn records_a_second(text: &str) -> Result<f64> {
     let line = text.lines().rfind(|line| line.contains("99.9th")).context("a last line")?;
     let part = line.split(',').find(|part| part.contains("records/sec")).context("a rate")?;
     Ok(part.split_whitespace().next().context("a number")?.parse()?)
 }
 
-/// Settings of our own load.
+/// Settings for `ottla-load produce`.
 #[derive(Clone, Debug)]
 pub struct Own {
     pub partitions: u64,
@@ -189,7 +191,7 @@ impl Default for Own {
     }
 }
 
-/// Runs our own load on a fresh topic.
+/// Runs `ottla-load produce` on a new topic.
 pub fn own_load(suite: &Suite, process: &Process, own: &Own) -> Result<Figures> {
     let topic = fresh_topic(suite, process, own.partitions, own.configs)?;
     let before = process.cpu_seconds()?;
@@ -213,7 +215,7 @@ pub fn own_load(suite: &Suite, process: &Process, own: &Own) -> Result<Figures> 
 }
 
 impl Own {
-    /// The command line of it.
+    /// Returns the command-line arguments for `ottla-load`.
     pub fn arguments(&self, process: &Process, topic: &str) -> Vec<String> {
         let mut arguments: Vec<String> =
             ["produce", "--bootstrap", process.bootstrap(), "--topic", topic]
@@ -233,19 +235,19 @@ impl Own {
             arguments.extend([name.to_owned(), value.to_string()]);
         }
         arguments.extend(["--codec".to_owned(), self.codec.to_owned()]);
-        // The first connections and allocations are no part of the picture.
+        // Exclude connection setup and initial allocations from the latencies.
         let warm_up = if self.rate > 0 { self.seconds as f64 / 10.0 } else { 0.5 };
         arguments.extend(["--warm-up".to_owned(), warm_up.to_string()]);
         arguments
     }
 }
 
-/// Only these figures.
+/// Keeps only the named measurements.
 pub fn keep(figures: Figures, names: &[&str]) -> Figures {
     figures.into_iter().filter(|(name, _)| names.contains(name)).collect()
 }
 
-/// P2.
+/// Runs benchmark P2.
 pub fn single_records(suite: &mut Suite) -> Result<()> {
     let duo = warm_duo(suite)?;
     let own = Own { seconds: suite.seconds(6), ..Own::default() };
@@ -255,13 +257,13 @@ pub fn single_records(suite: &mut Suite) -> Result<()> {
     })
 }
 
-/// P3.
+/// Runs benchmark P3.
 pub fn compressed(suite: &mut Suite) -> Result<()> {
     let duo = warm_duo(suite)?;
     for codec in ["lz4", "zstd"] {
         let own = Own {
             codec,
-            // lz4 finds nothing in letters drawn by chance; this stays just below 1 MB.
+            // lz4 cannot compress random letters, and this count keeps the batch just below 1 MB.
             batch_records: 1000,
             connections: PRODUCERS,
             in_flight: 2,
@@ -277,7 +279,7 @@ pub fn compressed(suite: &mut Suite) -> Result<()> {
     Ok(())
 }
 
-/// P4: at fixed parts of what Kafka can do on this machine.
+/// P4: latency at fixed fractions of Kafka's maximum throughput on this machine.
 pub fn latency(suite: &mut Suite) -> Result<()> {
     let duo = warm_duo(suite)?;
     let probe = Own { seconds: suite.seconds(10), ..Own::default() };

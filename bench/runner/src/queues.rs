@@ -1,4 +1,4 @@
-//! Q1: a share group works off a backlog, and keeps up with a producer.
+//! Q1: a share group drains a backlog, and keeps up with a producer.
 
 use super::produce::{Own, delete_topic, fresh_topic, warm_duo};
 use super::server::{Process, Side};
@@ -11,15 +11,15 @@ const MEMBERS: &str = "8";
 const RECORD_BYTES: u64 = 100;
 const SECONDS: u64 = 10;
 
-/// Records of a batch, batches that are written in a second, and records of a fetch.
+/// Records per batch, batches produced per second, and records per fetch.
 #[derive(Clone, Copy)]
 struct Backlog(u64, u64, u64);
 
-/// Q1.
+/// Runs benchmark Q1.
 pub fn share_groups(suite: &mut Suite) -> Result<()> {
     let duo = warm_duo(suite)?;
     let backlogs = [Backlog(100, 10_000, 500), Backlog(10, 10_000, 10)];
-    // Producing alone has warmed it.
+    // So far only the produce path has been warmed up.
     for backlog in backlogs {
         work_off(suite, duo.of(Side::Kafka), backlog)?;
     }
@@ -31,7 +31,7 @@ pub fn share_groups(suite: &mut Suite) -> Result<()> {
     suite.pairs("behind 5000 records a second", |suite, side| keep_up(suite, duo.of(side)))
 }
 
-/// Members accept records that are there, until none is left or the time is over.
+/// Measures members that accept existing records until the backlog is drained or the time is up.
 fn work_off(suite: &Suite, process: &Process, backlog: Backlog) -> Result<Figures> {
     let Backlog(batch_records, rate, fetch_records) = backlog;
     let topic = fresh_topic(suite, process, PARTITIONS, &[])?;
@@ -49,7 +49,7 @@ fn work_off(suite: &Suite, process: &Process, backlog: Backlog) -> Result<Figure
     ])
 }
 
-/// Members right behind a producer of single records at a fixed rate.
+/// Measures members that tail a fixed-rate producer of single records.
 fn keep_up(suite: &Suite, process: &Process) -> Result<Figures> {
     let topic = fresh_topic(suite, process, PARTITIONS, &[])?;
     let joined = join(suite, process, &topic)?;
@@ -66,7 +66,8 @@ fn keep_up(suite: &Suite, process: &Process) -> Result<Figures> {
     ])
 }
 
-/// Writes batches at a fixed rate, so that both servers get the same; returns the number of records.
+/// Writes batches at a fixed rate, so that both servers get the same load. Returns the number of
+/// records.
 fn produce(
     suite: &Suite,
     process: &Process,
@@ -88,7 +89,7 @@ fn produce(
     Ok(number(&report, "records")? as u64)
 }
 
-/// Has the members join a group with the topic's name; returns their partitions.
+/// Joins the members to a group named after the topic, and returns their assignments.
 fn join(suite: &Suite, process: &Process, topic: &str) -> Result<String> {
     let group = ["share-join", "--bootstrap", process.bootstrap(), "--group", topic];
     let sizes = ["--topic", topic, "--partitions", &PARTITIONS.to_string(), "--members", MEMBERS];

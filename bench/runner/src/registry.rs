@@ -1,4 +1,5 @@
-//! R1: a schema registry with 10,000 schemas. It is Ottla's on both sides, whose brokers differ.
+//! R1: a schema registry with 10,000 schemas. Both sides run Ottla's registry; only the broker
+//! differs.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -16,7 +17,7 @@ use tooling::free_port;
 const SCHEMAS: u64 = 10_000;
 const LOOKUPS: u64 = 5_000;
 
-/// R1.
+/// Runs benchmark R1.
 pub fn ten_thousand(suite: &mut Suite) -> Result<()> {
     let brokers = Duo::start(&suite.tools)?;
     let binary = suite.tools.binary.clone();
@@ -36,7 +37,7 @@ pub fn ten_thousand(suite: &mut Suite) -> Result<()> {
         command.arg("registry").arg(&file);
         let registry = Process::spawn(&mut command, &folder, &address)?;
         let mut connection = Connection::wait_for(&registry)?;
-        // The last schema of the topic is there, so that all are.
+        // Once the last schema is available, all schemas are loaded.
         connection.send("GET", &format!("/schemas/ids/{SCHEMAS}"), "")?;
         let ready_ms = (now_ns() - registry.started_ns) as f64 / 1e6;
         let by_id = median_us(LOOKUPS, |number| {
@@ -59,7 +60,7 @@ pub fn ten_thousand(suite: &mut Suite) -> Result<()> {
     })
 }
 
-/// A record with a dozen fields, as schemas of applications have them.
+/// Returns a typical record schema with a dozen fields.
 fn schema(number: u64) -> String {
     let mut text = format!(
         r#"{{"type":"record","name":"Event{number}","namespace":"com.acme.events","fields":["#

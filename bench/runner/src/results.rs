@@ -1,4 +1,4 @@
-//! Measurements: lines of `bench/results`, ratios, and the tables made from them.
+//! Stores measurements in `bench/results`, and computes ratios and tables from them.
 
 use super::suite::Figures;
 use anyhow::{Context, Result};
@@ -17,13 +17,14 @@ const WHOLE_TABLE: &str = "bench/results/README.md";
 const PAGE: &str = "docs/benchmarks.md";
 const TABLE_BEGINS: &str = "<!-- headlines: written by `cargo xtask bench` -->\n";
 const TABLE_ENDS: &str = "<!-- end of headlines -->\n";
-/// Sides that Ottla is compared with: the server, for X2 a topology without SQL, for L1 other client libraries, for M4
-/// itself with fewer partitions, for O1 and O2 itself without a store and the store without it.
+/// The baselines that Ottla is compared with: Kafka, a handwritten topology (X2), other client
+/// libraries (L1), Ottla with fewer partitions (M4), local disk (O1), and direct writes to object
+/// storage (O2).
 const COMPARED_WITH: [&str; 7] =
     ["kafka", "by hand", "librdkafka", "java", "a fifth", "disk", "the store alone"];
 const KAFKA_VERSION: &str = "4.4.0";
 
-/// Rows of the page for users: workload, case, figure, and the words for it.
+/// The rows of the user-facing table: workload, case, metric and label.
 const HEADLINES: [(&str, &str, &str, &str); 12] = [
     ("S1", "empty", "ms", "start to the first acknowledged record, ms"),
     ("S2", "idle, then after P1", "idle_mb", "memory when idle, MB"),
@@ -72,10 +73,10 @@ impl Measurement {
     }
 }
 
-/// A measurement with where and when it was taken.
+/// A measurement with the environment and time of its run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Line {
-    /// Seconds of the Unix epoch at which the run began.
+    /// Start of the run, in seconds since the Unix epoch.
     run: u64,
     commit: String,
     kafka: String,
@@ -89,7 +90,7 @@ struct Line {
 pub struct Results {
     template: Line,
     measurements: Vec<Measurement>,
-    /// Number of them in the file.
+    /// Number of measurements already written to the file.
     recorded: usize,
 }
 
@@ -113,7 +114,7 @@ impl Results {
         self.measurements.push(measurement);
     }
 
-    /// A line for each figure.
+    /// Formats one line per metric.
     pub fn summary(&self) -> String {
         let mut text = String::new();
         for row in rows(&self.measurements) {
@@ -123,7 +124,7 @@ impl Results {
         text
     }
 
-    /// Adds the measurements to the recorded ones, each once.
+    /// Appends the measurements that are not yet in the file.
     pub fn record(&mut self, root: &Path) -> Result<()> {
         fs::create_dir_all(root.join(FOLDER))?;
         let mut file = OpenOptions::new().create(true).append(true).open(root.join(FILE))?;
@@ -136,7 +137,7 @@ impl Results {
     }
 }
 
-/// Writes both tables anew from the newest recorded measurements of each case.
+/// Regenerates both tables from the latest recorded measurements of each case.
 pub fn write_table(root: &Path) -> Result<()> {
     let recorded = fs::read_to_string(root.join(FILE)).unwrap_or_default();
     let lines: Vec<Line> = recorded
@@ -198,7 +199,7 @@ fn replaced(page: &str, table: &str) -> Option<String> {
     Some(format!("{before}{TABLE_BEGINS}\n{table}\n{TABLE_ENDS}{after}"))
 }
 
-/// For each case the lines of its last run.
+/// Keeps only the lines from each case's latest run.
 fn newest(lines: Vec<Line>) -> Vec<Line> {
     let mut last: BTreeMap<(String, String), u64> = BTreeMap::new();
     for line in &lines {
@@ -213,18 +214,18 @@ fn newest(lines: Vec<Line>) -> Vec<Line> {
     lines.into_iter().filter(is_last).collect()
 }
 
-/// One figure of one case.
+/// One metric of one case.
 struct Row {
     workload: String,
     case: String,
     figure: String,
-    /// Medians of either side.
+    /// The median of each side.
     ottla: f64,
     kafka: f64,
     ratios: Ratios,
 }
 
-/// Ottla's figure over Kafka's, a pair each, in ascending order.
+/// Ottla's value divided by Kafka's for each pair, in ascending order.
 struct Ratios(Vec<f64>);
 
 impl Ratios {
@@ -275,7 +276,7 @@ fn median(sorted: &[f64]) -> f64 {
     }
 }
 
-/// Three digits that say something.
+/// Formats a value with about three significant digits.
 fn rounded(value: f64) -> String {
     let digits = match value.abs() {
         large if large >= 100.0 => 0,
@@ -292,7 +293,7 @@ fn said(command: &mut Command) -> String {
     String::from_utf8_lossy(&output).lines().next().unwrap_or_default().to_owned()
 }
 
-/// Processor, cores, memory and kernel; no names.
+/// Describes the CPU, cores, memory and kernel, without identifying the machine.
 fn machine() -> Result<String> {
     let processors = fs::read_to_string("/proc/cpuinfo")?;
     let model = processors.lines().find_map(|line| line.strip_prefix("model name"));

@@ -1,4 +1,4 @@
-//! F3: producing and fetching over TLS 1.3, by Kafka's own tools.
+//! F3: producing and fetching over TLS 1.3 with Kafka's own tools.
 
 use super::fetch::{filled, read_all_through};
 use super::produce::{Acks, delete_topic, load_batches_through, warm_up};
@@ -10,10 +10,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use tooling::free_port;
 
-/// File with the certificate alone.
+/// The file that contains only the certificate.
 const CERTIFICATE: &str = "certificate.pem";
 
-/// F3.
+/// Runs benchmark F3.
 pub fn encrypted(suite: &mut Suite) -> Result<()> {
     let certificate = certificate(&suite.tools.folder)?;
     let (ottla, kafka) = (free_port()?, free_port()?);
@@ -31,7 +31,7 @@ pub fn encrypted(suite: &mut Suite) -> Result<()> {
     let produce = |suite: &Suite, side: Side| {
         load_batches_through(suite, duo.of(side), Acks::All, &address(side), &properties)
     };
-    // What encrypts wants to be warm, too.
+    // The TLS code paths need warming up too.
     for side in Side::BOTH {
         produce(suite, side)?;
     }
@@ -54,7 +54,7 @@ pub fn encrypted(suite: &mut Suite) -> Result<()> {
     Ok(())
 }
 
-/// A file with a key and its certificate, which is its own authority.
+/// Writes a file with a private key and its self-signed certificate.
 fn certificate(folder: &Path) -> Result<PathBuf> {
     let path = folder.join("server.pem");
     let done = Command::new("openssl")
@@ -72,7 +72,7 @@ fn certificate(folder: &Path) -> Result<PathBuf> {
     Ok(path)
 }
 
-/// Settings of a server with a second listener, for TLS. The last of two equal keys counts.
+/// Returns the settings that add a TLS listener. They override earlier settings with the same name.
 fn listeners(side: Side, ports: Ports, encrypted: u16, certificate: &Path) -> String {
     let Ports { clients, controller } = ports;
     let served = format!("PLAINTEXT://127.0.0.1:{clients},SSL://localhost:{encrypted}");
@@ -90,7 +90,7 @@ fn listeners(side: Side, ports: Ports, encrypted: u16, certificate: &Path) -> St
     )
 }
 
-/// Path of a file with the settings of a client.
+/// Writes the client's TLS settings and returns the file's path.
 fn client_settings(folder: &Path, trusted: &Path) -> Result<String> {
     let path = folder.join("client.properties");
     let trusted = trusted.display();

@@ -1,4 +1,5 @@
-//! The two servers: a prepared directory that can be started again and again, and a running process.
+//! Prepares, starts and stops Ottla and Kafka servers. A prepared directory can be started
+//! repeatedly.
 
 use super::tools::Tools;
 use super::usage;
@@ -16,7 +17,7 @@ use tooling::{CLUSTER_ID, free_port, last_lines, single_kafka};
 const START_PATIENCE: Duration = Duration::from_secs(180);
 const STOP_PATIENCE: Duration = Duration::from_secs(180);
 
-/// Lines of a log that an error shows.
+/// Number of log lines to include in an error.
 const LOG_LINES: usize = 30;
 
 /// Server that is measured.
@@ -54,12 +55,13 @@ pub struct Home {
 }
 
 impl Home {
-    /// A fresh directory. Kafka's is formatted, which is no part of any measurement.
+    /// Creates a server directory. For Kafka it is also formatted, which is not part of any
+    /// measurement.
     pub fn prepare(tools: &Tools, side: Side) -> Result<Home> {
         Home::prepare_with(tools, side, |_| String::new())
     }
 
-    /// The same with more settings, which may depend on the ports.
+    /// Like `prepare`, with extra settings that may depend on the ports.
     pub fn prepare_with(tools: &Tools, side: Side, more: impl Fn(Ports) -> String) -> Result<Home> {
         let (port, controller_port) = (free_port()?, free_port()?);
         let more = more(Ports { clients: port, controller: controller_port });
@@ -87,7 +89,8 @@ impl Home {
         Ok(Home { folder, command, bootstrap: format!("127.0.0.1:{port}") })
     }
 
-    /// A directory for a node of a cluster, formatted by its server's own tool. The settings name the folder of its data.
+    /// Creates a directory for a cluster node, formatted with that server's storage tool.
+    /// `settings` receives the data directory.
     pub fn formatted(
         tools: &Tools,
         side: Side,
@@ -149,22 +152,22 @@ impl Home {
 
 impl Drop for Home {
     fn drop(&mut self) {
-        // Files that cannot be removed lie in a temporary folder.
+        // Errors are ignored because the files are in a temporary directory.
         let _ = fs::remove_dir_all(&self.folder);
     }
 }
 
-/// A server that runs. Dropping it kills it.
+/// A running server, which is killed on drop.
 pub struct Process {
     child: Child,
     bootstrap: String,
     log: PathBuf,
-    /// When it was started, in nanoseconds of the Unix epoch.
+    /// Start time, in nanoseconds since the Unix epoch.
     pub started_ns: u64,
 }
 
 impl Process {
-    /// Starts a command that serves this address, with its log in `folder`.
+    /// Starts a command that listens on `address`, with its log in `folder`.
     pub fn spawn(command: &mut Command, folder: &Path, address: &str) -> Result<Process> {
         let path = folder.join("server.log");
         let log = File::create(&path)?;
@@ -178,32 +181,32 @@ impl Process {
         &self.bootstrap
     }
 
-    /// User and system time since it was started.
+    /// Returns the user and system CPU time since the process started.
     pub fn cpu_seconds(&self) -> Result<f64> {
         self.told(usage::cpu_seconds(self.child.id()))
     }
 
-    /// Resident memory, in millions of bytes.
+    /// Returns the resident memory in MB (10^6 bytes).
     pub fn resident_mb(&self) -> Result<f64> {
         self.told(usage::resident_mb(self.child.id()))
     }
 
-    /// Most resident memory so far, in millions of bytes.
+    /// Returns the peak resident memory in MB (10^6 bytes).
     pub fn peak_mb(&self) -> Result<f64> {
         self.told(usage::peak_mb(self.child.id()))
     }
 
-    /// End of its log.
+    /// Returns the last lines of the server's log.
     pub fn log(&self) -> String {
         last_lines(&self.log, LOG_LINES)
     }
 
-    /// Open descriptors.
+    /// Returns the number of open file descriptors.
     pub fn descriptors(&self) -> Result<f64> {
         Ok(fs::read_dir(format!("/proc/{}/fd", self.child.id()))?.count() as f64)
     }
 
-    /// Has a topic's segments leave the page cache for the disk.
+    /// Flushes a topic's segments and evicts them from the page cache.
     pub fn evict(&self, topic: &str) -> Result<()> {
         for path in self.files(topic)? {
             let file = File::open(path)?;
@@ -213,11 +216,11 @@ impl Process {
         Ok(())
     }
 
-    /// Size of a topic's segments.
+    /// Returns the total size of a topic's local segments.
     pub fn bytes_on_disk(&self, topic: &str) -> Result<u64> {
         let mut files = self.files(topic)?;
         files.retain(|path| path.extension().is_some_and(|ending| ending == "log"));
-        // Retention may have deleted one since.
+        // Retention may have deleted a segment since it was listed.
         Ok(files.iter().filter_map(|path| path.metadata().ok()).map(|file| file.len()).sum())
     }
 
@@ -234,12 +237,12 @@ impl Process {
         Ok(files)
     }
 
-    /// A figure, or the end of the log of a server that has ended.
+    /// Adds the end of the log to a failed measurement, which means that the server has exited.
     fn told(&self, figure: Result<f64>) -> Result<f64> {
         figure.with_context(|| format!("the server ended:\n{}", self.log()))
     }
 
-    /// Sends it a signal, by name.
+    /// Sends the named signal to the server.
     pub fn signal(&self, name: &str) -> Result<()> {
         let process = self.child.id().to_string();
         let sent = Command::new("kill").args(["-s", name, &process]).status()?;
@@ -247,7 +250,7 @@ impl Process {
         Ok(())
     }
 
-    /// Ends it as a service manager would, and waits.
+    /// Sends SIGTERM and waits for the server to exit.
     pub fn stop(mut self) -> Result<()> {
         self.signal("TERM")?;
         let deadline = Instant::now() + STOP_PATIENCE;
@@ -258,7 +261,7 @@ impl Process {
         Ok(())
     }
 
-    /// Ends it as a power cut would, the page cache aside.
+    /// Kills the server with SIGKILL. Unlike in a power failure, the page cache survives.
     pub fn kill(mut self) -> Result<()> {
         self.child.kill()?;
         self.child.wait()?;
@@ -268,13 +271,13 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // Both fail only when the process has ended already, which is what is wanted.
+        // Both calls fail only if the process has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// Both servers at work, so that both are warm.
+/// Both servers, kept running so that they stay warm.
 pub struct Duo {
     processes: [Process; 2],
     _homes: [Home; 2],
@@ -285,7 +288,7 @@ impl Duo {
         Duo::start_with(tools, |_, _| String::new())
     }
 
-    /// Both with more settings, which may depend on their ports.
+    /// Starts both servers with extra settings that may depend on their ports.
     pub fn start_with(tools: &Tools, more: impl Fn(Side, Ports) -> String) -> Result<Duo> {
         let home = |side| Home::prepare_with(tools, side, |ports| more(side, ports));
         let mut homes = [home(Side::Ottla)?, home(Side::Kafka)?];
@@ -306,7 +309,7 @@ fn ottla_settings(folder: &Path, port: u16) -> String {
     format!("listeners=PLAINTEXT://127.0.0.1:{port}\nlog.dirs={}\n", data.display())
 }
 
-/// Runs a server's own tool for directories.
+/// Formats the log directory with the server's own storage tool.
 fn format_storage(mut tool: Command, properties: &Path) -> Result<()> {
     tool.args(["format", "--cluster-id", CLUSTER_ID, "--config"]);
     let done = tool.arg(properties).output().with_context(|| format!("cannot start {tool:?}"))?;
@@ -314,7 +317,7 @@ fn format_storage(mut tool: Command, properties: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Nanoseconds of the Unix epoch.
+/// Returns the time in nanoseconds since the Unix epoch.
 pub fn now_ns() -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(now.as_nanos()).unwrap_or(u64::MAX)

@@ -1,4 +1,4 @@
-//! X2: queries of the SQL server beside the same topologies written by hand.
+//! X2: compares queries on the SQL server with equivalent handwritten topologies.
 
 use super::server::Side;
 use super::streams::{Running, Stage, output};
@@ -12,18 +12,19 @@ use std::process::Command;
 use tooling::free_port;
 
 const KEYS: u64 = 100_000;
-/// Bytes of a record of the input: its key, and a value of 100 bytes.
+/// Size of an input record: the key and a 100-byte value.
 const RECORD_BYTES: f64 = 109.0;
 
 const SOURCES: &str = "\
 CREATE STREAM input (k STRING KEY, v STRING)
   WITH (KAFKA_TOPIC='input', KEY_FORMAT='KAFKA', VALUE_FORMAT='$values');\n";
 
-/// Values as they are. Neither groups nor joins can have them.
+/// The format for raw values, which aggregations and joins do not support.
 const PLAIN: &str = "KAFKA";
 const DELIMITED: &str = "DELIMITED";
 
-/// Topologies of `streams-instance`, records of input, the format of its values, and the same in SQL.
+/// For each case: the `streams-instance` topology, the number of input records, the value format,
+/// and the equivalent SQL.
 const QUERIES: [(&str, u64, &str, &str); 3] = [
     (
         "filter-and-map",
@@ -67,7 +68,7 @@ impl fmt::Display for Way {
     }
 }
 
-/// X2.
+/// Runs benchmark X2.
 pub fn queries(suite: &mut Suite) -> Result<()> {
     for (topology, records, values, statements) in QUERIES {
         let stage = Stage::prepare(&suite.tools)?;
@@ -125,7 +126,7 @@ fn serve(
     Ok((Running::spawn(stage, command, id)?, address))
 }
 
-/// Records a second of processor time that a query reads of which few rows are left.
+/// Returns the records scanned per CPU second by a highly selective query.
 fn selected(suite: &Suite, stage: &Stage, records: u64) -> Result<f64> {
     let id = stage.application("select")?;
     let (mut server, address) = serve(suite, stage, &id, (PLAIN, ""))?;

@@ -1,4 +1,4 @@
-//! S1: from the start of the process to the first acknowledged record. S2: memory.
+//! S1: time from process start to the first acknowledged record. S2: memory usage.
 
 use super::produce::{Acks, load_batches};
 use super::server::{Home, Process, Side};
@@ -12,7 +12,7 @@ const PARTITIONS: u64 = 1000;
 /// Time that a server idles before its memory is read.
 const IDLE: Duration = Duration::from_secs(10);
 
-/// S1.
+/// Runs benchmark S1.
 pub fn first_ack(suite: &mut Suite) -> Result<()> {
     suite.pairs("empty", |suite, side| {
         let mut home = Home::prepare(&suite.tools, side)?;
@@ -29,7 +29,8 @@ pub fn first_ack(suite: &mut Suite) -> Result<()> {
     })
 }
 
-/// A directory with many partitions, each with a record, cleanly stopped.
+/// Returns the directory of a cleanly shut down server with many partitions, each holding one
+/// record.
 fn filled(suite: &Suite, side: Side) -> Result<Home> {
     let mut home = Home::prepare(&suite.tools, side)?;
     let process = home.start()?;
@@ -42,7 +43,8 @@ fn filled(suite: &Suite, side: Side) -> Result<Home> {
     Ok(home)
 }
 
-/// Starts a server while a client asks for an acknowledgement all the time.
+/// Starts a server while a client keeps trying to produce. Returns the milliseconds until the first
+/// acknowledgment.
 fn timed_start(tools: &Tools, home: &mut Home, more: &[&str]) -> Result<(f64, Process)> {
     let bootstrap = home.bootstrap().to_owned();
     let arguments = ["first-ack", "--bootstrap", &bootstrap, "--topic", "first"];
@@ -52,7 +54,7 @@ fn timed_start(tools: &Tools, home: &mut Home, more: &[&str]) -> Result<(f64, Pr
     Ok(((acked_ns - process.started_ns as f64) / 1e6, process))
 }
 
-/// S2.
+/// Runs benchmark S2.
 pub fn memory(suite: &mut Suite) -> Result<()> {
     suite.pairs("idle, then after P1", |suite, side| {
         let mut home = Home::prepare(&suite.tools, side)?;

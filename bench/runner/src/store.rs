@@ -1,4 +1,5 @@
-//! O1: old records from an object store beside local disk. O2: a diskless topic beside the store's own writes.
+//! O1: compares reading old records from object storage and from local disk. O2: compares a
+//! diskless topic with direct writes to object storage.
 
 use super::fetch::{filled_with, read_all};
 use super::produce::{Own, delete_topic, keep, own_load};
@@ -15,16 +16,16 @@ const PATIENCE: Duration = Duration::from_secs(600);
 const PAUSE: Duration = Duration::from_millis(200);
 
 const SEGMENTS: &str = "segment.bytes=67108864";
-/// A topic whose records all leave the disk.
+/// Settings for a topic that moves all of its records to object storage.
 const TIERED: [&str; 3] = [SEGMENTS, "remote.storage.enable=true", "local.retention.ms=1000"];
-/// Default of `ottla.diskless.upload.interval.ms`, as uploads a second.
+/// The default of `ottla.diskless.upload.interval.ms`, in uploads per second.
 const UPLOADS_PER_S: u64 = 100;
 
-/// A node, and MinIO as its store.
+/// A node with MinIO as its object storage.
 struct Stage {
     node: Process,
     store: Process,
-    /// Variables with which a program finds the store.
+    /// Environment variables with the MinIO endpoint and credentials.
     variables: [(&'static str, String); 3],
     _home: Home,
 }
@@ -59,7 +60,7 @@ impl Stage {
         Ok(stage)
     }
 
-    /// Writes objects without the node.
+    /// Writes objects directly, bypassing the node.
     fn put(&self, suite: &Suite, bytes: u64, objects: u64) -> Result<serde_json::Value> {
         let url = format!("s3://{}/alone", minio::BUCKET);
         let (bytes, objects) = (bytes.to_string(), objects.to_string());
@@ -77,7 +78,7 @@ fn until(what: &str, is_so: impl Fn() -> Result<bool>) -> Result<()> {
     Ok(())
 }
 
-/// O1.
+/// Runs benchmark O1.
 pub fn old_records(suite: &mut Suite) -> Result<()> {
     let stage = Stage::start(suite)?;
     let (node, bytes) = (&stage.node, suite.scaled(2_000_000_000));
@@ -95,9 +96,10 @@ pub fn old_records(suite: &mut Suite) -> Result<()> {
     delete_topic(suite, node, &local)
 }
 
-/// O2.
+/// Runs benchmark O2.
 pub fn diskless(suite: &mut Suite) -> Result<()> {
-    // MinIO syncs each object, and would wait for the gigabytes of earlier workloads.
+    // MinIO syncs each object, and would otherwise wait for gigabytes of dirty pages from earlier
+    // workloads.
     rustix::fs::sync();
     let stage = Stage::start(suite)?;
     for (case, rate, batch_records, connections) in [

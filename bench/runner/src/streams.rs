@@ -1,4 +1,4 @@
-//! X1: applications on `ottla-streams` beside Kafka Streams. Both work on one node of Ottla: the side is the library.
+//! X1: compares applications on `ottla-streams` and on Kafka Streams. Both use the same Ottla node.
 
 use super::server::{Home, Process, Side};
 use super::suite::{Figures, Suite};
@@ -15,11 +15,11 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 const PARTITIONS: &str = "4";
 const KEYS: u64 = 100_000;
 const MINUTES_MS: u128 = 60_000;
-/// Hundredths of the input after which the clock starts: until then the JVM compiles what runs often.
+/// Percentage of the input that is not measured, to let the JVM's JIT compiler warm up.
 const WARM_PERCENT: i64 = 30;
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 const PATIENCE: Duration = Duration::from_secs(900);
-/// As `kafka-run-class.sh` has them, with twice its heap.
+/// The options of `kafka-run-class.sh`, with twice its heap size.
 const JVM_OPTIONS: [&str; 6] = [
     "-Xmx512M",
     "-server",
@@ -29,7 +29,7 @@ const JVM_OPTIONS: [&str; 6] = [
     "-XX:+ExplicitGCInvokesConcurrent",
 ];
 
-/// X1.
+/// Runs benchmark X1.
 pub fn applications(suite: &mut Suite) -> Result<()> {
     for (topology, records) in [
         ("filter-and-map", 6_000_000),
@@ -54,13 +54,13 @@ pub(super) struct Stage {
     node: Process,
     _home: Home,
     folder: PathBuf,
-    /// Our own tools.
+    /// The `ottla` binary, for its command-line tools.
     binary: PathBuf,
-    /// Instance on `ottla-streams`, which writes the input as well.
+    /// The `ottla-streams` program, which also generates the input.
     instance: PathBuf,
-    /// Class path of the instance on Kafka Streams.
+    /// Class path of the Kafka Streams program.
     classpath: String,
-    /// Number of applications so far: each has a name of its own.
+    /// Counter that makes application IDs unique.
     applications: Cell<u32>,
 }
 
@@ -74,10 +74,10 @@ impl Stage {
         Ok(Stage { node, _home: home, folder, binary, instance, classpath, applications })
     }
 
-    /// Creates a topic and writes so many records to it.
+    /// Creates a topic and writes `records` records to it.
     pub(super) fn feed(&self, topic: &str, records: u64, keys: u64) -> Result<()> {
         self.tool(&["topics", "--create", "--topic", topic, "--partitions", PARTITIONS])?;
-        // Young enough for retention, and over before the first measurement.
+        // The timestamps are within the retention period, and all precede the first measurement.
         let base = SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis() - 60 * MINUTES_MS;
         let mut command = Command::new(&self.instance);
         command.args(["feed", topic, &format!("bootstrap.servers={}", self.node.bootstrap())]);
@@ -89,7 +89,7 @@ impl Stage {
         output(&mut command).map(|_| ())
     }
 
-    /// Name of the next application, whose output topic is created.
+    /// Returns the next application ID and creates its output topic.
     pub(super) fn application(&self, topology: &str) -> Result<String> {
         self.applications.set(self.applications.get() + 1);
         let id = format!("{topology}-{}", self.applications.get());
@@ -98,7 +98,7 @@ impl Stage {
         Ok(id)
     }
 
-    /// Address of the node.
+    /// Returns the node's address.
     pub(super) fn bootstrap(&self) -> &str {
         self.node.bootstrap()
     }
@@ -109,7 +109,7 @@ impl Stage {
         self.measured(Running::start(self, side, topology, &id)?)
     }
 
-    /// Follows an application to the end of the input.
+    /// Measures an application until it reaches the end of the input.
     pub(super) fn measured(&self, mut running: Running) -> Result<Figures> {
         let id = running.id.clone();
         let (begun, begun_cpu, before) = running.reach(self, WARM_PERCENT)?;
@@ -125,7 +125,7 @@ impl Stage {
         Ok(figures)
     }
 
-    /// Counts by key, loses the local state, and measures the start that restores it.
+    /// Counts by key, deletes the local state, and measures the restart that restores it.
     fn restored(&self, keys: u64, side: Side) -> Result<Figures> {
         let id = self.application("restore")?;
         let mut first = Running::start(self, side, "restore", &id)?;
@@ -160,9 +160,9 @@ impl Stage {
         self.folder.join(format!("{id}-state"))
     }
 
-    /// Records of the input that an application has committed, and all of them.
+    /// Returns the number of input records that the group has committed, and the total number.
     fn progress(&self, group: &str) -> Result<(i64, i64)> {
-        // Before the first instance has joined there is no such group.
+        // The group does not exist until the first instance has joined.
         let described = self.tool(&["consumer-groups", "--describe", "--group", group]);
         let (mut committed, mut records) = (0, 0);
         for line in described.unwrap_or_default().lines() {
@@ -182,7 +182,7 @@ impl Stage {
     }
 }
 
-/// An instance at work. Dropping it kills it.
+/// A running instance, which is killed on drop.
 pub(super) struct Running {
     id: String,
     /// Its consumer group.
@@ -217,7 +217,7 @@ impl Running {
         Ok(Running { id: id.to_owned(), group: id.to_owned(), child, log })
     }
 
-    /// Waits for a consumer group whose name begins so, and follows that one.
+    /// Waits for a consumer group whose name starts with `prefix`, and tracks that group.
     pub(super) fn find_group(&mut self, stage: &Stage, prefix: &str) -> Result<()> {
         let found = RefCell::new(None);
         self.wait(|_| {
@@ -230,7 +230,8 @@ impl Running {
         Ok(())
     }
 
-    /// Waits until so many hundredths of the input are committed. Returns time, processor time and number of records.
+    /// Waits until `percent` of the input is committed. Returns the time, the CPU time and the
+    /// number of committed records.
     fn reach(&mut self, stage: &Stage, percent: i64) -> Result<(Instant, f64, i64)> {
         let reached = Cell::new(0);
         self.wait(|running| {
@@ -265,7 +266,7 @@ impl Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // Both fail only when the process has ended already, which is what is wanted.
+        // Both calls fail only if the process has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

@@ -1,4 +1,4 @@
-//! A run: its pairs, its tools, and what it has measured so far.
+//! The state of a benchmark run: its options, its tools and its results so far.
 
 use super::results::{Measurement, Results};
 use super::server::{Duo, Side};
@@ -10,19 +10,19 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-/// Named numbers of one measurement.
+/// The named metrics of one measurement.
 pub type Figures = Vec<(&'static str, f64)>;
 
 /// A run of some workloads.
 pub struct Suite {
-    /// Servers that were warmed up. They end before `tools` removes their folder.
+    /// Warmed-up servers. They must be dropped before `tools`, which removes their directory.
     pub warm: Option<Rc<Duo>>,
     pub tools: Tools,
     pub is_smoke: bool,
     /// Only runs of the release build are recorded, because the tables describe that build.
     is_recorded: bool,
     pairs: usize,
-    /// Text in the names of the cases that are measured.
+    /// Only cases whose name contains this string are measured.
     wanted: String,
     root: PathBuf,
     workload: Workload,
@@ -59,12 +59,12 @@ impl Suite {
         self.workload = workload;
     }
 
-    /// `large`, or a part of it in a smoke run.
+    /// Returns `large`, or a tenth of it in a smoke test.
     pub fn scaled(&self, large: u64) -> u64 {
         if self.is_smoke { large / 10 } else { large }
     }
 
-    /// Seconds that something lasts.
+    /// Returns a duration in seconds: `long`, or 2 in a smoke test.
     pub fn seconds(&self, long: u64) -> u64 {
         if self.is_smoke { 2 } else { long }
     }
@@ -78,7 +78,7 @@ impl Suite {
         self.compare(case, Side::BOTH, measure)
     }
 
-    /// Measures one case on two sides, in the same order.
+    /// Measures one case on any two sides, in the same alternating order as `pairs`.
     pub fn compare<S: Copy + Display>(
         &mut self,
         case: &str,
@@ -117,19 +117,19 @@ impl Suite {
         super::results::write_table(&self.root)
     }
 
-    /// The ratios.
+    /// Formats the ratios measured so far.
     pub fn summary(&self) -> String {
         self.results.summary()
     }
 }
 
-/// One of the figures of a measurement; not a number when there is no such figure.
+/// Returns the named metric, or NaN if it is missing.
 pub fn number_of(figures: &Figures, name: &str) -> f64 {
     let found = figures.iter().find(|(known, _)| *known == name);
     found.map_or(f64::NAN, |(_, value)| *value)
 }
 
-/// A number of a report.
+/// Returns the named number from a JSON report.
 pub fn number(report: &Value, name: &str) -> Result<f64> {
     report[name].as_f64().with_context(|| format!("{name} in {report}"))
 }

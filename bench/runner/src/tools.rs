@@ -1,4 +1,4 @@
-//! The programs that a run needs: the two servers, our own load, Kafka's performance tools.
+//! The programs that a run needs: both servers, `ottla-load` and Kafka's performance tools.
 
 use super::clients::Library;
 use anyhow::{Context, Result, bail, ensure};
@@ -9,10 +9,10 @@ use std::process::{Child, Command, Output, Stdio};
 use tooling::{Clients, cache_folder, target_folder};
 
 const LOAD: &str = "ottla-load";
-/// Our side of L1.
+/// The Ottla client program for L1.
 const CLIENT_LOAD: &str = "ottla-client-load";
 
-/// Options of the virtual machine, as `kafka-server-start.sh` and `kafka-run-class.sh` have them.
+/// The JVM options of `kafka-server-start.sh` and `kafka-run-class.sh`.
 const SERVER_OPTIONS: [&str; 8] = [
     "-Xmx1G",
     "-Xms1G",
@@ -26,18 +26,18 @@ const SERVER_OPTIONS: [&str; 8] = [
 
 /// Paths and addresses of the run.
 pub struct Tools {
-    /// Data of this run, removed at its end.
+    /// The run's data directory, which is removed on drop.
     pub folder: PathBuf,
-    /// A copy of the build: another one meanwhile does not change what is measured.
+    /// A copy of the binary, so that a concurrent build cannot change what is measured.
     pub binary: PathBuf,
     jars: String,
     root: PathBuf,
-    /// True for a smoke run, which takes the development build.
+    /// Whether this is a smoke test, which uses the development build.
     is_smoke: bool,
 }
 
 impl Tools {
-    /// Builds and copies what is ours, fetches what is Kafka's.
+    /// Builds and copies Ottla's programs, and downloads Kafka.
     pub fn prepare(
         root: &Path,
         binary: Option<&Path>,
@@ -66,7 +66,7 @@ impl Tools {
         Ok(Tools { folder, binary, jars, root: root.to_owned(), is_smoke })
     }
 
-    /// The virtual machine as Kafka's scripts start it for a server.
+    /// Returns a `java` command with the options that Kafka's scripts use for a server.
     pub fn server_java(&self) -> Command {
         let mut command = Command::new("java");
         command.args(SERVER_OPTIONS);
@@ -74,7 +74,7 @@ impl Tools {
         command
     }
 
-    /// The virtual machine as Kafka's scripts start it for a worker of Kafka Connect.
+    /// Returns a `java` command with the options that Kafka's scripts use for a Connect worker.
     pub fn worker_java(&self) -> Result<Command> {
         let clients = Clients { root: self.root.clone(), cache: cache_folder()? };
         let classpath = clients.compiled(&[self.root.join("bench/connect")])?;
@@ -84,12 +84,12 @@ impl Tools {
         Ok(command)
     }
 
-    /// A `plugin.path` with Debezium's connector for MariaDB.
+    /// Returns a `plugin.path` that contains Debezium's MariaDB connector.
     pub fn debezium(&self) -> Result<PathBuf> {
         Clients { root: self.root.clone(), cache: cache_folder()? }.debezium()
     }
 
-    /// The program of L1 on one of the client libraries.
+    /// Returns the command that runs the L1 program for a client library.
     pub fn client(&self, library: Library) -> Result<Command> {
         let sources = self.root.join("bench/clients");
         let clients = Clients { root: self.root.clone(), cache: cache_folder()? };
@@ -117,19 +117,19 @@ impl Tools {
         }
     }
 
-    /// Starts our own load.
+    /// Starts `ottla-load`.
     pub fn spawn_load(&self, arguments: &[&str]) -> Result<Running> {
         let mut command = Command::new(self.folder.join(LOAD));
         command.args(arguments);
         Running::spawn(command)
     }
 
-    /// Runs our own load and returns what it reports.
+    /// Runs `ottla-load` and returns its report.
     pub fn load(&self, arguments: &[&str]) -> Result<Value> {
         self.spawn_load(arguments)?.report()
     }
 
-    /// The same with variables in its environment.
+    /// Like `load`, with extra environment variables.
     pub fn load_with(&self, arguments: &[&str], variables: &[(&str, String)]) -> Result<Value> {
         let mut command = Command::new(self.folder.join(LOAD));
         command.args(arguments).envs(variables.iter().cloned());
@@ -146,8 +146,8 @@ impl Tools {
         Running::spawn(command)
     }
 
-    /// Builds the instance of an application on `ottla-streams`, and returns it with the class path of its twin on Kafka
-    /// Streams.
+    /// Builds the `ottla-streams` program. Returns its path and the class path of its Kafka Streams
+    /// counterpart.
     pub fn streams(&self) -> Result<(PathBuf, String)> {
         let name = "streams-instance";
         let instance = self.folder.join(name);
@@ -169,8 +169,8 @@ impl Tools {
     }
 }
 
-/// Builds programs of ours, given by package, kind and name, and returns the folder that they are in. A smoke run says
-/// nothing about speed, and takes the development build.
+/// Builds the programs given by package, kind and name, and returns their directory. A smoke test
+/// does not measure performance, so it uses the development build.
 fn build(root: &Path, is_smoke: bool, wanted: &[(&str, &str, &str)]) -> Result<PathBuf> {
     let mut cargo = tooling::cargo(root, &["build"]);
     cargo.arg(if is_smoke { "--workspace" } else { "--release" });
@@ -186,12 +186,12 @@ fn build(root: &Path, is_smoke: bool, wanted: &[(&str, &str, &str)]) -> Result<P
 
 impl Drop for Tools {
     fn drop(&mut self) {
-        // Files that cannot be removed lie in a temporary folder.
+        // Errors are ignored because the files are in a temporary directory.
         let _ = fs::remove_dir_all(&self.folder);
     }
 }
 
-/// A tool at work. Dropping it kills it.
+/// A running tool, which is killed on drop.
 pub struct Running {
     child: Option<Child>,
     called: String,
@@ -209,7 +209,7 @@ impl Running {
         Ok(Running { child: Some(child), called })
     }
 
-    /// Waits for its end; what it printed.
+    /// Waits for the tool to exit and returns its standard output.
     pub fn output(mut self) -> Result<String> {
         let Some(child) = self.child.take() else { bail!("it has ended already") };
         let Output { status, stdout, stderr } = child.wait_with_output()?;
@@ -220,7 +220,7 @@ impl Running {
         Ok(text)
     }
 
-    /// Waits for the line of JSON with which our load ends.
+    /// Waits for `ottla-load` to exit and parses its JSON report.
     pub fn report(self) -> Result<Value> {
         let text = self.output()?;
         serde_json::from_str(&text).with_context(|| format!("not a report: {text}"))
@@ -230,7 +230,7 @@ impl Running {
 impl Drop for Running {
     fn drop(&mut self) {
         if let Some(child) = &mut self.child {
-            // Both fail only when the process has ended already, which is what is wanted.
+            // Both calls fail only if the process has already exited.
             let _ = child.kill();
             let _ = child.wait();
         }

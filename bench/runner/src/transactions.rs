@@ -1,4 +1,4 @@
-//! T1: what transactions of 100 ms cost.
+//! T1: the overhead of transactions that commit every 100 ms.
 
 use super::produce::{delete_topic, fresh_topic, records_a_second, warm_duo};
 use super::server::Process;
@@ -7,7 +7,8 @@ use anyhow::Result;
 
 const PARTITIONS: u64 = 16;
 
-/// T1: Kafka's own producer with a commit every 100 ms, beside the same producer without transactions.
+/// Runs benchmark T1: Kafka's producer with a commit every 100 ms, compared with the same producer
+/// without transactions.
 pub fn commits(suite: &mut Suite) -> Result<()> {
     let duo = warm_duo(suite)?;
     suite.pairs("one producer, a commit every 100 ms", |suite, side| {
@@ -20,7 +21,7 @@ pub fn commits(suite: &mut Suite) -> Result<()> {
     })
 }
 
-/// Records a second of one idempotent producer.
+/// Returns the throughput of one idempotent producer, in records per second.
 fn produced(suite: &Suite, process: &Process, more: &[&str]) -> Result<f64> {
     let topic = fresh_topic(suite, process, PARTITIONS, &[])?;
     let records = suite.scaled(1_000_000).to_string();

@@ -1,15 +1,16 @@
-//! Processor time and memory of a process, as the kernel tells them.
+//! Reads the CPU time and memory usage of a process from `/proc`.
 
 use anyhow::{Context, Result};
 use std::fs;
 
-/// Ticks a second in which `/proc` counts CPU time on Linux.
+/// Clock ticks per second, the unit of CPU time in `/proc`.
 const TICKS: f64 = 100.0;
 
-/// User and system time since the process was started.
+/// Returns the user and system CPU time since the process started.
 pub fn cpu_seconds(process: u32) -> Result<f64> {
     let text = read(process, "stat")?;
-    // The name in parentheses may hold anything; utime and stime are 12th and 13th behind it.
+    // The name in parentheses may contain any character. utime and stime are the 12th and 13th
+    // fields after it.
     let (_, behind) = text.rsplit_once(')').context("a stat line")?;
     let mut fields = behind.split_whitespace().skip(11);
     let mut ticks = || fields.next().and_then(|field| field.parse::<f64>().ok());
@@ -17,12 +18,12 @@ pub fn cpu_seconds(process: u32) -> Result<f64> {
     Ok((user + system) / TICKS)
 }
 
-/// Resident memory, in millions of bytes.
+/// Returns the resident memory in MB (10^6 bytes).
 pub fn resident_mb(process: u32) -> Result<f64> {
     megabytes(process, "VmRSS:")
 }
 
-/// Most resident memory that the process ever had, in millions of bytes.
+/// Returns the peak resident memory in MB (10^6 bytes).
 pub fn peak_mb(process: u32) -> Result<f64> {
     megabytes(process, "VmHWM:")
 }

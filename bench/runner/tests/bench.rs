@@ -1,4 +1,4 @@
-//! `cargo xtask` passes its words on to this program.
+//! Checks that this program accepts the arguments that `cargo xtask` forwards.
 
 use std::process::Command;
 

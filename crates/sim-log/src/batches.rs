@@ -1,4 +1,4 @@
-//! Batches built and read.
+//! Encodes and decodes record batches for the simulation.
 use std::fmt;
 
 use bytes::Bytes;
@@ -19,7 +19,7 @@ pub struct Record {
     pub value: Option<Vec<u8>>,
 }
 
-/// Short: what fills a value up is of no interest.
+/// Omits the padding of values.
 impl fmt::Debug for Record {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let text = |bytes: &Option<Vec<u8>>| match bytes {
@@ -47,13 +47,13 @@ pub struct Batch {
     pub leader_epoch: i32,
     pub producer: Option<Producer>,
     pub is_transactional: bool,
-    /// For a marker: true when it commits.
+    /// For a transaction marker, whether it is a commit.
     pub commits: Option<bool>,
     pub records: Vec<Record>,
 }
 
 impl Batch {
-    /// Offsets that it takes.
+    /// Returns the number of offsets that the batch spans.
     pub fn offsets(&self) -> i64 {
         self.last_offset - self.base_offset + 1
     }
@@ -66,7 +66,8 @@ impl Batch {
         self.records.iter_mut().for_each(|record| record.offset += by);
     }
 
-    /// Bytes as a producer sends them, or as a leader does if `tells_offsets` is set.
+    /// Encodes the batch as a producer would send it, or with a leader's offsets and epoch if
+    /// `tells_offsets` is set.
     pub fn encode(&self, compression: Compression, tells_offsets: bool) -> Bytes {
         let no_producer = BatchOptions::default();
         let mut builder = BatchBuilder::new(BatchOptions {
@@ -129,7 +130,7 @@ impl Batch {
     }
 }
 
-/// The whole batches in `bytes`; the last one may be cut.
+/// Decodes the complete batches in `bytes`, ignoring a truncated last batch.
 pub fn decode_all(bytes: &[u8]) -> Result<Vec<Batch>, String> {
     BatchViews::new(bytes)
         .map(|view| {
@@ -140,7 +141,7 @@ pub fn decode_all(bytes: &[u8]) -> Result<Vec<Batch>, String> {
         .collect()
 }
 
-/// Reads all batches of a log, with reads of this size.
+/// Reads all batches of a log, `max_bytes` at a time.
 pub fn read_all(log: &Log, max_bytes: usize) -> Result<Vec<Batch>, String> {
     let mut found: Vec<Batch> = Vec::new();
     let mut next = log.log_start_offset();

@@ -1,20 +1,20 @@
-//! Batches sent to a partition, and the part that has to be kept.
+//! The model of a partition: the batches that were sent, and which of them must survive.
 use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_log::{Durability, Log};
 
 use crate::batches::{Batch, Record};
 
-/// A batch as it was sent, with the offset that it got.
+/// A batch as it was sent, with its assigned offset.
 #[derive(Clone, Debug)]
 pub struct Sent {
     /// The batch as a reader should find it.
     pub batch: Batch,
-    /// True when the log has acknowledged it.
+    /// Whether the log has acknowledged the batch.
     pub acked: bool,
-    /// A crash may have taken it while the log's start hid it.
+    /// Whether a crash may have lost the batch while it was hidden below the log start offset.
     pub is_doubtful: bool,
-    /// Records that the cleaner took for good, by offset.
+    /// Offsets of the records that the cleaner has permanently removed.
     pub gone: BTreeSet<i64>,
 }
 
@@ -23,13 +23,13 @@ pub struct Sent {
 pub struct Client {
     /// Epoch of the last batch or marker.
     pub epoch: i16,
-    /// Sequence that comes next.
+    /// The next sequence number.
     pub next_sequence: i32,
     /// First offset of the open transaction.
     pub open: Option<i64>,
     /// Base offset of the last data batch of this epoch.
     pub last: Option<i64>,
-    /// Time of its last batch.
+    /// Timestamp of the producer's last batch.
     pub heard_ms: i64,
 }
 
@@ -38,8 +38,9 @@ impl Client {
     pub const UNKNOWN: Client =
         Client { epoch: 0, next_sequence: 0, open: None, last: None, heard_ms: 0 };
 
-    /// The log may forget it. The cleaner may have taken its very last records, which were written within
-    /// a few milliseconds of the others of their batch.
+    /// Returns whether the log may have expired this producer. There is some slack, because the
+    /// cleaner may have removed the producer's latest records, which are a few milliseconds newer
+    /// than the rest of their batch.
     pub fn has_expired(&self, now_ms: i64, expiration_ms: i64) -> bool {
         const SLACK_MS: i64 = 10;
         self.open.is_none()
@@ -61,9 +62,10 @@ pub struct Range {
 /// A run of the cleaner that took effect, or may have.
 #[derive(Clone, Copy, Debug)]
 pub struct Cleaning {
-    /// End of the compacted part.
+    /// End offset of the compacted range.
     pub to: i64,
-    /// It may have seen keys up to here, and taken what they supersede.
+    /// The cleaner may have seen keys up to this offset, and removed the records that they
+    /// supersede.
     pub seen_to: i64,
     /// Time of the run.
     pub now_ms: i64,
@@ -72,41 +74,42 @@ pub struct Cleaning {
 /// Batches sent to a partition and not truncated.
 #[derive(Debug, Default)]
 pub struct History {
-    /// In the order of their offsets.
+    /// The batches, in offset order.
     pub sent: Vec<Sent>,
-    /// Batches that a full disk did not take. A loss of power may bring one back until the log takes writes
-    /// again.
+    /// Batches that were rejected because the disk was full. A power loss can restore them until
+    /// the log accepts writes again.
     pub failed: Vec<Batch>,
-    /// The offset that comes next. Beyond the last batch where a leader's batches had a gap that was
-    /// cut in; a restart forgets that.
+    /// The next offset. It is past the end of the last batch if the log was truncated inside a gap
+    /// in the leader's offsets. A restart resets it.
     pub end: i64,
-    /// New start offset while the log is starting over.
+    /// The new start offset while a full truncation is in progress.
     pub starting_over: Option<i64>,
-    /// Offsets before were deleted.
+    /// The log start offset. Earlier records were deleted.
     pub log_start: i64,
-    /// The furthest that the log start ever was: epochs before are forgotten, as Kafka forgets them,
-    /// though a crash may bring their records back.
+    /// The highest log start offset so far. As in Kafka, earlier epochs are forgotten, even if a
+    /// crash restores their records.
     pub log_start_furthest: i64,
-    /// The log start that a crash can't undo.
+    /// The durable log start offset, which a crash cannot undo.
     pub log_start_kept: i64,
-    /// End of the committed records, which are never truncated.
+    /// End offset of the committed records, which are never truncated.
     pub committed: i64,
-    /// End of the records on disk.
+    /// End offset of the records that are durable on disk.
     pub synced: i64,
     /// Runs of the cleaner.
     pub cleanings: Vec<Cleaning>,
     /// The leader's epoch.
     pub leader_epoch: i32,
-    /// True after a crash that left a hole like those of compaction: the policy must not change then.
+    /// Whether a crash has left a gap that looks like compaction. The cleanup policy must not
+    /// change after that.
     pub has_holes: bool,
-    /// Decisions of the coordinator by producer and first offset: true commits.
+    /// The coordinator's decisions, by producer ID and first offset. `true` means commit.
     pub decided: BTreeMap<(i64, i64), bool>,
-    /// Values made so far, which makes each one different.
+    /// Counter that makes record values unique.
     pub values: u64,
 }
 
 impl History {
-    /// Takes over the offset up to which the log is durable.
+    /// Records the offset up to which the log is durable.
     pub fn became_durable(&mut self, log: &Log) {
         let durable = match log.config().durability {
             Durability::Os => log.recovery_point(),
@@ -115,13 +118,13 @@ impl History {
         self.synced = self.synced.max(durable);
     }
 
-    /// Notes a batch at the end.
+    /// Appends a batch to the history.
     pub fn push(&mut self, batch: Batch, acked: bool) {
         self.end = batch.last_offset + 1;
         self.sent.push(Sent { batch, acked, is_doubtful: false, gone: BTreeSet::new() });
     }
 
-    /// Takes in batches that failed on a full disk and are there after a loss of power.
+    /// Adds the batches that failed on a full disk but reappeared after a power loss.
     pub fn take_back_failed(&mut self, found: &[Batch]) {
         let failed = std::mem::take(&mut self.failed);
         for batch in found {
@@ -131,19 +134,19 @@ impl History {
         }
     }
 
-    /// The end of the last batch that lies before `offset`.
+    /// Returns the end offset of the last batch that is entirely before `offset`.
     pub fn boundary(&self, offset: i64) -> i64 {
         let before = self.sent.iter().rfind(|sent| sent.batch.last_offset < offset);
         before.map_or(0, |sent| sent.batch.last_offset + 1)
     }
 
-    /// The offset after the last batch that was acknowledged.
+    /// Returns the offset after the last acknowledged batch.
     pub fn acked_end(&self) -> i64 {
         let acked = self.sent.iter().rfind(|sent| sent.acked);
         acked.map_or(0, |sent| sent.batch.last_offset + 1).max(self.log_start_kept)
     }
 
-    /// Removes batches from `offset` on.
+    /// Truncates the history to `offset`.
     pub fn cut(&mut self, offset: i64) {
         self.sent.retain(|sent| sent.batch.last_offset < offset);
         self.end = self.end.min(offset);
@@ -154,16 +157,17 @@ impl History {
         self.log_start_furthest = self.log_start_furthest.min(offset);
     }
 
-    /// Records before `offset` are deleted.
+    /// Marks the records before `offset` as deleted.
     pub fn delete_before(&mut self, offset: i64) {
         self.log_start = self.log_start.max(offset);
         self.log_start_furthest = self.log_start_furthest.max(offset);
     }
 
-    /// Takes over the bounds of the log after a start.
+    /// Adopts the log's start and end offsets after a restart.
     pub fn settle(&mut self, start: i64, end: i64) {
         let starting_over = self.starting_over.take();
-        // All or nothing. It may be empty elsewhere: because all that is left of it was deleted.
+        // A full truncation is atomic. The log can also be empty at another offset, if all its
+        // remaining records were deleted.
         if start == end && starting_over == Some(start) {
             self.start_over(start);
         }
@@ -174,7 +178,7 @@ impl History {
         self.sent.iter_mut().for_each(|sent| sent.acked = true);
     }
 
-    /// Marks batches before the log start that a crash may have taken.
+    /// Marks the batches below the log start offset that a crash may have lost.
     pub fn doubt_hidden(&mut self, promised_end: i64) {
         let log_start = self.log_start;
         let is_hidden =
@@ -182,7 +186,7 @@ impl History {
         self.sent.iter_mut().filter(is_hidden).for_each(|sent| sent.is_doubtful = true);
     }
 
-    /// Removes records that compaction has removed.
+    /// Marks the records that compaction has removed.
     pub fn keep_cleaned(&mut self, found: &[Batch]) {
         let seen_to = self.cleanings.iter().map(|cleaning| cleaning.seen_to).max().unwrap_or(0);
         let found: BTreeMap<i64, &Batch> =
@@ -211,18 +215,18 @@ impl History {
         self.decided.clear();
     }
 
-    /// Furthest end of a compaction.
+    /// Returns the highest offset up to which the log has been compacted.
     pub fn cleaned_to(&self) -> i64 {
         self.cleanings.iter().map(|cleaning| cleaning.to).max().unwrap_or(0)
     }
 
-    /// The batch that begins at `base_offset`.
+    /// Returns the batch that starts at `base_offset`.
     pub fn batch_at(&self, base_offset: i64) -> Option<&Sent> {
         let index = self.sent.binary_search_by_key(&base_offset, |sent| sent.batch.base_offset);
         index.ok().map(|index| &self.sent[index])
     }
 
-    /// State of the producers after their batches from `from` on.
+    /// Returns the producer state that results from the batches at or after `from`.
     pub fn clients(&self, from: i64) -> BTreeMap<i64, Client> {
         let mut clients: BTreeMap<i64, Client> = BTreeMap::new();
         for sent in self.sent.iter().filter(|sent| sent.batch.last_offset >= from) {
@@ -253,12 +257,12 @@ impl History {
         clients
     }
 
-    /// Every transaction that was aborted.
+    /// Returns all aborted transactions.
     pub fn aborted(&self) -> Vec<Range> {
         self.ranges(|commits| commits == Some(false))
     }
 
-    /// Every transaction. An open one ends where nothing does.
+    /// Returns all transactions. An open transaction ends at `i64::MAX`.
     pub fn transactions(&self) -> Vec<Range> {
         self.ranges(|_| true)
     }

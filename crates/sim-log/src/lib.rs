@@ -1,15 +1,15 @@
-//! Simulation of a node's logs on a disk with faults, from a seed, with checks of the result.
+//! Deterministic simulation of a node's logs on a faulty disk, checked against a model.
 //!
-//! A seed decides settings, workload, faults and crashes, so a finding repeats bit for bit. No other crate
-//! depends on this one.
+//! A seed determines the settings, workload, faults and crashes, so every failure is exactly
+//! reproducible. No other crate depends on this crate.
 //!
 //! # Layout
-//! - [`scenario`]: settings from the seed
-//! - [`simulation`]: lives of a node between crashes; `node`: its start and its end; `workload`: what
-//!   happens between
-//! - [`history`]: batches sent, and the part that has to be kept
-//! - `batches`: building and reading batches; `check`: comparison of a log with its history
-//! - [`seeds`]: many seeds side by side
+//! - [`scenario`]: the settings drawn from the seed
+//! - [`simulation`]: the node's runs between crashes; `node`: startup and shutdown; `workload`: the
+//!   steps in between
+//! - [`history`]: the batches that were sent, and which of them must survive
+//! - `batches`: encoding and decoding; `check`: comparison of a log with its history
+//! - [`seeds`]: running many seeds in parallel
 mod batches;
 mod check;
 pub mod history;

@@ -1,4 +1,4 @@
-//! `ottla-sim-log`: runs seeds and prints their findings. `cargo xtask sim` calls it.
+//! `ottla-sim-log`: runs seeds and prints their failures. `cargo xtask sim` invokes it.
 use std::process::ExitCode;
 use std::thread::available_parallelism;
 
@@ -6,26 +6,26 @@ use clap::{Parser, ValueEnum};
 use ottla_log::Durability;
 use ottla_sim_log::seeds::{Seeds, run_seeds};
 
-/// Crash logs on a simulated disk, and see what they have kept
+/// Crash logs on a simulated disk and verify what survives
 #[derive(Debug, Parser)]
 #[command(name = "ottla-sim-log")]
 struct Arguments {
     /// Number of seeds
     #[arg(long, default_value_t = 500)]
     seeds: u64,
-    /// The first of them
+    /// First seed to run
     #[arg(long, default_value_t = 0)]
     from: u64,
-    /// Run this seed alone
+    /// Run only this seed
     #[arg(long, conflicts_with_all = ["seeds", "from"])]
     seed: Option<u64>,
     /// `ottla.durability` of the logs
     #[arg(long, value_enum, default_value_t)]
     durability: Promised,
-    /// Number of threads [default: one for each processor]
+    /// Number of threads [default: one per CPU]
     #[arg(long)]
     threads: Option<usize>,
-    /// Number of findings after which to stop
+    /// Stop after this many failures
     #[arg(long, default_value_t = 10)]
     findings: usize,
 }
@@ -33,10 +33,10 @@ struct Arguments {
 /// `ottla.durability`
 #[derive(Clone, Copy, Debug, Default, ValueEnum)]
 enum Promised {
-    /// The process may be killed
+    /// Acknowledged writes survive a process crash
     #[default]
     Os,
-    /// The power may be lost
+    /// Acknowledged writes survive a power loss
     Fsync,
 }
 
@@ -47,7 +47,7 @@ fn main() -> ExitCode {
         None => (arguments.from, arguments.seeds),
     };
     if count == 1 {
-        // With a single seed the log lines belong to it.
+        // Enable logging only for a single seed, where lines from different seeds cannot mix.
         tracing_subscriber::fmt().with_writer(std::io::stderr).without_time().init();
     }
     let threads = arguments

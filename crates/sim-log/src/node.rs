@@ -1,4 +1,5 @@
-//! The node between its start and its end: a directory, its logs and its journal.
+//! Startup and shutdown of the simulated node: a log directory, its logs and its write-ahead log
+//! (WAL).
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use crate::simulation::{Ending, Interruption, Partition, Simulation};
 
 pub(crate) const DIRECTORY: &str = "/data";
 const DIRECTORY_ID: Uuid = Uuid::from_halves(7, 7);
-/// Names the logs in the journal.
+/// Identifies the logs in the WAL.
 const TOPIC_ID: Uuid = Uuid::from_halves(1, 1);
 
 impl Simulation {
@@ -51,7 +52,7 @@ impl Simulation {
             };
             self.check_survivors(index, &log, before)?;
             let partition = &mut self.partitions[index];
-            // The controller has elected a leader anew.
+            // The controller has elected a leader again.
             partition.history.leader_epoch += 1;
             partition.log = Some(log);
         }
@@ -78,7 +79,7 @@ impl Simulation {
         (self.scenario.durability == Durability::Fsync).then_some(TOPIC_ID)
     }
 
-    /// A crash may have taken the topic id of an empty log: it is assigned again, as the broker does.
+    /// Reassigns the topic ID, as the broker does, if a crash has lost it from an empty log.
     fn with_topic_id(&self, mut log: Log) -> Result<Log, Interruption> {
         match self.topic_id().filter(|_| log.topic_id().is_none()) {
             None => Ok(log),
@@ -141,7 +142,7 @@ impl Simulation {
         }
     }
 
-    /// Closes every log as the broker does; false when the disk failed meanwhile.
+    /// Closes every log as the broker does. Returns false if the disk failed during the shutdown.
     pub(crate) fn close(&mut self) -> Result<bool, Interruption> {
         match self.close_all() {
             Ok(()) => Ok(true),
@@ -156,7 +157,7 @@ impl Simulation {
         let mut recovery_points = BTreeMap::new();
         let mut log_starts = BTreeMap::new();
         for index in 0..self.partitions.len() {
-            // One that has failed is not closed in order, and neither is the directory.
+            // A failed log cannot be closed cleanly, and neither can its directory.
             let Some(mut log) = self.partitions[index].log.take() else {
                 return Err(Interruption::Fault);
             };

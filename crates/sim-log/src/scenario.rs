@@ -1,4 +1,4 @@
-//! Settings from a seed: the disk, the partitions, the journal.
+//! Draws the settings of the disk, the partitions and the write-ahead log (WAL) from a seed.
 use ottla_log::{
     BrokerCompression, CleanupPolicy, Durability, JournalSize, LogConfig, TimestampType,
 };
@@ -7,30 +7,32 @@ use ottla_sim::Dice;
 /// Start of the simulated clock.
 pub const EPOCH_MS: i64 = 1_700_000_000_000;
 
-/// The circumstances of a run.
+/// The parameters of a simulation.
 #[derive(Clone, Debug)]
 pub struct Scenario {
-    /// Names that are not durable are lost in the reverse of their order, or else in any.
+    /// Whether a crash loses unsynced directory operations newest first. Otherwise it can lose any
+    /// of them.
     pub names_in_order: bool,
     /// Settings of each partition.
     pub partitions: Vec<LogConfig>,
-    /// `ottla.durability` of partitions without a value of their own.
+    /// The default `ottla.durability` of the partitions.
     pub durability: Durability,
-    /// Of the journal, where there is one.
+    /// The size of the WAL, if there is one.
     pub journal: JournalSize,
-    /// Number of starts.
+    /// Number of times that the node starts.
     pub lives: u64,
-    /// Steps of a life, at most.
+    /// Maximum number of steps between restarts.
     pub steps_max: u64,
 }
 
 impl Scenario {
-    /// The circumstances that the dice want.
+    /// Draws a random scenario.
     pub fn new(dice: &Dice, durability: Durability) -> Scenario {
         let names_in_order = !dice.one_in(4);
         let mut partitions: Vec<LogConfig> = (0..1 + dice.below(2)).map(|_| config(dice)).collect();
         if !names_in_order {
-            // Deletions of neighbours come in order wherever Ottla runs.
+            // On every platform that Ottla runs on, deletions of adjacent segments become durable
+            // in order.
             let nothing_is_deleted = CleanupPolicy { delete: false, compact: false };
             partitions.iter_mut().for_each(|config| config.cleanup_policy = nothing_is_deleted);
         }
@@ -40,7 +42,7 @@ impl Scenario {
                 (dice.pick(&[2, 3]), dice.pick(&[3 * 4096, 6 * 4096, 1 << 17]));
             journal = JournalSize { files, file_bytes };
             for config in &mut partitions {
-                // Topics may have a value of their own.
+                // Topics can override the durability.
                 config.durability =
                     dice.pick(&[durability, durability, durability, Durability::Os]);
             }
@@ -56,7 +58,7 @@ impl Scenario {
     }
 }
 
-/// Small files, so that everything happens soon.
+/// Draws a configuration with small files, so that rolls, retention and compaction happen early.
 fn config(dice: &Dice) -> LogConfig {
     let (delete, compact) = dice.pick(&[
         (true, false),

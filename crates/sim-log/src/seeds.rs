@@ -1,4 +1,4 @@
-//! Many seeds, side by side.
+//! Runs many seeds in parallel.
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,27 +7,28 @@ use ottla_log::Durability;
 
 use crate::simulation::{Report, Simulation};
 
-/// Something wrong, and how to see it again.
+/// A failure and the seed that reproduces it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// Seed that repeats it.
+    /// The seed that reproduces the failure.
     pub seed: u64,
-    /// Description.
+    /// A description of the failure.
     pub detail: String,
 }
 
 /// Results of many seeds.
 #[derive(Clone, Debug, Default)]
 pub struct Tally {
-    /// Seeds that ran.
+    /// Number of seeds that ran.
     pub seeds: u64,
-    /// All their reports together.
+    /// The sum of their reports.
     pub total: Report,
-    /// In the order of their seeds.
+    /// The failures, sorted by seed.
     pub findings: Vec<Finding>,
 }
 
-/// Runs one seed, and prints its steps to standard error if `is_told` is set. A panic is a finding.
+/// Runs one seed, and prints its steps to standard error if `is_told` is set. A panic counts as a
+/// failure.
 pub fn run_seed(seed: u64, durability: Durability, is_told: bool) -> Result<Report, Finding> {
     let simulation = Simulation::new(seed, durability);
     let simulation = if is_told { simulation.told() } else { simulation };
@@ -43,15 +44,15 @@ pub fn run_seed(seed: u64, durability: Durability, is_told: bool) -> Result<Repo
 /// Range of seeds and options.
 #[derive(Clone, Copy, Debug)]
 pub struct Seeds {
-    /// The first.
+    /// The first seed.
     pub first: u64,
     /// Number of seeds.
     pub count: u64,
     /// `ottla.durability` of the logs.
     pub durability: Durability,
-    /// Side by side.
+    /// Number of seeds to run in parallel.
     pub threads: usize,
-    /// Interruption after so many findings.
+    /// The run stops after this many failures.
     pub findings_max: usize,
 }
 

@@ -1,7 +1,8 @@
-//! Lives of a node between crashes: start, check, work, end.
+//! The main loop of the simulation: start the node, check its logs, run the workload, and take the
+//! node down.
 //!
-//! The node is a log directory and its logs, driven as the broker drives them. It is killed or loses
-//! its power in the middle of anything, recovery included.
+//! The node is a log directory with its logs, driven as the broker would drive them. It can be
+//! killed or lose power during any operation, including recovery.
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -19,35 +20,35 @@ use crate::scenario::{EPOCH_MS, Scenario};
 
 const TOPIC: &str = "topic";
 
-/// Reason for the end of a run of the node.
+/// The reason why a run of the node was interrupted.
 #[derive(Debug)]
 pub(crate) enum Interruption {
-    /// The disk failed, as intended.
+    /// An injected disk fault.
     Fault,
-    /// The log is wrong.
+    /// The log violated an invariant.
     Wrong(String),
 }
 
 /// Counters of a simulation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Report {
-    /// Operations of the disk.
+    /// Number of disk operations.
     pub operations: u64,
     /// Batches that were acknowledged.
     pub batches: u64,
-    /// Times that the power was lost.
+    /// Number of power losses.
     pub crashes: u64,
-    /// Times that the process was killed.
+    /// Number of times that the process was killed.
     pub kills: u64,
-    /// Times that the node was closed in order.
+    /// Number of clean shutdowns.
     pub closes: u64,
     /// Runs of the cleaner that took effect.
     pub cleanings: u64,
-    /// Commits of the journal.
+    /// Number of write-ahead log commits.
     pub commits: u64,
     /// Appends that found the disk full.
     pub rejections: u64,
-    /// Logs that took writes again once there was room.
+    /// Number of times that a log resumed writes after space was freed.
     pub resumptions: u64,
 }
 
@@ -60,7 +61,7 @@ pub(crate) struct Partition {
     pub(crate) history: History,
 }
 
-/// A node on a disk that fails, from a seed.
+/// A seeded simulation of a node on a faulty disk.
 #[derive(Debug)]
 pub struct Simulation {
     pub(crate) dice: Dice,
@@ -73,17 +74,17 @@ pub struct Simulation {
     pub(crate) scenario: Scenario,
     /// True to print the steps to standard error.
     is_told: bool,
-    /// True when errors are expected.
+    /// Whether faults have been injected, so errors are expected.
     faults: bool,
-    /// Among them that a file can't be made.
+    /// Whether the injected faults can prevent a file from being created.
     names_may_fail: bool,
     /// Current faults of the disk.
     disk_faults: Faults,
-    /// The last loss of power is not looked into yet.
+    /// Whether the logs have not been checked since the last power loss.
     pub(crate) is_unchecked: bool,
 }
 
-/// End of a run of the node.
+/// How a run of the node ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Ending {
     Closed,
@@ -92,7 +93,7 @@ pub(crate) enum Ending {
 }
 
 impl Simulation {
-    /// Simulation of this seed, for logs with this `ottla.durability`.
+    /// Creates the simulation for a seed, with this `ottla.durability`.
     pub fn new(seed: u64, durability: Durability) -> Simulation {
         let dice = Dice::new(seed);
         let scenario = Scenario::new(&dice, durability);
@@ -145,7 +146,7 @@ impl Simulation {
                 format!("life {life} of {}, {ending:?} before: {wrong}", self.scenario.lives)
             })?;
         }
-        // The last word: a start without faults.
+        // Finish with a fault-free startup, which checks the logs once more.
         match self.start(ending) {
             Ok(()) => {}
             Err(Interruption::Fault) => {
@@ -163,7 +164,7 @@ impl Simulation {
         if self.dice.one_in(5) {
             self.stop_soon(60);
         } else if self.dice.one_in(10) {
-            // Reading fails while a start wants to know what is there: nothing may be taken for torn.
+            // Read errors during recovery must not be mistaken for torn writes.
             let read_error_one_in = 1 + self.dice.below(40);
             self.set_faults(Faults { read_error_one_in, ..Faults::default() });
         } else if self.dice.one_in(12) {
@@ -195,7 +196,7 @@ impl Simulation {
         self.disk.stop_after(self.dice.below(operations));
     }
 
-    /// Switches on random faults.
+    /// Enables random faults.
     pub(crate) fn fail_sometimes(&mut self) {
         let dice = &self.dice;
         let one_in = |of: u64| if dice.one_in(2) { 0 } else { 1 + dice.below(of) };
@@ -212,7 +213,7 @@ impl Simulation {
         self.set_faults(faults);
     }
 
-    /// The disk takes a little more, and then nothing until files are removed.
+    /// Limits the disk's capacity to slightly more than is in use.
     pub(crate) fn fill_disk(&mut self) -> Result<(), Interruption> {
         let space = self.disk.space(Path::new(DIRECTORY)).map_err(|_| Interruption::Fault)?;
         let used_bytes = space.total_bytes - space.free_bytes;
@@ -222,12 +223,12 @@ impl Simulation {
         Ok(())
     }
 
-    /// The disk is larger, or others have removed files.
+    /// Removes the capacity limit, as if the disk had been enlarged or cleaned up.
     pub(crate) fn free_disk(&mut self) {
         self.set_faults(Faults { capacity_bytes: 0, ..self.disk_faults });
     }
 
-    /// The disk is full, and nothing else is wrong with it.
+    /// Returns whether the capacity limit is the only active fault.
     fn is_only_full(&self) -> bool {
         let Faults { capacity_bytes, .. } = self.disk_faults;
         capacity_bytes > 0 && self.disk_faults == Faults { capacity_bytes, ..Faults::default() }
@@ -240,7 +241,7 @@ impl Simulation {
         self.disk.set_faults(faults);
     }
 
-    /// Looks at something while nothing fails.
+    /// Runs `look` with faults disabled.
     pub(crate) fn undisturbed<T>(&mut self, look: impl FnOnce(&mut Simulation) -> T) -> T {
         self.disk.set_faults(Faults::default());
         let seen = look(self);
@@ -248,7 +249,8 @@ impl Simulation {
         seen
     }
 
-    /// An error ends the life if it was to be expected, and the run otherwise.
+    /// Classifies an error. An expected error interrupts the node, and any other error fails the
+    /// simulation.
     pub(crate) fn fault(&self, doing: &str, error: &dyn std::error::Error) -> Interruption {
         if self.faults {
             return Interruption::Fault;
@@ -267,7 +269,7 @@ impl Simulation {
                 Err(Interruption::Wrong(wrong)) => {
                     return Err(Interruption::Wrong(format!("step {step}: {wrong}")));
                 }
-                // One log may have failed, and others serve on.
+                // One log can fail while the others keep working.
                 Err(Interruption::Fault)
                     if self.disk.is_stopped() || (!self.is_only_full() && self.dice.one_in(2)) =>
                 {
@@ -279,7 +281,7 @@ impl Simulation {
         Ok(())
     }
 
-    /// Drops logs that stay offline until a start.
+    /// Drops the logs that stay offline until the next restart.
     fn forget_offline(&mut self) {
         for partition in &mut self.partitions {
             partition.log.take_if(|log| log.is_offline() && !log.is_out_of_room());
@@ -300,7 +302,8 @@ impl Simulation {
         }
         let ending = if self.dice.one_in(2) && unnoted.is_none() {
             self.report.kills += u64::from(!closed);
-            // What a failed sync has forgotten is gone already, where the page cache shows it.
+            // A failed sync may have lost data that the page cache still shows, so treat it like a
+            // power loss.
             self.is_unchecked |= !failed_syncs.is_empty();
             match self.is_unchecked {
                 true => Ending::PowerLost,
@@ -320,8 +323,9 @@ impl Simulation {
         Ok(ending)
     }
 
-    /// True when the next start will know that the page cache may show bytes of this file that are not on disk.
-    /// Only a log's files need that: others are rewritten before use.
+    /// Returns whether the next startup will know that the page cache may hold bytes of this file
+    /// that are not on disk. Only a log's files need this, because other files are rewritten before
+    /// use.
     fn is_noted(&self, file: &Path) -> bool {
         let name = file.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let directory = file.parent().unwrap_or(file);

@@ -1,4 +1,4 @@
-//! A few hundred seeds of the deterministic disk; `cargo xtask sim --seeds 100000` runs more.
+//! Runs a few hundred seeds of the disk simulation. `cargo xtask sim --seeds 100000` runs more.
 use ottla_log::Durability;
 use ottla_sim_log::run_seed;
 use ottla_sim_log::seeds::{Seeds, Tally, run_seeds};
@@ -12,7 +12,7 @@ fn run(durability: Durability, name: &str) -> Tally {
         );
     });
     assert!(tally.findings.is_empty(), "{:#?}", tally.findings);
-    // What happens is what was meant to: else the seeds would find nothing because they do nothing.
+    // Check that every kind of event occurred, so that the seeds do not pass vacuously.
     let total = tally.total;
     let happened = [total.batches, total.crashes, total.kills, total.closes, total.cleanings];
     assert!(happened.iter().all(|count| *count > 50), "{total:?}");

@@ -1,4 +1,4 @@
-//! Weeks of segments on a virtual clock, through the log's own decisions.
+//! Simulates weeks of segment rolls, retention and compaction on a virtual clock.
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -82,7 +82,8 @@ impl Kept {
         }
     }
 
-    /// Lets time pass, with a record of one of twenty keys and maintenance every five minutes.
+    /// Advances the clock. Every five minutes, appends a record with one of twenty keys and runs
+    /// maintenance.
     fn live(&mut self, long_ms: i64) {
         for step in 0..long_ms / (5 * MINUTE_MS) {
             self.append(&format!("key {}", step % 20));
@@ -106,7 +107,7 @@ fn record_stays_for_segment_age_and_retention() {
         config.segment_index_bytes = 1 << 20;
         config.retention_ms = 7 * DAY_MS;
     });
-    // A record an hour: ten days fill a segment.
+    // At one record per hour, a segment fills up in ten days.
     let mut gone_after_ms = None;
     while gone_after_ms.is_none() {
         kept.append("key");
@@ -124,14 +125,15 @@ fn record_stays_for_segment_age_and_retention() {
 fn retention_keeps_one_day_of_hourly_segments() {
     let mut kept = Kept::new(|config| config.retention_ms = DAY_MS);
     kept.live(7 * DAY_MS);
-    // A segment takes the record that comes exactly an hour after its first one.
+    // A record that arrives exactly one hour after a segment's first record still goes into that
+    // segment.
     assert!((23..=25).contains(&kept.log.segment_count()), "{}", kept.log.segment_count());
     let oldest =
         kept.log.offset_for_timestamp(0).expect("nothing fails here").expect("nothing fails here");
     let age_ms = kept.clock.now_ms() - oldest.timestamp;
     assert!((DAY_MS..=DAY_MS + 2 * HOUR_MS).contains(&age_ms), "the oldest is {age_ms} ms old");
     assert_eq!(oldest.offset, kept.log.log_start_offset());
-    // `file.delete.delay.ms` is a minute: files go with the next round.
+    // `file.delete.delay.ms` is one minute, so the files are removed in the next round.
     assert!(kept.files(".deleted") <= 5, "{}", kept.files(".deleted"));
     kept.clock.advance(Duration::from_secs(61));
     kept.log.remove_deleted_files(kept.clock.now_ms()).expect("nothing fails here");
@@ -162,7 +164,7 @@ fn retention_by_bytes_keeps_the_newest() {
     let mut kept = Kept::new(|config| config.retention_bytes = 20_000);
     kept.live(3 * DAY_MS);
     let size = kept.log.size();
-    // What is deleted is whole segments, so there is less than one more than asked for.
+    // Only whole segments are deleted, so the log exceeds the limit by less than one segment.
     assert!((20_000..20_000 + 3_000).contains(&size), "{size} bytes");
 }
 

@@ -1,33 +1,33 @@
-//! Random choices of a simulation.
+//! Seeded random choices for simulations.
 use ottla_world::Random;
 use ottla_world::memory::SeededRandom;
 
-/// Random choices that a seed repeats.
+/// A source of random choices that is reproducible from its seed.
 #[derive(Debug)]
 pub struct Dice(SeededRandom);
 
 impl Dice {
-    /// The choices of `seed`.
+    /// Creates a generator from `seed`.
     pub fn new(seed: u64) -> Dice {
         Dice(SeededRandom::new(seed))
     }
 
-    /// A number below `bound`.
+    /// Returns a number in `0..bound`.
     pub fn below(&self, bound: u64) -> u64 {
         self.0.below(bound)
     }
 
-    /// A number from `low` up to and without `high`.
+    /// Returns a number in `low..high`.
     pub fn between(&self, low: i64, high: i64) -> i64 {
         low + self.0.below(high.abs_diff(low).max(1)) as i64
     }
 
-    /// True one time in so many.
+    /// Returns true with probability `1 / count`.
     pub fn one_in(&self, count: u64) -> bool {
         self.0.below(count) == 0
     }
 
-    /// One of the choices.
+    /// Returns a random element of `choices`.
     pub fn pick<T: Copy>(&self, choices: &[T]) -> T {
         choices[self.0.below(choices.len() as u64) as usize]
     }

@@ -1,12 +1,13 @@
-//! Simulation of state machines, from a seed. Only tests use this crate.
+//! Seeded simulation of state machines. Only tests use this crate.
 //!
-//! A [`Trial`] runs a machine on a log in memory: it crashes at an append, loses its leadership with
-//! uncommitted records, and is loaded again from the remaining bytes. Tests add the clients.
+//! A [`Trial`] runs a state machine on an in-memory log. The machine can crash during an append or
+//! lose leadership with uncommitted records, and is then reloaded from the surviving records. Tests
+//! provide the clients.
 //!
 //! # Layout
-//! - [`trial`]: the machine, its log, its clock and the answers
-//! - [`dice`]: random choices from a seed
-//! - [`seeds`]: selection of seeds, and their output in a failure
+//! - [`trial`]: the machine with its log, clock and responses
+//! - [`dice`]: seeded random choices
+//! - [`seeds`]: selecting seeds, and printing them on failure
 pub mod dice;
 pub mod seeds;
 pub mod trial;

@@ -1,12 +1,14 @@
-//! Selection of seeds for a test, and their output in a failure.
+//! Selects a test's seeds and prints the seed on failure.
 //!
-//! A test runs the same seeds every time, unless the environment selects others. `cargo xtask soak` selects new ones.
+//! A test runs the same seeds every time, unless the environment overrides them. `cargo xtask soak`
+//! runs new seeds.
 use std::ops::Range;
 
-/// The seed of a test that runs only one. With it, the storage combinations have three brokers and tiering.
+/// The default for single-seed tests. With this seed, the storage combinations test has three
+/// brokers and tiering.
 const DEFAULT_SEED: u64 = 5;
 
-/// Prints the seed of a failure when it is dropped in a panic.
+/// A guard that prints the seed if it is dropped during a panic.
 #[derive(Debug)]
 pub struct Seed(pub u64);
 
@@ -18,13 +20,14 @@ impl Drop for Seed {
     }
 }
 
-/// Returns the seed of a test that runs only one: `OTTLA_TEST_SEED`, or a fixed default.
+/// Returns the seed for a single-seed test: `OTTLA_TEST_SEED`, or a fixed default.
 pub fn seed() -> u64 {
     variable("OTTLA_TEST_SEED").unwrap_or(DEFAULT_SEED)
 }
 
-/// Returns the seeds of a test that runs many: `0..default_count`, unless `OTTLA_TEST_SEED` sets the first seed or
-/// `OTTLA_TEST_ROUNDS` the count. `OTTLA_TEST_SEED` alone selects that one seed.
+/// Returns the seeds for a multi-seed test: `0..default_count`, unless `OTTLA_TEST_SEED` sets the
+/// first seed or `OTTLA_TEST_ROUNDS` sets the count. Setting only `OTTLA_TEST_SEED` selects that
+/// one seed.
 pub fn seeds(default_count: u64) -> Range<u64> {
     range(variable("OTTLA_TEST_SEED"), variable("OTTLA_TEST_ROUNDS"), default_count)
 }

@@ -1,14 +1,14 @@
-//! A machine on a log in memory, with a clock that tests move.
+//! Runs a state machine on an in-memory log, with a clock that the test advances.
 //!
-//! The log commits at once, unless `lags` is set: then records and their responses wait for a commit or the
-//! loss of the leader. A crash and a lost leadership are the same to a machine: the oldest part of the
-//! uncommitted records survives, and another machine is loaded from the bytes.
+//! Appends commit immediately unless `lags` is set, in which case records and their responses wait
+//! for an explicit commit or a leader change. A crash and a loss of leadership look the same to the
+//! machine: a prefix of the uncommitted records survives, and a new machine is loaded from the log.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use ottla_machine::{Answer, Machine, Millis, Runner, Step, Token};
 
-/// Largest number of responses that wait for a commit: more than any simulation has.
+/// Maximum number of responses waiting for a commit. No simulation reaches it.
 const PARKED_MAX: usize = 10_000;
 
 /// Machine under test, with its initial state and the encoding of its records.
@@ -16,15 +16,15 @@ pub trait Subject {
     /// The machine.
     type Machine: Machine + Clone;
 
-    /// The machine before its first record.
+    /// Returns the machine's initial state.
     fn start(&self) -> Self::Machine;
 
-    /// Answer to a request that never reaches the machine.
+    /// Returns the response for a request that is rejected before it reaches the machine.
     fn refusal(&self, _request: &RequestOf<Self>) -> Option<ResponseOf<Self>> {
         None
     }
 
-    /// The record after encoding and decoding.
+    /// Encodes and decodes a record.
     fn reread(record: &RecordOf<Self>) -> RecordOf<Self>;
 }
 
@@ -35,47 +35,47 @@ pub type RequestOf<S> = <<S as Subject>::Machine as Machine>::Request;
 /// The responses of a subject's machine.
 pub type ResponseOf<S> = <<S as Subject>::Machine as Machine>::Response;
 
-/// A crash of the machine's broker at an append.
+/// A broker crash during an append.
 #[derive(Clone, Copy, Debug)]
 pub struct Crash {
-    /// Number of successful appends before it.
+    /// Number of successful appends before the crash.
     pub after: u64,
-    /// Number of uncommitted appends that survive, the oldest first; the one of the crash is the last. No
-    /// client gets a response for them.
+    /// Number of uncommitted appends that survive, oldest first. The append that crashes is the
+    /// newest. Clients get no response for any of them.
     pub kept: usize,
 }
 
-/// A subject on its log.
+/// A machine under test, with its log.
 pub struct Trial<S: Subject> {
     /// The machine under test.
     pub subject: S,
     /// The running machine.
     pub runner: Runner<S::Machine>,
-    /// Records of the log, as decoded.
+    /// The decoded records of the log.
     pub log: Vec<RecordOf<S>>,
     /// The clock.
     pub now: Millis,
-    /// Crash at one of the next appends.
+    /// A crash scheduled for an upcoming append.
     pub crash: Option<Crash>,
     /// Number of crashes.
     pub crashes: usize,
-    /// Log end after the last change of leaders.
+    /// The log end offset after the last leader change.
     pub cut: usize,
     /// True when appends wait for [`Trial::commit_all`].
     pub lags: bool,
     committed: usize,
-    /// Ends of the uncommitted appends.
+    /// End offsets of the uncommitted appends.
     uncommitted: VecDeque<usize>,
     next_token: u64,
     answers: BTreeMap<Token, ResponseOf<S>>,
-    /// Machine with the committed records up to this offset: a load continues from there.
+    /// A machine with the committed records up to this offset applied. Loading resumes from there.
     base: (S::Machine, usize),
-    /// See [`Trial::beside_loaded`], and how many records it has.
+    /// The machine for [`Trial::beside_loaded`], and the number of records it has applied.
     standby: Option<(Runner<S::Machine>, usize)>,
 }
 
 impl<S: Subject<Machine: Machine<Record: Clone>>> Trial<S> {
-    /// A machine on an empty log.
+    /// Creates a trial with an empty log.
     pub fn new(subject: S, now: Millis) -> Self {
         let runner = Runner::new(subject.start(), PARKED_MAX);
         let mut trial = Self {
@@ -98,12 +98,12 @@ impl<S: Subject<Machine: Machine<Record: Clone>>> Trial<S> {
         trial
     }
 
-    /// The machine, to read.
+    /// Returns the running machine.
     pub fn machine(&self) -> &S::Machine {
         self.runner.machine()
     }
 
-    /// Asks; the request may depend on the token.
+    /// Submits a request, which may depend on its token, and returns the token.
     pub fn ask(&mut self, request: impl FnOnce(Token) -> RequestOf<S>) -> Token {
         let token = Token(self.next_token);
         self.next_token += 1;
@@ -120,12 +120,12 @@ impl<S: Subject<Machine: Machine<Record: Clone>>> Trial<S> {
         token
     }
 
-    /// The answer, once it is there.
+    /// Takes the response for `token`, if it is available.
     pub fn answer(&mut self, token: Token) -> Option<ResponseOf<S>> {
         self.answers.remove(&token)
     }
 
-    /// Lets time pass, deadline by deadline.
+    /// Advances the clock, firing each deadline in turn.
     pub fn pass(&mut self, duration_ms: i32) {
         let end = self.now + Millis::from(duration_ms);
         while let Some(deadline) = self.runner.next_deadline().filter(|at| *at <= end) {
@@ -135,7 +135,7 @@ impl<S: Subject<Machine: Machine<Record: Clone>>> Trial<S> {
         self.now = end;
     }
 
-    /// Lets time pass until the request is answered.
+    /// Advances the clock until the request has a response.
     pub fn await_answer(&mut self, token: Token) {
         while !self.answers.contains_key(&token) {
             let Some(deadline) = self.runner.next_deadline() else {
@@ -152,7 +152,7 @@ impl<S: Subject<Machine: Machine<Record: Clone>>> Trial<S> {
         self.commit_appends(usize::MAX);
     }
 
-    /// Commits the oldest appends that are not committed.
+    /// Commits the oldest `appends` uncommitted appends.
     pub fn commit_appends(&mut self, appends: usize) {
         let count = appends.min(self.uncommitted.len());
         let end = self.uncommitted.drain(..count).next_back();
@@ -162,7 +162,7 @@ impl<S: Subject<Machine: Machine<Record: Clone>>> Trial<S> {
         }
     }
 
-    /// End of the committed records.
+    /// Returns the offset after the last committed record.
     pub fn committed_end(&self) -> usize {
         self.committed
     }
@@ -181,14 +181,14 @@ impl<S: Subject<Machine: Machine<Record: Clone>>> Trial<S> {
         self.tick();
     }
 
-    /// Loads the machine from a changed log.
+    /// Modifies the log and reloads the machine from it.
     pub fn rewrite(&mut self, change: impl FnOnce(&mut Vec<RecordOf<S>>)) {
         change(&mut self.log);
         self.base = (self.subject.start(), 0);
         self.reload();
     }
 
-    /// Loses the leadership now. The next leader has the oldest `kept` uncommitted appends.
+    /// Forces a leader change. The new leader has the oldest `kept` uncommitted appends.
     pub fn depose(&mut self, kept: usize) {
         let end = match kept {
             0 => self.committed,
@@ -200,7 +200,7 @@ impl<S: Subject<Machine: Machine<Record: Clone>>> Trial<S> {
         if !self.lags {
             return self.reload();
         }
-        // What survives is not committed yet, and the leader after the next may lack it.
+        // The surviving appends are still uncommitted, so another leader change can lose them.
         self.uncommitted.retain(|appended| *appended <= end);
         self.load();
     }
@@ -211,7 +211,7 @@ impl<S: Subject<Machine: Machine<Record: Clone>>> Trial<S> {
         self.subject = subject;
     }
 
-    /// A machine loaded from the log.
+    /// Returns a new machine loaded from the log.
     pub fn loaded(&mut self) -> Runner<S::Machine> {
         let (base, read) = &mut self.base;
         for offset in *read..self.committed {
@@ -227,7 +227,8 @@ impl<S: Subject<Machine: Machine<Record: Clone>>> Trial<S> {
         runner
     }
 
-    /// The running machine and one loaded from the log. The latter is kept, and reads on at each call.
+    /// Returns the running machine and a standby that only replays the log. The standby catches up
+    /// incrementally on each call.
     pub fn beside_loaded(&mut self) -> (&S::Machine, &S::Machine) {
         let (mut standby, read) =
             self.standby.take().unwrap_or_else(|| (self.loaded(), self.log.len()));

@@ -87,14 +87,14 @@ pub fn bson(input: &[u8]) -> bool {
     true
 }
 
-/// MongoDB's extended JSON, as records and pipelines have it.
+/// MongoDB's extended JSON, as used in records and pipelines.
 pub fn bson_json(input: &[u8]) -> bool {
     let Ok(value) = Bson::parse(&String::from_utf8_lossy(input)) else { return false };
     value.to_json(Style::Relaxed);
     true
 }
 
-/// The packets do not depend on where the network cuts the bytes.
+/// The decoded packets do not depend on how the network splits the bytes.
 pub fn mqtt(input: &[u8]) -> bool {
     let packets = ottla_connectors::fuzzing::mqtt(input, input.len().max(1));
     assert_eq!(ottla_connectors::fuzzing::mqtt(input, 3), packets);

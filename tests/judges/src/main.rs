@@ -1,5 +1,6 @@
-//! Judges of a build, which `cargo xtask` runs, one module a command: real clients, Apache Kafka, Kafka Streams, and programs
-//! that go on while parts are ended by `kill -9`.
+//! The reference checks that `cargo xtask` runs, with one module per subcommand. They test a build
+//! against real clients, Apache Kafka and Kafka Streams, and run pipelines whose components are
+//! killed with `kill -9`.
 
 mod conformance;
 mod differ;
@@ -11,21 +12,21 @@ mod streams;
 use clap::Parser;
 use std::process::ExitCode;
 
-/// The project's own commands that this program runs
+/// The xtask subcommands that this program implements
 #[derive(Debug, Parser)]
 #[command(name = "cargo xtask", bin_name = "cargo xtask")]
 enum Verb {
-    /// Judge a fresh server through real clients
+    /// Test a fresh server with real clients
     Conformance(conformance::Options),
-    /// Ask Apache Kafka and Ottla the same, and compare their answers
+    /// Send the same requests to Apache Kafka and Ottla, and compare the responses
     Differ(differ::Options),
-    /// Copy a topic exactly once, by programs on four clients, while the node is killed
+    /// Copy a topic exactly once with each of four clients while the node is repeatedly killed
     Drill(drill::Options),
     /// Run applications on ottla-streams and on Kafka Streams, and compare their results
     Streams(streams::Options),
-    /// Send an access log through the classic commands, with kill -9 on the way
+    /// Send an access log through Kafka's command-line tools, with kill -9 along the way
     Nginx,
-    /// Follow an access log through Kafka Connect and Kafka Streams, with kill -9 on the way
+    /// Send an access log through Kafka Connect and Kafka Streams, with kill -9 along the way
     Pipeline(pipeline::Options),
 }
 

@@ -1,6 +1,8 @@
-//! `cargo xtask nginx`: 100,000 lines of an access log through the classic commands and kill -9.
+//! `cargo xtask nginx`: sends 100,000 lines of an access log through Kafka's command-line tools,
+//! with kill -9 along the way.
 //!
-//! The run itself is `tests/system/nginx.sh`; this finds what it needs and counts what it says.
+//! The test itself is `tests/system/nginx.sh`. This module locates its prerequisites and counts its
+//! results.
 
 use std::path::Path;
 use std::process::Command;
@@ -8,7 +10,7 @@ use std::process::Command;
 use anyhow::{Context as _, Result};
 use tooling::{Clients, Outcome, cache_folder, ottla_binary};
 
-/// Runs it against the release build.
+/// Runs the script against the release build.
 pub fn run(root: &Path) -> Result<()> {
     let clients = Clients { root: root.to_owned(), cache: cache_folder()? };
     let mut command = Command::new(root.join("tests/system/nginx.sh"));
@@ -24,7 +26,7 @@ pub fn run(root: &Path) -> Result<()> {
     let text = String::from_utf8_lossy(&done.stdout);
     print!("{text}{}", String::from_utf8_lossy(&done.stderr));
     let mut outcome = count(&text);
-    // Whatever ended it without a word, or in spite of its words, is a failure.
+    // A nonzero exit status is a failure, even if the script reported none.
     if !done.status.success() && outcome.failed == 0 {
         outcome.failed = 1;
     }

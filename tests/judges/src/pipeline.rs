@@ -1,7 +1,9 @@
-//! `cargo xtask pipeline`: an nginx log through Kafka Connect, Kafka Streams and the console consumer, with kill -9 of each
-//! part; and the commands of the notes as they stand.
+//! `cargo xtask pipeline`: sends an nginx log through Kafka Connect, Kafka Streams and the console
+//! consumer, killing each component with kill -9. With `--notes`, it runs the commands from two
+//! pages of notes on Kafka Connect verbatim.
 //!
-//! The runs themselves are `tests/system/pipeline.sh` and `notes.sh`; this finds or builds what they need.
+//! The tests themselves are `tests/system/pipeline.sh` and `notes.sh`. This module locates or
+//! builds their prerequisites.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -12,15 +14,15 @@ use tooling::{linted, ottla_binary};
 /// Options of `cargo xtask pipeline`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
-    /// Lines of the log
+    /// Number of log lines
     #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u32).range(1000..))]
     lines: u32,
-    /// Run the commands of the notes instead, in namespaces of their own
+    /// Run the Kafka Connect commands in `notes.sh` instead, in separate namespaces
     #[arg(long)]
     notes: bool,
 }
 
-/// Runs it against the release build.
+/// Runs the script against the release build.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
     let binary = ottla_binary(root);
     ensure!(binary.exists(), "{} is not built\nhint: cargo build --release", binary.display());
@@ -36,7 +38,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
     Ok(())
 }
 
-/// The example that counts, in the same build as the node.
+/// Returns the example program that does the counting, from the same build as the node.
 fn os_check(root: &Path, binary: &Path) -> Result<PathBuf> {
     let folder = binary.parent().context("the binary lies in a folder")?;
     let built = folder.join("examples/os-check");

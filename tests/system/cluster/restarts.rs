@@ -122,7 +122,7 @@ fn brokers_with_disjoint_replicas_start_after_a_shutdown_of_all() {
     }
 }
 
-/// The missing directory stands for a crash before its creation.
+/// The missing directory simulates a crash before its creation.
 #[test]
 fn missing_log_that_never_had_records_is_created_and_leads() {
     let mut cluster = SeparateRoles::start(&[1, 2]);

@@ -1,4 +1,4 @@
-//! A browser without a script: it keeps its cookie, follows redirects and sends forms.
+//! A minimal browser without JavaScript. It stores its cookie, follows redirects and submits forms.
 
 use std::net::SocketAddrV4;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::harness::node::Setup;
 use crate::harness::tools::Tools;
 use crate::harness::wait::until;
 
-/// Limit of a request.
+/// Request timeout.
 const ANSWER: Duration = Duration::from_secs(60);
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required;";
@@ -23,18 +23,19 @@ const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule req
 /// The password of each user of [`with_logins`].
 pub const PASSWORD: &str = "secret";
 
-/// Address of the console of a node.
+/// Returns the address of a node's console.
 pub fn address(setup: &Setup) -> SocketAddrV4 {
     SocketAddrV4::new(*setup.address().ip(), 9021)
 }
 
-/// Gives a node a console, which knows no worker of Kafka Connect.
+/// Enables the console on a node, without a Connect worker.
 pub fn with_console(setup: Setup) -> Setup {
     let address = address(&setup);
     setup.set("ottla.console.listener", address).set("ottla.console.connect.url", "")
 }
 
-/// Has a node ask for logins and check ACLs: `admin` may do everything, `alice` and `bob` nothing yet.
+/// Enables authentication and ACLs. `admin` is a super user, and `alice` and `bob` have no
+/// permissions yet.
 pub fn with_logins(setup: Setup) -> Setup {
     let users =
         ["admin", "alice", "bob"].map(|user| format!("user_{user}=\"{PASSWORD}\"")).join(" ");
@@ -50,7 +51,7 @@ pub fn with_logins(setup: Setup) -> Setup {
         .set("super.users", "User:admin")
 }
 
-/// The tools of a user of [`with_logins`].
+/// Returns the tools, authenticated as one of the users of [`with_logins`].
 pub fn tools_of<'s>(setup: &'s Setup, user: &str) -> Tools<'s> {
     let properties = format!(
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n\
@@ -59,7 +60,7 @@ pub fn tools_of<'s>(setup: &'s Setup, user: &str) -> Tools<'s> {
     Tools::at(setup, setup.address().port(), properties)
 }
 
-/// An answer.
+/// An HTTP response.
 pub struct Page {
     pub status: u16,
     pub headers: HeaderMap,
@@ -67,14 +68,14 @@ pub struct Page {
 }
 
 impl Page {
-    /// The page as one reads it: without tags, with single blanks.
+    /// Returns the page's visible text, without tags and with whitespace collapsed.
     pub fn text(&self) -> String {
         let text = Regex::new("<[^>]*>").expect("valid").replace_all(&self.html, " ");
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
         text.replace("&lt;", "<").replace("&gt;", ">").replace("&quot;", "\"").replace("&amp;", "&")
     }
 
-    /// Asserts that the page reads so somewhere.
+    /// Asserts that the visible text contains `expected`.
     #[track_caller]
     pub fn says(&self, expected: &str) -> &Self {
         let text = self.text();
@@ -82,7 +83,7 @@ impl Page {
         self
     }
 
-    /// Asserts that a text is nowhere in the page, nor in its markup.
+    /// Asserts that neither the visible text nor the markup contains `unexpected`.
     #[track_caller]
     pub fn lacks(&self, unexpected: &str) -> &Self {
         let has_it = self.html.contains(unexpected) || self.text().contains(unexpected);
@@ -97,7 +98,7 @@ pub struct Browser {
     pub cookie: String,
     /// Token of the last form that was seen.
     pub token: String,
-    /// Trust in the console's certificate, for HTTPS.
+    /// TLS settings that trust the console's certificate, for HTTPS.
     pub tls: Option<ClientTls>,
 }
 
@@ -106,7 +107,7 @@ impl Browser {
         Browser { address, cookie: String::new(), token: String::new(), tls: None }
     }
 
-    /// A browser of a user of [`with_logins`].
+    /// Returns a browser that is logged in as one of the users of [`with_logins`].
     #[track_caller]
     pub fn logged_in(address: SocketAddrV4, user: &str) -> Browser {
         let mut browser = Browser::new(address);
@@ -114,14 +115,14 @@ impl Browser {
         browser
     }
 
-    /// Sends the form of the login.
+    /// Submits the login form.
     #[track_caller]
     pub fn log_in(&mut self, user: &str, password: &str) -> Page {
         self.get("/login");
         self.post("/login?next=/topics", "in", &[("user", user), ("password", password)])
     }
 
-    /// A page with all its parts. A stream of events has to end by itself.
+    /// Loads a page with all its parts. An event stream must end on its own.
     #[track_caller]
     pub fn get(&mut self, path: &str) -> Page {
         let separator = if path.contains('?') { '&' } else { '?' };
@@ -129,14 +130,14 @@ impl Browser {
         self.follow(page)
     }
 
-    /// Loads a page until it reads so somewhere.
+    /// Reloads a page until it contains `expected`.
     #[track_caller]
     pub fn await_text(&mut self, path: &str, expected: &str) -> Page {
         let what = format!("{path} says {expected}");
         until(&what, || Some(self.get(path)).filter(|page| page.text().contains(expected)))
     }
 
-    /// Sends a form, and returns the page to which it leads: that has the result, or the refusal.
+    /// Submits a form and returns the resulting page, which shows the result or the error.
     #[track_caller]
     pub fn post(&mut self, path: &str, action: &str, fields: &[(&str, &str)]) -> Page {
         if self.token.is_empty() {
@@ -148,7 +149,7 @@ impl Browser {
         self.follow(page)
     }
 
-    /// The body of a form with this browser's token.
+    /// Encodes a form body with this browser's token.
     pub fn form(&self, action: &str, fields: &[(&str, &str)]) -> String {
         let own = [("token", self.token.as_str()), ("action", action)];
         let fields = own.iter().chain(fields);
@@ -156,7 +157,7 @@ impl Browser {
         pairs.collect::<Vec<_>>().join("&")
     }
 
-    /// One request as it is given, with the cookie.
+    /// Sends a single request, adding only the cookie.
     #[track_caller]
     pub fn send(
         &mut self,

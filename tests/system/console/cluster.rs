@@ -1,4 +1,5 @@
-//! Operating a cluster: drains and moves, users and their permissions, transactions.
+//! Cluster operations in the console: drains and reassignments, users and permissions, and
+//! transactions.
 
 use std::io::{BufRead as _, BufReader};
 use std::process::Stdio;
@@ -70,7 +71,7 @@ fn await_no_throttle(cluster: &Cluster) {
 fn a_drain_that_is_interrupted_and_repeated_empties_the_broker_and_keeps_all_records() {
     let runtime = Runtime::new().expect("a runtime");
     let (mut cluster, _) = cluster_with_orders(&runtime);
-    // The search for a coordinator creates __consumer_offsets.
+    // Looking up a coordinator creates __consumer_offsets.
     let _ = cluster.try_tool("consumer-groups", &["--describe", "--group", "none"]);
     until("there is an internal topic", || cluster.partition("__consumer_offsets", 2));
     cluster.client(1).create_replicated("wide", (1, 3), &[]);
@@ -320,7 +321,7 @@ fn a_transaction_that_hangs_is_aborted_only_by_a_user_who_sees_all_transactional
     });
     batch.append(now_ms() - 3_600_000, None, Some(b"lost"), &[]).expect("a good record");
     let request = produce_request("payments", batch.build().expect("a batch").freeze());
-    // Later versions have the broker tell the coordinator.
+    // In later versions, the broker adds the partition to the transaction itself.
     let request = ProduceRequest { transactional_id: Some("gone".to_owned()), ..request };
     let response = client.call(&request, 11).expect("answered");
     assert_eq!(response.responses[0].partition_responses[0].error_code, 0);

@@ -1,4 +1,5 @@
-//! Facts that only Ottla's brokers tell, and their pages: rates, a node's report, activity, partitions.
+//! Statistics that only Ottla brokers report, and the pages that show them: rates, node reports,
+//! activity and partitions.
 
 use ottla_wire::additions::{Addition, NodeActivity, NodeReport, Rates};
 use ottla_wire::codec::RawTaggedField;
@@ -12,7 +13,7 @@ use crate::harness::node::Setup;
 use crate::harness::tools::Tools;
 use crate::secured::CERTIFICATES;
 
-/// The tagged fields of a topic's first partition in ListOffsets.
+/// Returns the ListOffsets tagged fields of a topic's first partition.
 fn of_partition(
     client: &mut Client,
     topic: &str,
@@ -31,7 +32,7 @@ fn of_partition(
     response.topics.remove(0).partitions.remove(0).unknown_tagged_fields
 }
 
-/// The tagged fields of DescribeCluster.
+/// Returns the tagged fields of the DescribeCluster response.
 fn of_node(client: &mut Client, asked: Vec<RawTaggedField>) -> Vec<RawTaggedField> {
     let request = DescribeClusterRequest { unknown_tagged_fields: asked, ..Default::default() };
     client.call(&request, 0).expect("answered").unknown_tagged_fields

@@ -1,4 +1,5 @@
-//! When the console and the Iceberg catalog ask for a login, how long it is valid, and what one user or address can take.
+//! When the console and the Iceberg catalog require authentication, how long a login is valid, and
+//! the limits per user and address.
 
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, SocketAddrV4, TcpStream};
@@ -17,7 +18,8 @@ fn catalog(setup: &Setup) -> SocketAddrV4 {
     SocketAddrV4::new(*setup.address().ip(), 8181)
 }
 
-/// A node with a console and a catalog, whose brokers use SASL and which also has a listener without logins.
+/// Returns a node with a console and a catalog. It uses SASL between brokers, and also has an
+/// unauthenticated listener.
 fn with_open_listener() -> Setup {
     let setup = with_logins(with_console(Setup::new()));
     let listeners =

@@ -20,7 +20,7 @@ use crate::harness::wait::{PATIENCE, until, until_true};
 
 const HOUR_MS: i64 = 3_600_000;
 
-/// Exit code and output of `ottla status`, asked at the node of `setup`.
+/// Runs `ottla status` against the node, and returns the exit code and output.
 fn status(setup: &Setup, arguments: &[&str]) -> (i32, String) {
     let mut command = setup.command();
     command.args(["status", "--bootstrap-server", &setup.address().to_string()]).args(arguments);
@@ -38,7 +38,7 @@ fn await_status(setup: &Setup, code: i32, expected: &str) -> String {
     })
 }
 
-/// Has each group commit an offset in a partition.
+/// Commits an offset in a partition for each group.
 fn commit(
     runtime: &Runtime,
     setup: &Setup,
@@ -92,7 +92,7 @@ fn status_and_overview_follow_brokers_that_die_and_come_back() {
     cluster.restart(3);
     await_status(cluster.setup(1), 0, "All is well");
 
-    // These two take connections, and answer nothing.
+    // These two nodes accept connections but never respond.
     cluster.signal(2, Signal::STOP);
     cluster.signal(3, Signal::STOP);
     await_status(cluster.setup(1), 1, "has no majority");

@@ -1,4 +1,4 @@
-//! A provider of OpenID Connect that asks for no password, and is strict about all else.
+//! A mock OpenID Connect provider that requires no password but validates everything else strictly.
 
 use std::collections::HashMap;
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
@@ -23,7 +23,7 @@ const SIGNED: &str = include_str!("../../../crates/security/fixtures/tokens.json
 
 type Fields = HashMap<String, String>;
 
-/// The provider, which serves until it is dropped.
+/// The provider, which runs until it is dropped.
 pub struct Provider {
     pub address: SocketAddrV4,
     state: Arc<Mutex<State>>,
@@ -33,9 +33,9 @@ pub struct Provider {
 #[derive(Default)]
 pub struct State {
     pub requests: usize,
-    /// All tokens that it has granted.
+    /// All tokens that the provider has issued.
     pub tokens: Vec<String>,
-    /// Parameters of the logins, by their unused codes.
+    /// The parameters of pending logins, by authorization code.
     codes: HashMap<String, Fields>,
     has_stopped: bool,
 }
@@ -53,7 +53,7 @@ impl Provider {
                 if state.has_stopped {
                     return;
                 }
-                // A node may end in the middle of its request.
+                // A node may exit in the middle of a request.
                 let _ = state.serve(&stream, address);
             }
         });
@@ -79,12 +79,13 @@ impl Drop for Provider {
     }
 }
 
-/// A token of `alice` by the issuer `https://issuer.example` for the audience `kafka`, signed by a key at `/keys`.
+/// Returns a token for `alice` with issuer `https://issuer.example` and audience `kafka`, signed
+/// with a key from `/keys`.
 pub fn signed_token() -> String {
     signed()["tokens"]["RS256"].as_str().expect("a token").to_owned()
 }
 
-/// A token without a signature that expires in so many seconds.
+/// Returns an unsigned token that expires in `seconds`.
 pub fn unsigned_token(user: &str, seconds: f64) -> String {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("a clock").as_secs_f64();
     let parts = [json!({ "alg": "none" }), json!({ "sub": user, "exp": now + seconds })];
@@ -130,7 +131,8 @@ impl State {
         )
     }
 
-    /// Logs in the `user` that the test has added to the address, for `seconds`. Answers with the way back.
+    /// Logs in the `user` that the test added to the URL, for `seconds`. Responds with the redirect
+    /// parameters.
     fn authorize(&mut self, fields: Fields) -> Value {
         let names = ["realm", "response_type", "client_id", "scope", "code_challenge_method"];
         if names.map(|name| fields[name].as_str()) != ["shop", "code", CLIENT_ID, "openid", "S256"]
@@ -143,7 +145,7 @@ impl State {
         back
     }
 
-    /// Grants a token for a code. Of all users only `alice` gets one for a refresh token.
+    /// Issues a token for an authorization code. Only `alice` can also redeem a refresh token.
     fn grant(&mut self, login: Option<&str>, fields: &Fields) -> Value {
         let expected =
             STANDARD.encode(format!("{CLIENT_ID}:{}", CLIENT_SECRET.replace(':', "%3A")));

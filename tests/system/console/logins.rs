@@ -1,4 +1,5 @@
-//! Logins by a provider of OpenID Connect, by a bearer token and by a delegation token, and the console over HTTPS.
+//! Console logins with OpenID Connect, bearer tokens and delegation tokens, and the console over
+//! HTTPS.
 
 use std::collections::BTreeMap;
 
@@ -14,11 +15,11 @@ use crate::harness::wait::until_true;
 use crate::secured::CERTIFICATES;
 
 const OAUTH: &str = "org.apache.kafka.common.security.oauthbearer";
-/// Beginning of the listener's keys for OAUTHBEARER.
+/// Prefix of the listener's OAUTHBEARER settings.
 const OF_TOKENS: &str = "listener.name.sasl_plaintext.oauthbearer";
 const NOT_BEGUN: &str = "This login is too old, or was not begun in this browser.";
 
-/// A node with OAUTHBEARER alone, on which one user may do everything.
+/// Returns a node that accepts only OAUTHBEARER and has one super user.
 fn with_tokens(super_user: &str) -> Setup {
     let setup = with_console(Setup::new());
     let listeners = format!("SASL_PLAINTEXT://{}", setup.address());
@@ -43,7 +44,7 @@ fn header<'p>(page: &'p Page, name: &str) -> &'p str {
     value.to_str().expect("text")
 }
 
-/// The provider's answer to a login.
+/// The provider's response to a login.
 struct Back {
     to: String,
     state: String,
@@ -51,7 +52,7 @@ struct Back {
 }
 
 impl Browser {
-    /// Follows the link to the provider, and logs in there for a token of so many seconds.
+    /// Follows the link to the provider and logs in, for a token that is valid for `seconds`.
     fn visit(&mut self, provider: &Provider, user: &str, seconds: i32) -> Back {
         let away = self.send(Method::GET, "/login/openid?next=/topics", &[], String::new());
         let page = header(&away, "Location").strip_prefix(&provider.url()).expect("the provider");
@@ -62,7 +63,8 @@ impl Browser {
         Back { to: text("to"), state: text("state"), code: text("code") }
     }
 
-    /// Comes back from another site, and so without its cookie, and goes on.
+    /// Returns from the provider without the cookie, as in a cross-site request, and completes the
+    /// login.
     fn come_back(&mut self, state: &str, answer: &str) -> Page {
         let cookie = std::mem::take(&mut self.cookie);
         let path = format!("/login/callback?state={state}&{answer}");
@@ -94,7 +96,7 @@ fn users_log_in_at_the_provider_and_only_by_their_own_state_verifier_and_a_valid
     bob.get("/login");
     alice.come_back("wrong", &code).says(NOT_BEGUN);
     bob.come_back(&first.state, &code).says(NOT_BEGUN);
-    // Each login has a verifier of its own.
+    // Each login has a different PKCE verifier.
     let page = alice.come_back(&second.state, &code);
     page.says(
         "The provider 127.0.0.1 has refused the login: invalid_grant. The code is of another",
@@ -139,7 +141,7 @@ fn sessions_behind_a_proxy_end_with_their_token_unless_the_provider_renews_it() 
     assert!(page.html.contains("/k/login/openid?next=%2Fk%2Fgroups"), "{}", page.html);
     node.says("login of bob was not renewed: 127.0.0.1 has refused the login: invalid_grant");
     assert!(!node.output().contains("refresh-bob"));
-    // Her first token was older than his.
+    // Alice's first token was older than the other user's token.
     alice.post("/k/topics", "create", &[("name", "orders")]).says("alice Log out").lacks("FAILED");
     alice.await_text("/k/topics", "orders");
 }
@@ -193,7 +195,7 @@ fn delegation_tokens_log_in_over_https_with_the_permissions_of_their_owner() {
     let (id, hmac) = (words.next().expect("an id"), words.next().expect("a secret"));
 
     let root = format!("{CERTIFICATES}/root.pem");
-    // The nodes' addresses are in no certificate.
+    // No certificate includes the nodes' addresses.
     let trust = [
         ("ssl.truststore.type", "PEM"),
         ("ssl.truststore.location", root.as_str()),

@@ -30,7 +30,8 @@ pub(super) fn write(setup: &Setup, records: impl IntoIterator<Item = ProducerRec
     block_on(records::write(&records::at(&setup.address().to_string()), Vec::from_iter(records)));
 }
 
-/// Orders in turn over three partitions, one each second from `start_ms` on.
+/// Returns orders that are spread round-robin over three partitions, one per second from
+/// `start_ms`.
 fn orders(numbers: std::ops::Range<i64>, start_ms: i64) -> impl Iterator<Item = ProducerRecord> {
     numbers.map(move |number| {
         let country = if number % 50 == 0 { "AT" } else { "DE" };
@@ -41,18 +42,18 @@ fn orders(numbers: std::ops::Range<i64>, start_ms: i64) -> impl Iterator<Item = 
     })
 }
 
-/// The numbers of the orders in a text, in their order.
+/// Returns the order numbers in `text`, in order of appearance.
 fn numbers(text: &str) -> Vec<i64> {
     let keys = Regex::new(r"order#(\d+)").expect("valid");
     keys.captures_iter(text).map(|found| found[1].parse().expect("a number")).collect()
 }
 
-/// The address in the first attribute that a pattern finds.
+/// Returns the URL in the first attribute that matches `pattern`.
 fn address_in(page: &Page, pattern: &str) -> Option<String> {
     Some(Regex::new(pattern).expect("valid").captures(&page.html)?[1].replace("&amp;", "&"))
 }
 
-/// A page with the events that its search goes on by.
+/// Loads a page together with the events that continue its search.
 fn searched(browser: &mut Browser, path: &str) -> Page {
     let mut page = browser.get(path);
     if let Some(events) = address_in(&page, r#"data-events="([^"]*)""#) {
@@ -61,7 +62,7 @@ fn searched(browser: &mut Browser, path: &str) -> Page {
     page
 }
 
-/// The orders of all pages of a search.
+/// Returns the order numbers from all pages of a search.
 fn all_pages(browser: &mut Browser, first: &str) -> Vec<i64> {
     let (mut found, mut next) = (Vec::new(), Some(first.to_owned()));
     while let Some(path) = next {
@@ -72,7 +73,8 @@ fn all_pages(browser: &mut Browser, first: &str) -> Vec<i64> {
     found
 }
 
-/// Reads a stream of events up to the first one with a text. Returns all of it, and the position of that event.
+/// Reads an event stream up to the first event that contains `expected`. Returns everything read,
+/// and that event's position.
 fn events_until(setup: &Setup, path: &str, expected: &str) -> (String, String) {
     let mut stream = TcpStream::connect(address(setup)).expect("the console listens");
     stream.set_read_timeout(Some(Duration::from_secs(60))).expect("a timeout");
@@ -115,7 +117,7 @@ fn records_are_merged_by_time_filtered_paged_and_saved() {
     searched(&mut browser, &search("value.totl > 1"))
         .says("value.totl is in none of")
         .says("No record matches");
-    // A search that was left goes on behind its position.
+    // An interrupted search resumes after its position.
     let events = browser.get(&format!(
         "/topics/orders/events?filter={}&resume=9-1-0-101.0.0.0",
         escaped(CONDITION)

@@ -1,5 +1,5 @@
-//! The console over HTTP, and the verbs that tell the same in a terminal. Its script is judged in Chromium, by
-//! `cargo xtask conformance console`.
+//! Tests of the console over HTTP, and of the subcommands that show the same information in a
+//! terminal. `cargo xtask conformance console` tests the console's JavaScript in Chromium.
 
 pub mod browser;
 mod cluster;

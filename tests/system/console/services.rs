@@ -17,7 +17,7 @@ fn beside(setup: &Setup, port: u16) -> SocketAddrV4 {
     SocketAddrV4::new(*setup.address().ip(), port)
 }
 
-/// A node with a console, and a key that has the address at this port.
+/// Returns a node with a console, with the setting `key` pointing to `port` on the node's host.
 fn with_address(key: &str, port: u16) -> Setup {
     let setup = with_console(Setup::new()).set("group.initial.rebalance.delay.ms", 0);
     let address = beside(&setup, port);
@@ -223,7 +223,7 @@ fn a_registry_with_logins_of_its_own_asks_for_them() {
     };
     is_refused(&log_in("wrong")).says("Log in to the schema registry");
     log_in("opensesame").says("No schemas yet").lacks("opensesame");
-    // The login is this browser's alone.
+    // The login applies only to this browser.
     let mut other = Browser::new(address(&setup));
     let fields = [("new", "a"), ("schema", "\"int\"")];
     other.post("/schemas", "register", &fields).says("Log in to the schema registry");

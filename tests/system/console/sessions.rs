@@ -1,4 +1,4 @@
-//! Logins, permissions, and requests of other sites.
+//! Logins, permissions and cross-site requests.
 
 use std::fs;
 use std::net::SocketAddrV4;
@@ -38,7 +38,8 @@ fn users_see_and_change_only_what_is_theirs() {
     bob.post("/topics", "create", &[("name", "x")]).says("TOPIC_AUTHORIZATION_FAILED");
     alice.post("/topics/of-alice/config", "save", &change).says("retention.ms is 60000");
 
-    // A link on another site comes without the cookie, and must not replace it.
+    // A request from a link on another site has no cookie, and must not replace the existing
+    // cookie.
     let from_elsewhere = [("Sec-Fetch-Site", "cross-site")];
     let mut linked = Browser::new(address(&setup));
     let page = linked.send(Method::GET, "/topics?q=of", &from_elsewhere, String::new());
@@ -107,7 +108,7 @@ fn changes_need_the_origin_and_the_token_of_the_console() {
 fn console_of_its_own_never_acts_by_the_login_of_its_file_and_outlasts_the_cluster() {
     let setup = with_logins(Setup::new());
     let node = setup.start();
-    // Leaves the administrator's file in the folder.
+    // This leaves the administrator's properties file in the directory.
     tools_of(&setup, "admin").create_topic("orders").expect("created");
     fs::copy(setup.folder().join("client.properties"), setup.folder().join("admin.properties"))
         .expect("copied");

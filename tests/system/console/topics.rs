@@ -22,7 +22,7 @@ fn topics_are_created_changed_and_deleted() {
     browser.get("/topics?filter=RDER").says("orders");
     browser.get("/topics?filter=other").says("No topic has such a name");
 
-    // Another user changes a key while the form is open.
+    // Another user changes a setting while the form is open.
     tools
         .run("configs", &["--alter", "--topic", "orders", "--add-config", "segment.ms=70000"])
         .expect("set");

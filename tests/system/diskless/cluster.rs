@@ -1,4 +1,4 @@
-//! Three nodes that share a folder as their store.
+//! Diskless topics on three nodes that share a directory as their object storage.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -19,11 +19,12 @@ use crate::tiered::stage::{self as tiered, EARLIEST_LOCAL, QUICK, TIERED, files,
 const COMPACTED: &str = "prices";
 const PAID: &str = "payments";
 
-/// The folder that has the objects, and a file at which every request fails.
+/// The directory that holds the objects, and a path on which every request fails.
 const OBJECTS: &str = "objects";
 const NOWHERE: &str = "/dev/null";
 
-/// Sessions after which a broker that hangs is missed, and sessions that no busy machine ends.
+/// A session timeout that detects a hung broker quickly, and one that never expires on a busy
+/// machine.
 const SHORT_SESSION_MS: u32 = 4_000;
 const LONG_SESSION_MS: u32 = 120_000;
 
@@ -39,7 +40,7 @@ fn three_nodes(session_ms: u32) -> (Cluster, TempDir) {
     (Cluster::start(3, Voters::InLog, &settings), folder)
 }
 
-/// Has the store of [`three_nodes`] lead to another place, in one step.
+/// Atomically points the object storage of [`three_nodes`] at another path.
 fn point_store(folder: &TempDir, target: &str) {
     let link = folder.path().join("link");
     std::os::unix::fs::symlink(target, &link).expect("a link");
@@ -58,7 +59,8 @@ fn create(cluster: &Cluster, topic: &str, values: &[(&str, &str)]) {
     cluster.tool_in_time(1, "topics", &arguments);
 }
 
-/// Waits until another broker than `former` has partition 0 to itself, and returns it.
+/// Waits until a broker other than `former` is the only replica of partition 0, and returns that
+/// broker.
 #[track_caller]
 fn taken_from(cluster: &Cluster, former: i32, topic: &str) -> i32 {
     until("another broker takes the partition over", || {
@@ -88,7 +90,7 @@ fn producer_goes_on_while_leaders_stop_hang_and_lose_their_disks() {
     cluster.signal(hung, Signal::STOP);
     let killed = taken_from(&cluster, hung, TOPIC);
     writer.goes_on();
-    // It finds this request when it wakes, and takes itself for the leader.
+    // The broker reads this request when it resumes, still believing that it is the leader.
     client.send(&stray_record(), PRODUCE_VERSION).expect("sent");
     cluster.signal(hung, Signal::CONT);
     let answer = client.receive::<ProduceRequest>(PRODUCE_VERSION).expect("an answer");
@@ -112,7 +114,7 @@ fn partition_waits_for_records_that_the_store_lacks_and_then_has_two_replicas() 
     let writer = Writer::start(cluster.bootstrap(), TOPIC, 1);
     writer.goes_on();
 
-    // The claim stays in the store, while the disk alone acknowledges.
+    // The claim stays in the bucket while writes are acknowledged from the local disk only.
     point_store(&folder, NOWHERE);
     set(&cluster, "ottla.diskless.enable=false");
     writer.goes_on();
@@ -128,7 +130,7 @@ fn partition_waits_for_records_that_the_store_lacks_and_then_has_two_replicas() 
     cluster.restart(killed);
     writer.goes_on();
 
-    // The second replica is out of sync when the leader ends.
+    // The second replica is out of sync when the leader is killed.
     cluster.lead(TOPIC, killed % 3 + 1);
     cluster.in_sync(TOPIC, 0, 2);
     writer.goes_on();
@@ -202,7 +204,8 @@ fn transactions_compaction_and_remote_segments_come_along() {
     };
     verify();
 
-    // With the others cordoned, a partition waits for its broker, whose disk is new.
+    // With the other brokers cordoned, the partition waits for its own broker, which has a new
+    // disk.
     cluster.restart(killed);
     let emptied = cluster.leader(tiered::TOPIC, 0);
     for id in (1..=3).filter(|id| *id != emptied) {

@@ -93,7 +93,7 @@ impl Deployment {
         addresses.join(",")
     }
 
-    /// Starts all nodes that are not running, and waits until they serve.
+    /// Starts all nodes that are not running, and waits until they are ready.
     pub fn start_all(&mut self) {
         for (node, setup) in self.nodes.iter_mut().zip(&self.setups) {
             node.get_or_insert_with(|| setup.spawn());

@@ -1,10 +1,13 @@
-//! Topics whose records are acknowledged by an object store.
+//! Diskless topics, whose records are acknowledged once they are in object storage.
 //!
 //! # Layout
-//! - `stage`: nodes and topics for all of them; `writer`: a producer that goes on through everything
-//! - `single`: one node, with a folder or MinIO; `cluster`: three nodes, which take partitions over
-//! - `combinations`: diskless with tiering, reassignment and backups, in seeded and in fixed orders; `scenario`: their
-//!   steps and checks; `deployment`: their nodes
+//! - `stage`: shared node and topic setup
+//! - `writer`: a producer that keeps writing through all faults
+//! - `single`: one node, with a directory or MinIO as its bucket
+//! - `cluster`: failover among three nodes
+//! - `combinations`: diskless topics with tiering, reassignment and backups, in seeded and fixed
+//!   orders
+//! - `scenario`, `deployment`: the steps, checks and nodes of those combinations
 
 mod cluster;
 mod combinations;

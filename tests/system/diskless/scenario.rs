@@ -18,7 +18,7 @@ use crate::tiered::stage::{EARLIEST, TOPIC, files, offset_at};
 #[derive(Clone, Copy, Debug)]
 pub struct Shape {
     pub brokers: i32,
-    /// Whether snapshots follow each other every second. Otherwise the journal has most records.
+    /// Whether a snapshot is taken every second. Otherwise most records are only in the journal.
     pub has_frequent_snapshots: bool,
     /// Whether segments stay on the disk after they were copied.
     pub keeps_local_segments: bool,
@@ -38,7 +38,8 @@ pub enum Step {
     ToggleTiering,
     ToggleMinIsr,
     Reassign(Vec<i32>),
-    /// Moves the partition to a broker that is down at first, so that the reassignment lasts.
+    /// Moves the partition to a broker that is initially down, so that the reassignment stays in
+    /// progress for a while.
     ReassignSlowly(i32),
     /// Restarts a broker, at once or after another one has become the leader.
     Restart {
@@ -193,7 +194,8 @@ impl Scenario {
         until_true("the remote segments are deleted", || !segment.exists());
         let partition = self.partition();
         let mut leader = self.deployment.client(partition.leader_id);
-        // Each replica keeps the records on its own disk, and only the leader tells where those start.
+        // Each replica keeps the records on its own disk, but only the leader reports its start
+        // offset.
         self.kept_from = if partition.replica_nodes.len() == 1 {
             offset_at(&mut leader, EARLIEST)
         } else {
@@ -234,7 +236,7 @@ impl Scenario {
         self.write();
     }
 
-    /// Waits for a new object below a prefix whose name contains `part`, and returns its key from there.
+    /// Waits for a new object under `prefix` whose name contains `part`, and returns its key.
     fn await_new_object(&self, prefix: &str, part: &str) -> String {
         let list = || -> BTreeSet<String> { files(&self.bucket.path().join(prefix)) };
         let before = list();

@@ -1,4 +1,4 @@
-//! One node, which has no other copy of its records than the store.
+//! Diskless topics on a single node, where the bucket holds the only other copy of the records.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -12,7 +12,7 @@ use crate::harness::tools::Tools;
 use crate::harness::wait::{until, until_true};
 use crate::tiered::stage::{files, node_with};
 
-/// A node whose metadata lies beside its logs.
+/// Returns a node whose metadata directory is separate from its log directory.
 fn node_with_two_disks(lines: &str) -> Setup {
     let setup = node_with(&format!("{SETTINGS}{lines}"));
     let metadata = setup.folder().join("metadata");
@@ -46,7 +46,7 @@ fn topic_is_switched_under_load_and_outlasts_its_disk() {
         writer.goes_on();
         switch(&change);
     }
-    // The disk alone has these records, and the store may still have a claim from before them.
+    // These records are only on disk, and the bucket may still hold an earlier claim.
     writer.goes_on();
     node.kill();
     let node = setup.start();
@@ -57,7 +57,7 @@ fn topic_is_switched_under_load_and_outlasts_its_disk() {
         written.extend(journal().difference(&earlier).cloned());
         written.len() >= 20
     });
-    // Marks of its beginning and fences may stay.
+    // The journal's start markers and fences may remain.
     until_true("the journal is trimmed", || journal().intersection(&written).count() <= 3);
     let node = replace_disk(&setup, node);
     writer.goes_on();

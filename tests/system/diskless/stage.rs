@@ -1,4 +1,4 @@
-//! Settings of nodes and topics, and requests that all tests make.
+//! Node settings, topic settings and requests that all diskless tests share.
 
 use ottla_wire::messages::ProduceRequest;
 
@@ -8,18 +8,18 @@ pub const TOPIC: &str = "orders";
 
 pub const DISKLESS: (&str, &str) = ("ottla.diskless.enable", "true");
 
-/// Settings of nodes whose snapshots follow each other quickly, beside those for quick tiering. One replica has to do,
-/// whatever `min.insync.replicas` asks of other topics.
+/// Node settings for frequent snapshots, in addition to those for fast tiering. A diskless topic
+/// must work with one replica regardless of `min.insync.replicas`.
 pub const SETTINGS: &str = "ottla.remote.snapshot.interval.ms=1000\nlog.cleaner.backoff.ms=100\n\
                             min.insync.replicas=2\n";
 
-/// The last version of Produce that names topics.
+/// The last Produce version that identifies topics by name.
 pub const PRODUCE_VERSION: i16 = 12;
 
-/// The value of a record that is not the writer's.
+/// The value of a record that does not come from the writer.
 pub const STRAY: &str = "stray";
 
-/// A request for such a record in partition 0, which waits for a second.
+/// Returns a request that produces a stray record to partition 0, with a timeout of one second.
 pub fn stray_record() -> ProduceRequest {
     ProduceRequest { timeout_ms: 1_000, ..produce_request(TOPIC, batch(&[STRAY.as_bytes()])) }
 }

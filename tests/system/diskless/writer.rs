@@ -1,4 +1,5 @@
-//! An idempotent producer that numbers its records, and remembers where each was acknowledged.
+//! An idempotent producer that numbers its records and remembers the offset at which each was
+//! acknowledged.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,18 +16,18 @@ use crate::harness::records::{self, at, text};
 use crate::harness::wait::until_true;
 use crate::tiered::stage::value;
 
-/// Time between two records, and the records that are on their way together.
+/// The interval between records, and the number of records in flight together.
 const PACE: Duration = Duration::from_millis(5);
 const RECORDS_PER_ROUND: i64 = 6;
 
-/// Requests to a broker that hangs are given up soon, and records never.
+/// Requests to a hung broker time out quickly, but records are retried for the whole test.
 const PATIENT: [(&str, &str); 3] =
     [("request.timeout.ms", "3000"), ("delivery.timeout.ms", "600000"), ("linger.ms", "0")];
 
-/// The numbers of records, by their partitions and offsets.
+/// Record numbers by partition and offset.
 type Numbers = BTreeMap<(i32, i64), i64>;
 
-/// A producer at work.
+/// A running producer.
 pub struct Writer {
     count: Arc<AtomicI64>,
     is_over: Arc<AtomicBool>,
@@ -41,7 +42,7 @@ pub struct Acknowledged {
 }
 
 impl Writer {
-    /// Begins to write to the partitions of a topic in turn.
+    /// Starts writing round-robin to the topic's partitions.
     pub fn start(servers: String, topic: &'static str, partitions: i32) -> Self {
         let (count, is_over) = (Arc::new(AtomicI64::new(0)), Arc::new(AtomicBool::new(false)));
         let (next, stops) = (Arc::clone(&count), Arc::clone(&is_over));
@@ -73,7 +74,7 @@ impl Writer {
         Self { count, is_over, thread }
     }
 
-    /// Waits until every partition has acknowledged records that were sent from now on.
+    /// Waits until every partition has acknowledged records sent after this call.
     #[track_caller]
     pub fn goes_on(&self) {
         let wanted = self.count.load(SeqCst) + 5 * RECORDS_PER_ROUND;
@@ -83,7 +84,7 @@ impl Writer {
         });
     }
 
-    /// Ends after further records.
+    /// Waits for a few more records, then stops the producer.
     #[track_caller]
     pub fn stop(self) -> Acknowledged {
         self.goes_on();
@@ -94,13 +95,13 @@ impl Writer {
 }
 
 impl Acknowledged {
-    /// The offsets and values of the records, for a topic with one partition.
+    /// Returns the offsets and values of the records, for a single-partition topic.
     pub fn records(&self) -> impl Iterator<Item = (i64, String)> {
         self.numbers.iter().map(|((_, offset), number)| (*offset, value(*number)))
     }
 
-    /// Checks that the topic has each record once, where it was acknowledged and in its order. Returns the offsets of
-    /// stray ones.
+    /// Checks that the topic has each record exactly once, in order, at its acknowledged offset.
+    /// Returns the offsets of stray records.
     #[track_caller]
     pub fn verify(&self) -> Vec<i64> {
         let runtime = Runtime::new().expect("a runtime");

@@ -1,5 +1,5 @@
-//! The load on a cluster under faults: an idempotent producer, a group that reads, and a program that copies in
-//! transactions. Each record is a number.
+//! The load during fault injection: an idempotent producer, a consumer group and a transactional
+//! copier. Each record is a number.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -41,8 +41,8 @@ impl Load {
         Load { is_over, written, read, copier: Copier::start(&servers) }
     }
 
-    /// Ends the load. The topic has every record once and in order, the group has read all of them, and so does whoever
-    /// reads the copy.
+    /// Stops the load. Checks that the topic and its copy have every record exactly once and in
+    /// order, and that the group has read them all.
     #[track_caller]
     pub fn finish(self, runtime: &Runtime, cluster: &Cluster) {
         self.is_over.store(true, Ordering::Relaxed);
@@ -89,7 +89,7 @@ impl Copier {
     }
 }
 
-/// Reads what is committed of the copy: each number up to `count` once, in order.
+/// Checks that the copy's committed records are the numbers up to `count`, each once and in order.
 async fn in_order(servers: &str, count: usize) {
     let config = ConsumerConfig::from_pairs([
         ("bootstrap.servers", servers),
@@ -110,7 +110,7 @@ async fn in_order(servers: &str, count: usize) {
     }
     consumer.close(PATIENCE).await.expect("closed");
 }
-/// Writes numbers until it is over, and returns how many.
+/// Writes numbers until `is_over` is set, and returns the count.
 async fn write(servers: String, is_over: Arc<AtomicBool>, sent: Arc<AtomicUsize>) -> usize {
     let properties = [
         ("bootstrap.servers", servers.as_str()),
@@ -131,7 +131,7 @@ async fn write(servers: String, is_over: Arc<AtomicBool>, sent: Arc<AtomicUsize>
     let count = deliveries.len();
     for (number, delivery) in deliveries.into_iter().enumerate() {
         let written = delivery.await.expect("written");
-        // A duplicate is acknowledged without saying where the first one lies.
+        // A duplicate may be acknowledged without the original's offset.
         assert!([-1, number as i64].contains(&written.offset), "{number}: {written:?}");
     }
     sent.store(count, Ordering::Release);
@@ -139,7 +139,8 @@ async fn write(servers: String, is_over: Arc<AtomicBool>, sent: Arc<AtomicUsize>
     count
 }
 
-/// Reads as a group until all is read that was written. Records may come again after a fault, and none may be missing.
+/// Consumes in a group until all written records are read. Records may be redelivered after a
+/// fault, but none may be missing.
 async fn read(servers: String, is_over: Arc<AtomicBool>, sent: Arc<AtomicUsize>) {
     let config = ConsumerConfig::from_pairs([
         ("bootstrap.servers", servers.as_str()),

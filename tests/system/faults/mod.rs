@@ -1,9 +1,10 @@
-//! Three nodes under faults and load: an idempotent producer, a group that reads, a program that copies in transactions,
-//! and a probe that measures how long a partition acknowledges nothing. No acknowledged record may be lost, doubled or out
-//! of order.
+//! Injects faults into three nodes under load from an idempotent producer, a consumer group and a
+//! transactional copier. A probe measures how long a partition is unavailable. No acknowledged
+//! record may be lost, duplicated or reordered.
 //!
-//! A run of all tests has each fault once. `OTTLA_TEST_MINUTES` goes on, with faults in an order that the seed decides:
-//! `cargo xtask faults --minutes 60`. `OTTLA_TEST_FAULT=DiskStalled` has that one alone.
+//! A normal test run injects each fault once. With `OTTLA_TEST_MINUTES`, as in
+//! `cargo xtask faults --minutes 60`, the test continues with faults in a seeded order.
+//! `OTTLA_TEST_FAULT=DiskStalled` injects only that fault.
 //!
 //! [`shapes`] tests clusters of other sizes and layouts.
 
@@ -34,26 +35,27 @@ const DISK_MEGABYTES: usize = 512;
 /// Size of the disk of the second node.
 const STALLING_MEGABYTES: u64 = 2048;
 
-/// Something that happens to the leader of the probed partition, or to another node.
+/// A fault on the leader of the probed partition, or on another node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Fault {
     /// `kill -9` of the leader.
     LeaderKilled,
     /// `kill -9` of the active controller.
     ControllerKilled,
-    /// The leader is stopped, and goes on later.
+    /// The leader is paused and later resumed.
     LeaderStopped,
-    /// The leader is restarted in order.
+    /// The leader is restarted with a clean shutdown.
     LeaderRestarted,
     /// The other nodes can't reach the leader, and it can't reach them. Clients can.
     LeaderCutOff,
     /// A node's disk is full for a while.
     DiskFull,
-    /// A node's disk answers nothing for a while.
+    /// A node's disk stalls for a while.
     DiskStalled,
 }
 
-/// In the order in which each happens once. A controller that has just become active misses a leader as soon as any other.
+/// The order of the first round. It checks that a newly active controller detects a failed leader
+/// as quickly as any other controller.
 const FAULTS: [Fault; 7] = [
     Fault::ControllerKilled,
     Fault::LeaderKilled,
@@ -65,7 +67,7 @@ const FAULTS: [Fault; 7] = [
 ];
 
 impl Fault {
-    /// Silence beyond which something waits for longer than it should, even on a machine that is busy.
+    /// Returns the longest acceptable unavailability, with headroom for a busy machine.
     fn silence_max(self) -> Duration {
         Duration::from_secs(match self {
             Self::LeaderKilled | Self::ControllerKilled | Self::LeaderRestarted => 5,
@@ -75,7 +77,7 @@ impl Fault {
     }
 }
 
-/// The means by which faults are made, as far as this system has them.
+/// The fault injection facilities that are available on this system.
 struct Means {
     network: Option<OwnNetwork>,
     small: Option<OwnDisk>,
@@ -92,7 +94,7 @@ impl Means {
         }
     }
 
-    /// Prepares the places of three nodes.
+    /// Prepares the setups of three nodes.
     fn prepare(network: Option<OwnNetwork>) -> (Means, Vec<Setup>) {
         let setups = [Setup::new(), Setup::new(), Setup::new()];
         let stalling = OwnDisk::stalling(&setups[1].data, STALLING_MEGABYTES);
@@ -121,7 +123,7 @@ fn faults_of_one_node_cost_no_record_and_little_time() {
         Place::Elsewhere => return,
     };
     let (means, setups) = Means::prepare(network);
-    // What the probe writes is soon deleted.
+    // The probe's records are deleted quickly.
     let settings = "log.retention.check.interval.ms=2000\n";
     let mut cluster = Cluster::start_on(setups, Voters::InLog, settings);
     let safe = ("min.insync.replicas", "2");
@@ -167,12 +169,13 @@ fn faults_of_one_node_cost_no_record_and_little_time() {
             median.as_millis(),
             longest.as_millis()
         );
-        // At the end: what is lost weighs more than what is late.
+        // This is checked last, because data loss matters more than a slow failover.
         assert!(longest < fault.silence_max(), "{fault:?}: silent for {longest:?}");
     }
 }
 
-/// Lets a fault happen, and all nodes come back. Returns the silence of the probed partition.
+/// Injects a fault and waits for all nodes to recover. Returns how long the probed partition was
+/// unavailable.
 #[track_caller]
 fn happen(cluster: &mut Cluster, probe: &Probe, fault: Fault, means: &Means) -> Duration {
     let leader = cluster.leader(PROBED, 0);
@@ -206,7 +209,8 @@ fn happen(cluster: &mut Cluster, probe: &Probe, fault: Fault, means: &Means) -> 
             let silence = probe.silence(|| {
                 let written = fs::write(&ballast, vec![0; (DISK_MEGABYTES + 1) << 20]);
                 assert!(written.is_err(), "the disk is larger than it should be");
-                // Until the next record meets the full disk, and the others go on without it.
+                // Wait until a write hits the full disk and the other replicas continue without
+                // this node.
                 until("the node is out of the in-sync set", || {
                     let known = cluster.partition(PROBED, 0)?;
                     (!known.isr_nodes.contains(&3)).then_some(())

@@ -1,4 +1,5 @@
-//! One connection, in blocking calls: what a test sends is what the node gets.
+//! A blocking client on a single connection. The node receives exactly the requests that the test
+//! sends.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -22,7 +23,7 @@ use ottla_wire::{ErrorCode, Message as _, Reader, Records, Writer};
 
 use crate::harness::wait::{PATIENCE, until};
 
-/// The last versions that name topics rather than give their ids.
+/// The last versions that identify topics by name instead of by ID.
 const PRODUCE_VERSION: i16 = 12;
 const FETCH_VERSION: i16 = 12;
 
@@ -36,10 +37,10 @@ pub struct Client {
 }
 
 impl Client {
-    /// Connects.
+    /// Connects to a node.
     ///
     /// # Errors
-    /// The node does not take the connection.
+    /// Fails if the node does not accept the connection.
     pub fn open(address: SocketAddr) -> io::Result<Client> {
         let stream = TcpStream::connect_timeout(&address, PATIENCE)?;
         stream.set_read_timeout(Some(PATIENCE))?;
@@ -48,7 +49,7 @@ impl Client {
         Ok(Client { stream, next_correlation_id: 0 })
     }
 
-    /// Connects to a node that must take it.
+    /// Connects to a node, and panics on failure.
     #[track_caller]
     pub fn to(address: SocketAddr) -> Client {
         Client::open(address).unwrap_or_else(|error| panic!("cannot connect to {address}: {error}"))
@@ -57,17 +58,17 @@ impl Client {
     /// Sends a request.
     ///
     /// # Errors
-    /// The connection has ended.
+    /// Fails if the connection is closed.
     pub fn send<R: Request>(&mut self, request: &R, version: i16) -> io::Result<()> {
         self.next_correlation_id += 1;
         let bytes = framed(request, version, self.next_correlation_id);
         self.stream.write_all(&bytes)
     }
 
-    /// Receives the answer to the request that was sent last.
+    /// Receives the response to the last request.
     ///
     /// # Errors
-    /// The connection has ended.
+    /// Fails if the connection is closed.
     pub fn receive<R: Request>(&mut self, version: i16) -> io::Result<R::Response> {
         let bytes = self.receive_frame()?;
         let mut reader = Reader::new(&bytes);
@@ -78,10 +79,10 @@ impl Client {
         Ok(response)
     }
 
-    /// Receives whatever answer comes next.
+    /// Receives the next response frame.
     ///
     /// # Errors
-    /// The connection has ended.
+    /// Fails if the connection is closed.
     pub fn receive_frame(&mut self) -> io::Result<Bytes> {
         let mut length = [0; 4];
         self.stream.read_exact(&mut length)?;
@@ -90,16 +91,16 @@ impl Client {
         Ok(bytes.into())
     }
 
-    /// Sends a request and receives its answer.
+    /// Sends a request and receives its response.
     ///
     /// # Errors
-    /// The connection has ended.
+    /// Fails if the connection is closed.
     pub fn call<R: Request>(&mut self, request: &R, version: i16) -> io::Result<R::Response> {
         self.send(request, version)?;
         self.receive::<R>(version)
     }
 
-    /// Whether the node answers.
+    /// Returns whether the node responds.
     pub fn is_answered(&mut self) -> bool {
         self.call(&ApiVersionsRequest::default(), 0).is_ok_and(|answer| answer.error_code == 0)
     }
@@ -107,11 +108,11 @@ impl Client {
     /// Waits until the node closes the connection.
     ///
     /// # Errors
-    /// It does not in time.
+    /// Fails on timeout.
     pub fn read_to_end(&mut self) -> io::Result<Vec<u8>> {
         let mut bytes = Vec::new();
         match self.stream.read_to_end(&mut bytes) {
-            // Closed while bytes of ours were on their way: a reset, and closed all the same.
+            // Closing a connection with unread bytes causes a reset, which also counts as closed.
             Err(error) if error.kind() != io::ErrorKind::ConnectionReset => Err(error),
             _ => Ok(bytes),
         }
@@ -123,17 +124,17 @@ impl Client {
         self.create_replicated(name, (partitions, 1), configs);
     }
 
-    /// Creates a topic with a number of partitions and of replicas.
+    /// Creates a topic with the given partition count and replication factor.
     #[track_caller]
     pub fn create_replicated(&mut self, name: &str, size: (i32, i16), configs: &[(&str, &str)]) {
         let (code, message) = self.created(name, size, configs).expect("an answer");
         assert_eq!(code, 0, "{name}: {message:?}");
     }
 
-    /// Asks for a topic of one partition; whether there is one now.
+    /// Tries to create a single-partition topic, and returns whether that succeeded.
     ///
     /// # Errors
-    /// The connection has ended.
+    /// Fails if the connection is closed.
     pub fn try_create_topic(&mut self, name: &str) -> io::Result<bool> {
         Ok(self.created(name, (1, 1), &[])?.0 == 0)
     }
@@ -166,10 +167,10 @@ impl Client {
         Ok((topic.error_code, topic.error_message))
     }
 
-    /// Appends values to partition 0 of a topic: its first offset, or an error code.
+    /// Appends values to partition 0 of a topic. Returns the base offset or an error code.
     ///
     /// # Errors
-    /// The connection has ended: whether the values were appended is unknown.
+    /// Fails if the connection is closed. The values may or may not have been appended.
     pub fn produce(&mut self, topic: &str, values: &[&[u8]]) -> io::Result<Result<i64, i16>> {
         let response = self.call(&produce_request(topic, batch(values)), PRODUCE_VERSION)?;
         let partition = &response.responses[0].partition_responses[0];
@@ -179,8 +180,8 @@ impl Client {
         }
     }
 
-    /// The offset that the next record of partition 0 will get. As any client, it asks again while the
-    /// log is being recovered.
+    /// Returns the end offset of partition 0. Like a real client, it retries while the log is being
+    /// recovered.
     #[track_caller]
     pub fn end_offset(&mut self, topic: &str) -> i64 {
         let partition = ListOffsetsPartition { timestamp: -1, ..ListOffsetsPartition::default() };
@@ -222,10 +223,10 @@ impl Client {
         assert_eq!(response.topics[0].partitions[0].error_code, 0, "{topic}");
     }
 
-    /// The records of partition 0 from `offset` on that one fetch gives, or an error code.
+    /// Sends one fetch for partition 0 from `offset`. Returns the values or an error code.
     ///
     /// # Errors
-    /// The connection has ended.
+    /// Fails if the connection is closed.
     pub fn fetch(&mut self, topic: &str, offset: i64) -> io::Result<Result<Vec<Bytes>, i16>> {
         let response = self.call(&fetch_request(topic, offset, 0), FETCH_VERSION)?;
         let partition = &response.responses[0].partitions[0];
@@ -235,7 +236,7 @@ impl Client {
         let bytes = partition.records.as_ref().and_then(Records::bytes).cloned();
         let mut values = Vec::new();
         for batch in Batches::new(bytes.unwrap_or_default()) {
-            // A fetch may cut the last batch off.
+            // The last batch of a response may be truncated.
             let Ok(batch) = batch else { break };
             batch.check_crc().expect("what is served is whole");
             for record in batch.records(1 << 26).expect("readable records").iter() {
@@ -249,7 +250,7 @@ impl Client {
         Ok(Ok(values))
     }
 
-    /// Every value of partition 0, in order.
+    /// Returns all values in partition 0, in order.
     #[track_caller]
     pub fn read_all(&mut self, topic: &str) -> Vec<Bytes> {
         let end = self.end_offset(topic);
@@ -264,20 +265,21 @@ impl Client {
     }
 }
 
-/// A request as it goes over the wire.
+/// Encodes a request frame.
 pub fn framed<R: Request>(request: &R, version: i16, correlation_id: i32) -> Bytes {
     let mut writer = Writer::contiguous(256);
     write_request(&mut writer, request, version, correlation_id, Some("system")).expect("fits");
     writer.into_bytes()
 }
 
-/// Now, as records have it: older ones are soon deleted.
+/// Returns the current time as a record timestamp. Retention would soon delete records with old
+/// timestamps.
 pub fn now_ms() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970");
     i64::try_from(since.as_millis()).expect("before the year 292278994")
 }
 
-/// A batch of values.
+/// Builds a batch of values.
 pub fn batch(values: &[&[u8]]) -> Bytes {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     for value in values {
@@ -286,7 +288,7 @@ pub fn batch(values: &[&[u8]]) -> Bytes {
     builder.build().expect("a batch").freeze()
 }
 
-/// A request that appends `records` to partition 0, acks=all.
+/// Returns a request that appends `records` to partition 0 with `acks=all`.
 pub fn produce_request(topic: &str, records: Bytes) -> ProduceRequest {
     ProduceRequest {
         acks: -1,
@@ -304,7 +306,8 @@ pub fn produce_request(topic: &str, records: Bytes) -> ProduceRequest {
     }
 }
 
-/// A request for partition 0 from `offset` on, that waits `max_wait_ms` for a first byte.
+/// Returns a request that fetches partition 0 from `offset`, and waits up to `max_wait_ms` for
+/// data.
 pub fn fetch_request(topic: &str, offset: i64, max_wait_ms: i32) -> FetchRequest {
     let partition = FetchPartition {
         fetch_offset: offset,

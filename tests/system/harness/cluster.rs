@@ -1,4 +1,4 @@
-//! Nodes that are a cluster, each with a broker and a controller.
+//! A test cluster of combined broker and controller nodes.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -18,19 +18,19 @@ use crate::harness::wait::{PATIENCE, until};
 
 /// A running cluster. Node ids begin at 1.
 pub struct Cluster {
-    // Before their places: they tell what they have written there when a test fails.
+    // Dropped before their directories, so that a failed test can print their output.
     nodes: Vec<Option<Node>>,
     setups: Vec<Setup>,
     /// Lines that the configurations of all nodes share.
     shared: String,
 }
 
-/// The way in which the voters of the metadata log are known.
+/// How the voters of the controller quorum are configured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Voters {
     /// `controller.quorum.voters`
     Configured,
-    /// The log itself, from `storage format --initial-controllers` on.
+    /// In the metadata log, initialized by `storage format --initial-controllers`.
     InLog,
 }
 
@@ -43,7 +43,7 @@ impl Cluster {
         Cluster::start_on((0..count).map(|_| Setup::new()).collect(), voters, settings)
     }
 
-    /// As [`Cluster::start`], on places that are prepared.
+    /// Like [`Cluster::start`], with prepared setups.
     #[track_caller]
     pub fn start_on(setups: Vec<Setup>, voters: Voters, settings: &str) -> Cluster {
         let numbered = || (1..).zip(&setups);
@@ -80,7 +80,7 @@ impl Cluster {
         cluster
     }
 
-    /// Starts nodes that need each other, and waits until they serve.
+    /// Starts nodes that depend on each other, and waits until they are ready.
     #[track_caller]
     pub fn start_together(&mut self, ids: &[i32]) {
         for id in ids {
@@ -91,7 +91,7 @@ impl Cluster {
         }
     }
 
-    /// Starts another node, which is no voter, and returns its id.
+    /// Starts an additional node that is not a voter, and returns its ID.
     #[track_caller]
     pub fn join(&mut self) -> i32 {
         let (id, setup) = (self.setups.len() + 1, Setup::new());
@@ -103,7 +103,7 @@ impl Cluster {
         i32::try_from(id).expect("a small number")
     }
 
-    /// Replaces the disk of a node that does not run by an empty one.
+    /// Replaces a stopped node's disk with an empty disk.
     #[track_caller]
     pub fn wipe(&self, id: i32) {
         let setup = &self.setups[index(id)];
@@ -112,24 +112,25 @@ impl Cluster {
         format(setup, &["--no-initial-controllers"]);
     }
 
-    /// The directory of a node's data.
+    /// Returns a node's data directory.
     pub fn data(&self, id: i32) -> &Path {
         &self.setups[index(id)].data
     }
 
-    /// The configuration file of a node.
+    /// Returns the path of a node's configuration file.
     pub fn file(&self, id: i32) -> String {
         self.setups[index(id)].folder().join("server.properties").display().to_string()
     }
 
-    /// Runs a tool, which succeeds, and returns its output.
+    /// Runs a tool that must succeed, and returns its output.
     #[track_caller]
     pub fn tool(&self, verb: &str, arguments: &[&str]) -> String {
         self.try_tool(verb, arguments)
             .unwrap_or_else(|output| panic!("{verb} {arguments:?}: {output}"))
     }
 
-    /// Runs a tool on a node's machine until it succeeds. A failure shows what it said last.
+    /// Retries a tool in a node's environment until it succeeds. Panics with the last output on
+    /// timeout.
     #[track_caller]
     pub fn tool_in_time(&self, id: i32, verb: &str, arguments: &[&str]) {
         let begun = Instant::now();
@@ -138,10 +139,10 @@ impl Cluster {
         }
     }
 
-    /// Runs a tool, and returns its output.
+    /// Runs a tool and returns its output.
     ///
     /// # Errors
-    /// It has failed, and said this.
+    /// Returns the tool's output if it fails.
     pub fn try_tool(&self, verb: &str, arguments: &[&str]) -> Result<String, String> {
         self.try_tool_at(1, verb, arguments)
     }
@@ -149,7 +150,8 @@ impl Cluster {
     fn try_tool_at(&self, id: i32, verb: &str, arguments: &[&str]) -> Result<String, String> {
         let mut command = self.setups[index(id)].command();
         let (own, servers) = (&[verb][..], ["--bootstrap-server", &self.bootstrap()]);
-        // Kafka's tool for clusters takes them behind its verb, and that for features before it.
+        // Kafka's cluster tool expects the servers after its subcommand, and the features tool
+        // before it.
         let parts = match verb {
             "cluster" => [own, arguments, &servers],
             _ => [own, &servers, arguments],
@@ -163,19 +165,19 @@ impl Cluster {
         }
     }
 
-    /// Addresses for clients.
+    /// Returns the bootstrap servers.
     pub fn bootstrap(&self) -> String {
         let addresses: Vec<String> =
             self.setups.iter().map(|setup| setup.address().to_string()).collect();
         addresses.join(",")
     }
 
-    /// The options that a node was started with.
+    /// Returns a node's setup.
     pub fn setup(&self, id: i32) -> &Setup {
         &self.setups[index(id)]
     }
 
-    /// Addresses of the brokers, by their ids.
+    /// Returns the brokers' addresses, ordered by ID.
     pub fn addresses(&self) -> Vec<SocketAddr> {
         self.setups.iter().map(|setup| setup.address().into()).collect()
     }
@@ -186,25 +188,25 @@ impl Cluster {
         self.nodes[index(id)].as_ref().expect("it runs").signal(signal);
     }
 
-    /// A connection to a node.
+    /// Connects to a node.
     #[track_caller]
     pub fn client(&self, id: i32) -> Client {
         Client::to(self.setups[index(id)].address().into())
     }
 
-    /// Ends a node's process at once.
+    /// Kills a node with SIGKILL.
     #[track_caller]
     pub fn kill(&mut self, id: i32) {
         self.nodes[index(id)].take().expect("it runs").kill();
     }
 
-    /// Starts a node that was killed or stopped, and waits until it serves.
+    /// Starts a node that was killed or stopped, and waits until it is ready.
     #[track_caller]
     pub fn restart(&mut self, id: i32) {
         self.nodes[index(id)] = Some(self.setups[index(id)].start());
     }
 
-    /// Stops a node in order, changes a key of its configuration, and starts it again.
+    /// Shuts a node down cleanly, changes a setting, and restarts the node.
     #[track_caller]
     pub fn restart_with(&mut self, id: i32, key: &str, value: impl ToString) {
         self.stop(id);
@@ -212,7 +214,7 @@ impl Cluster {
         self.restart(id);
     }
 
-    /// Stops a node in order, and starts another program in its place.
+    /// Shuts a node down cleanly, and restarts it with another binary.
     #[track_caller]
     pub fn restart_as(&mut self, id: i32, program: &Path) {
         self.stop(id);
@@ -220,25 +222,25 @@ impl Cluster {
         self.restart(id);
     }
 
-    /// Stops a node in order.
+    /// Shuts a node down cleanly.
     #[track_caller]
     pub fn stop(&mut self, id: i32) {
         self.nodes[index(id)].take().expect("it runs").stop();
     }
 
-    /// A node that runs.
+    /// Returns the ID of a running node.
     fn any(&self) -> i32 {
         let running = self.nodes.iter().position(Option::is_some).expect("one runs");
         i32::try_from(running + 1).expect("a small number")
     }
 
-    /// The leader of the metadata log.
+    /// Returns the ID of the active controller.
     #[track_caller]
     pub fn active_controller(&self) -> i32 {
         self.quorum().leader_id
     }
 
-    /// The quorum of the metadata log, once it has a leader.
+    /// Waits until the controller quorum has a leader, and returns its description.
     #[track_caller]
     pub fn quorum(&self) -> QuorumDescription {
         let topic = TopicData {
@@ -254,12 +256,12 @@ impl Cluster {
         })
     }
 
-    /// A partition as one of the nodes describes it.
+    /// Returns a partition's metadata from any running node.
     pub fn partition(&self, topic: &str, partition: i32) -> Option<MetadataResponsePartition> {
         self.partition_known_to(self.any(), topic, partition)
     }
 
-    /// The same as one of the nodes knows it.
+    /// Returns a partition's metadata from node `id`.
     pub fn partition_known_to(
         &self,
         id: i32,
@@ -276,7 +278,7 @@ impl Cluster {
         partitions.into_iter().find(|found| found.partition_index == partition)
     }
 
-    /// The leader of a partition.
+    /// Waits until a partition has a leader, and returns its ID.
     #[track_caller]
     pub fn leader(&self, topic: &str, partition: i32) -> i32 {
         until("the partition has a leader", || {
@@ -285,7 +287,7 @@ impl Cluster {
         })
     }
 
-    /// Makes a replica of partition 0 the preferred leader, and has it lead.
+    /// Makes a replica of partition 0 the preferred leader, and elects it.
     #[track_caller]
     pub fn lead(&self, topic: &str, id: i32) {
         let known = until("the topic is known", || self.partition(topic, 0)).replica_nodes;
@@ -308,7 +310,7 @@ impl Cluster {
         });
     }
 
-    /// Waits until so many replicas of a partition are in sync.
+    /// Waits until a partition has `count` in-sync replicas.
     #[track_caller]
     pub fn in_sync(&self, topic: &str, partition: i32, count: usize) {
         until("replicas are in sync", || {
@@ -321,7 +323,7 @@ fn controller(setup: &Setup) -> String {
     format!("{}:9093", setup.address().ip())
 }
 
-/// The configuration of a node with both roles.
+/// Returns the configuration of a combined node.
 fn configuration(id: usize, setup: &Setup, shared: &str) -> String {
     format!(
         "process.roles=broker,controller\nnode.id={id}\nbroker.rack=rack-{id}\n\
@@ -333,7 +335,7 @@ fn configuration(id: usize, setup: &Setup, shared: &str) -> String {
     )
 }
 
-/// Formats the directories of a node for the tests' cluster.
+/// Formats a node's directories with the test cluster ID.
 #[track_caller]
 pub fn format(setup: &Setup, arguments: &[&str]) {
     let mut format = setup.command();
@@ -347,7 +349,7 @@ fn index(id: i32) -> usize {
     usize::try_from(id - 1).expect("node ids begin at 1")
 }
 
-/// The last letter of a directory's id, which makes a valid one for any of the nodes.
+/// Returns a final character that makes a valid directory ID for this node.
 fn directory(id: usize) -> char {
     ['A', 'Q', 'g', 'w'][id % 4]
 }

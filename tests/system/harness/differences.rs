@@ -1,6 +1,6 @@
-//! Expectations that did not hold: all are tried before a test fails.
+//! Collects failed expectations, so that a test checks all of them before it fails.
 
-/// Findings in place of those that were expected.
+/// The mismatches between actual and expected values.
 #[derive(Debug, Default)]
 pub struct Differences(pub Vec<String>);
 

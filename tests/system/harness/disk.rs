@@ -1,4 +1,4 @@
-//! Disks that fail as some do: one that is soon full, and one that stalls.
+//! Faulty disks: one that fills up quickly, and one that stalls.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -8,22 +8,25 @@ use rustix::process::geteuid;
 
 use crate::harness::wait::until;
 
-/// Seconds after which a disk goes on by itself. Nothing can end a process that waits for its disk.
+/// Seconds after which a stalled disk resumes automatically. A process that is blocked on its disk
+/// cannot be killed.
 const STALLED_MAX: u32 = 40;
 
-/// A file system in a mount namespace of its own, which lives as long as this process does.
+/// A file system in a separate mount namespace, which exists as long as the holder process runs.
 pub struct OwnDisk {
     holder: Child,
     folder: PathBuf,
 }
 
 impl OwnDisk {
-    /// Mounts one of this size over `folder`; `None` where this system does not allow that.
+    /// Mounts a file system of this size on `folder`. Returns `None` if the system does not allow
+    /// it.
     pub fn small(folder: &Path, megabytes: usize) -> Option<OwnDisk> {
         OwnDisk::mount(folder, &format!("-t tmpfs -o size={megabytes}m none"))
     }
 
-    /// Mounts one over `folder` that can stall; `None` where this system does not allow that.
+    /// Mounts a file system that can be stalled on `folder`. Returns `None` if the system does not
+    /// allow it.
     pub fn stalling(folder: &Path, megabytes: u64) -> Option<OwnDisk> {
         if !geteuid().is_root() {
             return None;
@@ -62,20 +65,20 @@ impl OwnDisk {
         is_mounted.then(|| OwnDisk { holder, folder: folder.to_owned() })
     }
 
-    /// Arguments before those of a program that is to see the disk.
+    /// Returns the command prefix that runs a program in the disk's namespace.
     pub fn prefix(&self) -> String {
         let user = if geteuid().is_root() { "" } else { "--preserve-credentials --user" };
         format!("nsenter {user} --mount --target {}", self.holder.id())
     }
 
-    /// Path of one of its files as seen from outside.
+    /// Returns the path of a file on the disk, as seen from outside the namespace.
     pub fn path(&self, name: &str) -> PathBuf {
         let inside = self.folder.join(name);
         let inside = inside.strip_prefix("/").expect("an absolute path");
         PathBuf::from(format!("/proc/{}/root", self.holder.id())).join(inside)
     }
 
-    /// Makes every write wait until the result is dropped.
+    /// Blocks all writes until the returned guard is dropped.
     pub fn stall(&self) -> Stalled<'_> {
         let folder = self.folder.display();
         let script = format!(
@@ -100,7 +103,7 @@ impl Drop for OwnDisk {
     }
 }
 
-/// A disk that stalls.
+/// A guard that keeps a disk stalled.
 pub struct Stalled<'a> {
     freezer: Child,
     #[expect(dead_code, reason = "the disk outlives its end")]

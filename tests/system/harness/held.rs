@@ -1,4 +1,4 @@
-//! A thread of a node that is held, as one that waits for a disk which never answers.
+//! Suspends one thread of a node, as if it were blocked on an unresponsive disk.
 
 use std::fs;
 use std::path::Path;
@@ -9,11 +9,11 @@ use nix::unistd::Pid;
 use crate::harness::node::Node;
 use crate::harness::wait::{until, until_true};
 
-/// A held thread; it goes on when this is dropped.
+/// A suspended thread, which resumes on drop.
 pub struct Held(Pid);
 
 impl Held {
-    /// Holds the thread of that name. `None` where the system does not allow it.
+    /// Suspends the named thread. Returns `None` if the system does not allow it.
     pub fn thread(node: &Node, name: &str) -> Option<Held> {
         let tasks = format!("/proc/{}/task", node.id());
         let threads = fs::read_dir(&tasks).expect("the process runs").flatten();
@@ -24,7 +24,7 @@ impl Held {
         let path = path.expect("a thread of that name");
         let number = path.file_name().and_then(|name| name.to_str()?.parse().ok());
         let thread = Pid::from_raw(number.expect("threads are named by numbers"));
-        // Held in the middle of something it might hold a lock that others need.
+        // A thread that is suspended while busy might hold a lock that other threads need.
         until("a thread without anything to do", || match Held::now(thread, &path) {
             Ok(held) => held.is_waiting(&path).then_some(Some(held)),
             Err(_) => Some(None),
@@ -42,7 +42,7 @@ impl Held {
         Ok(held)
     }
 
-    /// Whether the thread was stopped in a wait for work, which is a futex.
+    /// Returns whether the thread was suspended while idle, that is, in a futex wait.
     fn is_waiting(&self, path: &Path) -> bool {
         let call = fs::read_to_string(path.join("syscall")).unwrap_or_default();
         call.split(' ').next() == Some(&nix::libc::SYS_futex.to_string())
@@ -51,7 +51,7 @@ impl Held {
 
 impl Drop for Held {
     fn drop(&mut self) {
-        // It may have ended with its process.
+        // The process may already have exited.
         let _ = ptrace::detach(self.0, None);
     }
 }

@@ -1,4 +1,4 @@
-//! Producers that write until the node goes away, and remember what was acknowledged.
+//! Producers that write until the node goes down, and remember what was acknowledged.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -13,7 +13,7 @@ use crate::harness::client::Client;
 use crate::harness::node::Node;
 use crate::harness::wait::until;
 
-/// One topic with a producer and a group of its own.
+/// Each topic has its own producer and group.
 const TOPICS: [&str; 3] = ["load-a", "load-b", "load-c"];
 
 /// Acknowledged records of one topic.
@@ -31,7 +31,7 @@ impl Default for Promises {
     }
 }
 
-/// Load, and all that was ever acknowledged under it.
+/// The load generator, with every write that has been acknowledged so far.
 #[derive(Default)]
 pub struct Load {
     topics: [Mutex<Promises>; TOPICS.len()],
@@ -39,7 +39,7 @@ pub struct Load {
 }
 
 impl Load {
-    /// Makes the topics, with segments so small that they roll all the time.
+    /// Creates the topics, with segments small enough to roll frequently.
     pub fn prepare(node: &Node) -> Load {
         let mut client = Client::to(node.address);
         for topic in TOPICS {
@@ -48,8 +48,8 @@ impl Load {
         Load::default()
     }
 
-    /// Writes from several threads until the connections end; meanwhile `during` runs, and may look
-    /// at how much was acknowledged since the beginning.
+    /// Writes from several threads until the connections close. `during` runs concurrently, and can
+    /// read the number of acknowledgments so far.
     pub fn run(&self, node: Node, during: impl FnOnce(&AtomicUsize, Node)) {
         self.acknowledged.store(0, Ordering::Relaxed);
         let address = node.address;
@@ -68,7 +68,8 @@ impl Load {
         });
     }
 
-    /// Everything that was acknowledged is there, in its place, and nothing that was never sent.
+    /// Checks that every acknowledged record is at its offset, and that no record exists that was
+    /// never sent.
     #[track_caller]
     pub fn verify(&self, node: &Node) {
         let mut client = Client::to(node.address);
@@ -100,16 +101,16 @@ impl Load {
     }
 }
 
-/// One round of writing; `None` when the connection has ended.
+/// Performs one round of writes. Returns `None` if the connection is closed.
 fn write(client: &mut Client, topic: &str, promises: &mut Promises) -> Option<()> {
-    // Long enough for many segments, and not all of one length.
+    // The values vary in length, and are long enough to fill many segments.
     let number = promises.sent;
     let value = format!("{number}.{}", "x".repeat(2_000 + number % 5_000));
     promises.sent += 1;
     let written = client.produce(topic, &[value.as_bytes()]).ok()?;
     match written {
         Ok(offset) => promises.values.push((offset, value)),
-        // NOT_LEADER_OR_FOLLOWER: a node that stops has handed its partitions over.
+        // NOT_LEADER_OR_FOLLOWER: the node is shutting down and has given up its partitions.
         Err(6) => return None,
         Err(code) => panic!("{topic} refused a record with error code {code}"),
     }
@@ -141,7 +142,7 @@ fn commit(client: &mut Client, topic: &str, offset: i64) -> Option<()> {
         }],
         ..OffsetCommitRequest::default()
     };
-    // A coordinator that is loaded, or made just now, asks to be asked again.
+    // A coordinator that is still loading or being created returns a retriable error.
     until("the coordinator takes a commit", || {
         let response = match client.call(&request, 7) {
             Ok(response) => response,
@@ -155,7 +156,7 @@ fn commit(client: &mut Client, topic: &str, offset: i64) -> Option<()> {
     })
 }
 
-/// Has the offsets topic made, where it is not there yet.
+/// Triggers creation of the offsets topic if it does not exist.
 fn find_coordinator(client: &mut Client, group: &str) -> std::io::Result<()> {
     let request = ottla_wire::messages::FindCoordinatorRequest {
         key: group.to_owned(),

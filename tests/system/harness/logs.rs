@@ -1,11 +1,12 @@
-//! Output of processes that have ended, for a look behind a failure.
+//! Saves the output of exited processes for debugging failures.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::harness::client::now_ms;
 
-/// Keeps what a process has said, in the folder that `OTTLA_TEST_LOGS` names. Without it the output goes with the test.
+/// Saves a process's output in the `OTTLA_TEST_LOGS` directory. If that is not set, the output is
+/// deleted after the test.
 pub fn keep(process: &str, output: &Path) {
     let Some(folder) = std::env::var_os("OTTLA_TEST_LOGS").map(PathBuf::from) else { return };
     let kept = folder.join(format!("{}-{process}.log", now_ms()));

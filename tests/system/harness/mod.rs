@@ -1,4 +1,4 @@
-//! Harness: a node as a process, connections to it, load on it, and waiting.
+//! The system test harness: node processes, clients, load generators and wait helpers.
 
 pub mod client;
 pub mod cluster;

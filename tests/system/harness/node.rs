@@ -1,4 +1,4 @@
-//! A node as a process of its own.
+//! Runs a node as a separate process.
 
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use crate::harness::logs;
 use crate::harness::wait::{until, until_true};
 
-/// Start options of a node: the same data, host and port each time.
+/// A node's startup options. The data, host and port stay the same across restarts.
 pub struct Setup {
     folder: TempDir,
     /// Data directory.
@@ -21,7 +21,7 @@ pub struct Setup {
     settings: Vec<(String, String)>,
     file: Option<PathBuf>,
     shell: Option<String>,
-    /// The program, where it is not that of this build.
+    /// The binary to run, which defaults to the program under test.
     pub program: PathBuf,
     address: SocketAddrV4,
 }
@@ -33,7 +33,7 @@ pub struct Node {
     pub address: SocketAddr,
 }
 
-/// A node that has ended.
+/// A node that has exited.
 pub struct Ended {
     pub status: ExitStatus,
     /// Output of the process, its log included.
@@ -42,31 +42,31 @@ pub struct Ended {
 
 static NEXT_HOST: AtomicU8 = AtomicU8::new(1);
 
-/// A loopback address that no other test and no other run of the tests uses: no process takes a port of
-/// it while a node is down.
+/// Returns a loopback address that is unique across tests and test runs, so that no other process
+/// takes a port while a node is down.
 pub fn own_host() -> Ipv4Addr {
     let [_, _, high, low] = std::process::id().to_be_bytes();
     Ipv4Addr::new(127, high.max(1), low, NEXT_HOST.fetch_add(1, Ordering::Relaxed))
 }
 
-/// Durability of the nodes of this run: `OTTLA_TEST_DURABILITY`, otherwise the default.
+/// Returns the durability for this run: `OTTLA_TEST_DURABILITY`, or the default.
 pub fn durability() -> String {
     std::env::var("OTTLA_TEST_DURABILITY").unwrap_or_else(|_| "os".to_owned())
 }
 
-/// The program under test: `OTTLA_TEST_PROGRAM`, otherwise the binary of this build.
+/// Returns the program under test: `OTTLA_TEST_PROGRAM`, or the binary of this build.
 pub fn program() -> PathBuf {
     let chosen = std::env::var_os("OTTLA_TEST_PROGRAM");
     chosen.map_or_else(|| env!("CARGO_BIN_EXE_ottla").into(), PathBuf::from)
 }
 
 impl Setup {
-    /// A node with defaults, but for its listener and its data.
+    /// Creates a setup with default settings, except for the listener and the data directory.
     pub fn new() -> Setup {
         Setup::at(SocketAddrV4::new(own_host(), 9092))
     }
 
-    /// As [`Setup::new`], for a node that shares a host from [`own_host`] with other nodes.
+    /// Like [`Setup::new`], for a node that shares a host from [`own_host`] with other nodes.
     pub fn at(address: SocketAddrV4) -> Setup {
         let folder = tempfile::tempdir().expect("a temporary directory");
         let data = folder.path().join("data");
@@ -74,23 +74,23 @@ impl Setup {
         Setup { folder, data, settings: Vec::new(), file: None, shell: None, program, address }
     }
 
-    /// Sets a key of the configuration.
+    /// Adds a setting.
     pub fn set(mut self, key: &str, value: impl ToString) -> Setup {
         self.change(key, value);
         self
     }
 
-    /// Changes a key of the configuration, from the next start on.
+    /// Changes a setting, effective at the next startup.
     pub fn change(&mut self, key: &str, value: impl ToString) {
         self.settings.push((key.to_owned(), value.to_string()));
     }
 
-    /// Leaves a key out of the configuration, from the next start on.
+    /// Removes a setting, effective at the next startup.
     pub fn unset(&mut self, key: &str) {
         self.settings.retain(|(name, _)| name != key);
     }
 
-    /// Has the node read a file of configuration.
+    /// Gives the node a configuration file with this content.
     pub fn file(mut self, text: &str) -> Setup {
         let path = self.folder.path().join("server.properties");
         fs::write(&path, text).expect("a writable folder");
@@ -98,18 +98,18 @@ impl Setup {
         self
     }
 
-    /// Runs this in the shell that becomes the node.
+    /// Runs `commands` in the shell that then executes the node.
     pub fn shell(mut self, commands: &str) -> Setup {
         self.shell = Some(commands.to_owned());
         self
     }
 
-    /// Runs the node through a command that runs its arguments.
+    /// Runs the node under a wrapper command.
     pub fn within(self, prefix: &str) -> Setup {
         self.shell(&format!("exec {prefix} \"$@\""))
     }
 
-    /// A folder for whatever else a test needs.
+    /// Returns a scratch directory for the test.
     pub fn folder(&self) -> &Path {
         self.folder.path()
     }
@@ -118,7 +118,7 @@ impl Setup {
         self.address
     }
 
-    /// Starts the node and waits until it serves.
+    /// Starts the node and waits until it is ready.
     #[track_caller]
     pub fn start(&self) -> Node {
         let mut node = self.spawn();
@@ -132,7 +132,7 @@ impl Setup {
         node
     }
 
-    /// Starts a node that is to end by itself.
+    /// Starts a node that is expected to exit with an error.
     #[track_caller]
     pub fn fail(&self) -> Ended {
         let node = self.spawn();
@@ -141,7 +141,7 @@ impl Setup {
         ended
     }
 
-    /// The program, in the shell that the node gets.
+    /// Returns a command that runs the program in the node's shell environment.
     pub fn command(&self) -> Command {
         let mut command = Command::new("sh");
         let script = format!("{}\nexec \"$@\"", self.shell.as_deref().unwrap_or_default());
@@ -181,40 +181,40 @@ impl Node {
         Pid::from_child(&self.child)
     }
 
-    /// Its process id.
+    /// Returns the process ID.
     pub fn id(&self) -> u32 {
         self.child.id()
     }
 
-    /// Ends the process at once, as a crash would.
+    /// Kills the process with SIGKILL to simulate a crash.
     pub fn kill(mut self) {
         self.child.kill().expect("a child can be killed");
         self.child.wait().expect("a child can be waited for");
     }
 
-    /// Sends it a signal.
+    /// Sends a signal to the process.
     pub fn signal(&self, signal: Signal) {
         kill_process(self.pid(), signal).expect("a child can be signalled");
     }
 
-    /// Asks it to stop; see [`Node::wait`].
+    /// Sends SIGTERM without waiting; see [`Node::wait`].
     pub fn terminate(&self) {
         self.signal(Signal::TERM);
     }
 
-    /// Returns the exit status if the process has ended.
+    /// Returns the exit status if the process has exited.
     pub fn exit_status(&mut self) -> Option<ExitStatus> {
         self.child.try_wait().expect("a child can be waited for")
     }
 
-    /// Waits until the process has ended.
+    /// Waits until the process has exited.
     #[track_caller]
     pub fn wait(mut self) -> Ended {
         let status = until("the node ends", || self.exit_status());
         Ended { status, output: self.output() }
     }
 
-    /// Stops it as a service manager would.
+    /// Sends SIGTERM and waits for a clean shutdown.
     #[track_caller]
     pub fn stop(self) -> Ended {
         self.terminate();
@@ -223,18 +223,18 @@ impl Node {
         ended
     }
 
-    /// Output so far.
+    /// Returns the output so far.
     pub fn output(&self) -> String {
         fs::read_to_string(&self.output).unwrap_or_default()
     }
 
-    /// Waits until it has printed this.
+    /// Waits until the node has printed `text`.
     #[track_caller]
     pub fn says(&self, text: &str) {
         until_true(text, || self.output().contains(text));
     }
 
-    /// A line of `/proc/PID/status`, in kilobytes.
+    /// Returns a value from `/proc/PID/status`, in kilobytes.
     fn status_kilobytes(&self, name: &str) -> u64 {
         let path = format!("/proc/{}/status", self.child.id());
         let status = fs::read_to_string(path).expect("the process runs");
@@ -243,12 +243,13 @@ impl Node {
         number.parse().expect("a number")
     }
 
-    /// The most memory that the process ever held, in bytes.
+    /// Returns the peak resident memory in bytes.
     pub fn memory_peak(&self) -> u64 {
         self.status_kilobytes("VmHWM") * 1024
     }
 
-    /// The user and system time of the process. Unlike elapsed time, it does not grow with the machine's load.
+    /// Returns the user and system CPU time. Unlike elapsed time, it does not grow with the
+    /// machine's load.
     pub fn cpu_time(&self) -> Duration {
         const CLOCK_TICK: Duration = Duration::from_millis(10);
         let path = format!("/proc/{}/stat", self.child.id());
@@ -259,18 +260,19 @@ impl Node {
         times.map(|ticks| CLOCK_TICK * ticks.parse::<u32>().expect("a number of ticks")).sum()
     }
 
-    /// Descriptors that it holds.
+    /// Returns the number of open file descriptors.
     pub fn descriptors(&self) -> usize {
         let folder = format!("/proc/{}/fd", self.child.id());
         fs::read_dir(folder).expect("the process runs").count()
     }
 
-    /// The memory that the process holds, in bytes.
+    /// Returns the resident memory in bytes.
     pub fn memory(&self) -> u64 {
         self.status_kilobytes("VmRSS") * 1024
     }
 
-    /// The memory that it has written to, in bytes: without its program, of which more is loaded as more of it runs.
+    /// Returns the anonymous resident memory in bytes. This excludes the executable, which is paged
+    /// in as more code runs.
     pub fn written_memory(&self) -> u64 {
         self.status_kilobytes("RssAnon") * 1024
     }

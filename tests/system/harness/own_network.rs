@@ -1,4 +1,5 @@
-//! A network of a test's own, in which one node can be cut off from the others, and not from clients.
+//! A private network namespace in which a node can be partitioned from the other nodes while
+//! clients still reach it.
 
 use std::io::{BufRead as _, BufReader};
 use std::net::SocketAddr;
@@ -6,27 +7,27 @@ use std::process::{Command, Stdio};
 
 use rustix::process::geteuid;
 
-/// Set for a test that runs in a network of its own.
+/// Environment variable that is set when a test runs in its private network.
 const INSIDE: &str = "OTTLA_TEST_OWN_NETWORK";
 
-/// Group of the first node's process, by which the system knows whose packets it sees.
+/// Group ID of the first node's process. The firewall identifies a node's packets by group ID.
 const FIRST_GROUP: i32 = 30_001;
 
 /// The network that the test runs in.
 pub struct OwnNetwork(());
 
-/// The place where the rest of a test runs.
+/// Where the rest of a test runs.
 pub enum Place {
-    /// Here, and the network is the test's own.
+    /// In this process, with a private network.
     Own(OwnNetwork),
-    /// Here, in the network of everybody.
+    /// In this process, with the host's network.
     Shared,
-    /// Elsewhere: the whole test has run in a network of its own, and has passed.
+    /// The whole test has already passed in a child process with a private network.
     Elsewhere,
 }
 
 impl OwnNetwork {
-    /// Runs the test of this name again in a network of its own, where the system allows that.
+    /// Reruns the named test in a private network, if the system allows it.
     pub fn enter(test: &str) -> Place {
         if std::env::var_os(INSIDE).is_some() {
             return Place::Own(OwnNetwork(()));
@@ -53,12 +54,13 @@ impl OwnNetwork {
         Place::Elsewhere
     }
 
-    /// Arguments before those of a node's program, which make its packets known.
+    /// Returns the command prefix that makes a node's packets identifiable.
     pub fn prefix(node: i32) -> String {
         format!("setpriv --regid {} --clear-groups", FIRST_GROUP - 1 + node)
     }
 
-    /// Loses all packets between a node and the others, until [`OwnNetwork::mend`]. Connections stay open, and silent.
+    /// Drops all packets between a node and the other nodes, until [`OwnNetwork::mend`].
+    /// Connections stay open but receive nothing.
     pub fn cut_off(&self, node: i32, addresses: &[SocketAddr]) {
         let mut rules =
             String::from("table ip split {\nchain out {\ntype filter hook output priority 0;\n");
@@ -72,7 +74,7 @@ impl OwnNetwork {
         assert!(runs(Command::new("nft").arg(&rules)), "no such rules: {rules}");
     }
 
-    /// Loses all packets that these groups of processes send to some machines, until [`OwnNetwork::mend`].
+    /// Drops all packets from processes in `groups` to `others`, until [`OwnNetwork::mend`].
     pub fn isolate(&self, groups: &[i32], others: &[SocketAddr]) {
         let mut rules =
             String::from("table ip split {\nchain out {\ntype filter hook output priority 0;\n");
@@ -85,7 +87,7 @@ impl OwnNetwork {
         assert!(runs(Command::new("nft").arg(&rules)), "no such rules: {rules}");
     }
 
-    /// Loses no more packets.
+    /// Heals the network partition.
     pub fn mend(&self) {
         assert!(runs(Command::new("nft").args(["delete", "table", "ip", "split"])));
     }

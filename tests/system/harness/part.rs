@@ -1,4 +1,4 @@
-//! A server in front of a cluster, as a process of its own: the schema registry, SQL, or a worker of Kafka Connect.
+//! Runs a schema registry, a SQL server or a Connect worker as a separate process.
 
 use std::fs;
 use std::net::SocketAddrV4;
@@ -13,31 +13,31 @@ use tokio::runtime;
 use crate::harness::process::Process;
 use crate::harness::wait::until;
 
-/// Limit of a request.
+/// Request timeout.
 const ANSWER: Duration = Duration::from_secs(30);
 
-/// A verb of the program with a file of settings, which serves HTTP.
+/// An `ottla` subcommand that takes a configuration file and serves HTTP.
 pub struct Part {
     pub process: Process,
-    /// Path of its interface that answers once the server is of use.
+    /// The HTTP path that responds once the server is ready.
     ready: &'static str,
     pub address: SocketAddrV4,
-    /// Lines of its file.
+    /// The contents of the configuration file.
     pub settings: String,
 }
 
 impl Part {
-    /// A schema registry.
+    /// Creates a schema registry.
     pub fn registry(folder: &Path, address: SocketAddrV4, settings: &str) -> Part {
         Part::new("registry", "/subjects", folder, address, settings)
     }
 
-    /// A SQL server.
+    /// Creates a SQL server.
     pub fn sql(folder: &Path, address: SocketAddrV4, settings: &str) -> Part {
         Part::new("sql-server", "/info", folder, address, settings)
     }
 
-    /// A worker of Kafka Connect that shares a group.
+    /// Creates a distributed Connect worker.
     pub fn connect(folder: &Path, address: SocketAddrV4, settings: &str) -> Part {
         Part::new("connect-distributed", "/health", folder, address, settings)
     }
@@ -54,7 +54,7 @@ impl Part {
         Part { process, ready, address, settings: settings.to_owned() }
     }
 
-    /// Starts the server, and waits until it is of use.
+    /// Starts the server and waits until it is ready.
     #[track_caller]
     pub fn start(&mut self) {
         let text = format!("listeners=http://{}\n{}", self.address, self.settings);
@@ -65,12 +65,12 @@ impl Part {
             .start(|_| ask(address, "GET", ready, "").is_some_and(|(status, _)| status == 200));
     }
 
-    /// Status and body of an answer; `None` where nothing answers.
+    /// Sends a request and returns the status and body, or `None` if there is no response.
     pub fn ask(&self, method: &str, path: &str, body: &str) -> Option<(u16, String)> {
         ask(self.address, method, path, body)
     }
 
-    /// Sends a request that succeeds, and returns the answer's body.
+    /// Sends a request that must succeed, and returns the response body.
     #[track_caller]
     pub fn told(&self, method: &str, path: &str, body: &str) -> String {
         let (status, answer) = self.ask(method, path, body).expect("an answer");
@@ -78,10 +78,10 @@ impl Part {
         answer
     }
 
-    /// Runs statements by the prompt of SQL, and returns their rows.
+    /// Runs statements with `ottla sql` and returns their rows.
     ///
     /// # Errors
-    /// The server refuses one, or does not answer.
+    /// Fails if the server rejects a statement or does not respond.
     pub fn run(&self, statements: &str) -> Result<String, String> {
         let mut command = Command::new(super::node::program());
         command.args(["sql", &format!("http://{}", self.address), "-o", "csv", "-e", statements]);
@@ -93,7 +93,7 @@ impl Part {
         }
     }
 
-    /// Runs a query until it is answered.
+    /// Retries a query until it succeeds.
     #[track_caller]
     pub fn run_until_answered(&self, query: &str) -> String {
         until(query, || self.run(query).ok())

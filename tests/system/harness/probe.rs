@@ -1,5 +1,5 @@
-//! A load whose pauses count: one record after the other, each to the broker that leads. A request under way is dropped as
-//! soon as any broker names another leader.
+//! Measures a partition's unavailability by producing one record at a time to its leader. An
+//! in-flight request is abandoned as soon as any broker reports a new leader.
 
 use std::io;
 use std::net::{Shutdown, SocketAddr, TcpStream};
@@ -20,10 +20,11 @@ const LOOK: Duration = Duration::from_millis(10);
 /// Pause between two records.
 const PACE: Duration = Duration::from_millis(2);
 
-/// Pause before a refused record is sent again.
+/// Backoff before retrying a rejected record.
 const RETRY: Duration = Duration::from_millis(2);
 
-/// Records after a fault that show that the partition is served again.
+/// Number of records that must be acknowledged after a fault for the partition to be considered
+/// available.
 const SETTLED: usize = 50;
 
 /// The load on partition 0 of a topic.
@@ -40,7 +41,7 @@ struct Shared {
     is_over: AtomicBool,
 }
 
-/// The leader by the newest epoch that any broker has told, and the connection to it.
+/// The leader with the highest epoch that any broker has reported, and the connection to it.
 #[derive(Default)]
 struct Leader {
     epoch: i32,
@@ -49,7 +50,7 @@ struct Leader {
 }
 
 impl Probe {
-    /// Begins to write. Broker ids are the places of the addresses, from 1 on.
+    /// Starts writing. `addresses` is ordered by broker ID, starting at 1.
     pub fn start(topic: &str, addresses: Vec<SocketAddr>) -> Probe {
         let shared = Arc::new(Shared {
             topic: topic.to_owned(),
@@ -70,8 +71,8 @@ impl Probe {
         probe
     }
 
-    /// The longest time without an acknowledgement, from a moment before `fault` to a moment after the partition is served
-    /// again.
+    /// Returns the longest gap between acknowledgments, from just before `fault` until the
+    /// partition is available again.
     #[track_caller]
     pub fn silence(&self, fault: impl FnOnce()) -> Duration {
         let begun = Instant::now();
@@ -111,7 +112,7 @@ impl Shared {
         self.is_over.load(Ordering::Relaxed)
     }
 
-    /// Asks one broker for the leader again and again.
+    /// Polls one broker for the leader.
     fn watch(&self, address: SocketAddr) {
         let mut client = None;
         while !self.is_over() {
@@ -144,7 +145,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Writes records, each until it is acknowledged.
+    /// Writes records, retrying each until it is acknowledged.
     fn write(&self) {
         let mut client: Option<(i32, Client)> = None;
         while !self.is_over() {
@@ -170,7 +171,7 @@ impl Shared {
         }
     }
 
-    /// A connection to the leader, unless there is a newer one meanwhile.
+    /// Connects to the leader. Returns `None` if the leader has changed in the meantime.
     fn lead_to(&self, epoch: i32, id: i32) -> io::Result<Option<(i32, Client)>> {
         let place = usize::try_from(id - 1).ok();
         let Some(address) = place.and_then(|place| self.addresses.get(place)) else {
@@ -186,7 +187,7 @@ impl Shared {
     }
 }
 
-/// A connection that a stopped process does not hold up.
+/// Connects with a read timeout, so that a paused process cannot block the probe.
 fn connected(address: SocketAddr) -> io::Result<Client> {
     let client = Client::open(address)?;
     client.stream.set_read_timeout(Some(Duration::from_secs(5)))?;

@@ -1,4 +1,4 @@
-//! A program beside the nodes, in a folder of its own.
+//! Runs an auxiliary program in a separate directory.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -9,16 +9,16 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::harness::logs;
 use crate::harness::wait::until;
 
-/// Lines of its output that a failed test shows, beside warnings.
+/// Number of trailing output lines that a failed test prints, in addition to warnings.
 const LAST_LINES: usize = 40;
 
-/// A command that can be started again and again, and its process while it runs.
+/// A restartable command and its current process.
 pub struct Process {
     /// Name in messages.
     pub name: &'static str,
-    /// Working folder, which has the output.
+    /// The working directory, which holds the output file.
     pub folder: PathBuf,
-    /// Arguments before those of the program.
+    /// A wrapper command that precedes the program.
     pub prefix: String,
     pub program: PathBuf,
     pub arguments: Vec<String>,
@@ -40,7 +40,7 @@ impl Process {
         }
     }
 
-    /// Starts the process, and looks until it is of use.
+    /// Starts the process and polls until it is ready.
     #[track_caller]
     pub fn start(&mut self, is_ready: impl Fn(&Process) -> bool) {
         self.spawn();
@@ -62,7 +62,7 @@ impl Process {
         self.child = Some(command.spawn().expect("sh can be started"));
     }
 
-    /// Fails if the process has ended by itself.
+    /// Panics if the process has exited unexpectedly.
     #[track_caller]
     pub fn must_run(&mut self) {
         let child = self.child.as_mut().expect("it was started");
@@ -71,7 +71,7 @@ impl Process {
         }
     }
 
-    /// Ends the process at once, as a crash would.
+    /// Kills the process with SIGKILL to simulate a crash.
     #[track_caller]
     pub fn kill(&mut self) {
         let mut child = self.child.take().expect("it runs");
@@ -80,14 +80,14 @@ impl Process {
         self.keep_output();
     }
 
-    /// Sends it a signal.
+    /// Sends a signal to the process.
     #[track_caller]
     pub fn signal(&self, signal: Signal) {
         let child = self.child.as_ref().expect("it runs");
         kill_process(Pid::from_child(child), signal).expect("a child can be signalled");
     }
 
-    /// Stops the process in order.
+    /// Shuts the process down cleanly.
     #[track_caller]
     pub fn stop(&mut self) {
         self.signal(Signal::TERM);
@@ -101,7 +101,7 @@ impl Process {
         logs::keep(self.name, &self.folder.join("output"));
     }
 
-    /// Output since the start.
+    /// Returns the output since the process started.
     pub fn output(&self) -> String {
         fs::read_to_string(self.folder.join("output")).unwrap_or_default()
     }
@@ -115,7 +115,7 @@ impl Drop for Process {
             self.keep_output();
         }
         if std::thread::panicking() {
-            // Warnings may lie far before the end.
+            // Warnings may appear long before the last lines.
             let output = self.output();
             let lines: Vec<&str> = output.lines().collect();
             let last = lines.len().saturating_sub(LAST_LINES);

@@ -1,21 +1,22 @@
-//! Random numbers from a seed that every failure shows.
+//! Seeded random numbers. Every failure prints the seed.
 
 /// A small generator (SplitMix64, Steele and others, 2014).
 pub struct Random {
-    /// The number that repeats the run.
+    /// The seed that reproduces the run.
     pub seed: u64,
     state: u64,
 }
 
 impl Random {
-    /// From `OTTLA_TEST_SEED`, or the fixed default. The seed is printed, so a test that fails shows it.
+    /// Creates a generator from `OTTLA_TEST_SEED` or the fixed default. The seed is printed, so a
+    /// failing test shows it.
     pub fn new() -> Random {
         let seed = ottla_sim::seed();
         println!("repeat with OTTLA_TEST_SEED={seed}");
         Random::from_seed(seed)
     }
 
-    /// From a seed that the caller prints.
+    /// Creates a generator from a seed that the caller prints.
     pub fn from_seed(seed: u64) -> Random {
         Random { seed, state: seed }
     }

@@ -1,4 +1,4 @@
-//! Records of a topic, written and read as any client does.
+//! Writes and reads a topic's records with the regular client library.
 
 use std::time::Duration;
 
@@ -8,15 +8,15 @@ use ottla_client::{Consumer, ConsumerConfig, Producer, ProducerConfig, ProducerR
 
 use crate::harness::wait::PATIENCE;
 
-/// Settings of a client, its servers among them.
+/// Client settings, including the bootstrap servers.
 pub type Settings = Vec<(String, String)>;
 
-/// Settings of a client that needs nothing but an address.
+/// Returns client settings with only `bootstrap.servers`.
 pub fn at(servers: &str) -> Settings {
     vec![("bootstrap.servers".to_owned(), servers.to_owned())]
 }
 
-/// Writes records, each with its time, and waits for their acknowledgements.
+/// Writes records with their timestamps, and waits for the acknowledgments.
 pub async fn write(settings: &Settings, records: Vec<ProducerRecord>) {
     let config = ProducerConfig::from_pairs(settings.clone()).expect("good properties");
     let producer = Producer::new(config).expect("a producer");
@@ -30,7 +30,7 @@ pub async fn write(settings: &Settings, records: Vec<ProducerRecord>) {
     producer.close(PATIENCE).await.expect("closed");
 }
 
-/// All records of a topic that are committed now, partition by partition in their order.
+/// Reads all currently committed records of a topic, ordered by partition and offset.
 pub async fn read(settings: &Settings, topic: &str) -> Vec<ConsumerRecord> {
     let own = [("isolation.level", "read_committed"), ("auto.offset.reset", "earliest")];
     let own = own.map(|(key, value)| (key.to_owned(), value.to_owned()));
@@ -52,12 +52,12 @@ pub async fn read(settings: &Settings, topic: &str) -> Vec<ConsumerRecord> {
     records
 }
 
-/// A key or value as text.
+/// Decodes a key or value as a string.
 pub fn text(bytes: Option<&Bytes>) -> String {
     bytes.map_or("null".to_owned(), |bytes| String::from_utf8_lossy(bytes).into_owned())
 }
 
-/// A key or value as a number of eight bytes.
+/// Decodes a key or value as a big-endian 64-bit integer.
 pub fn number(bytes: Option<&Bytes>) -> i64 {
     let bytes = bytes.and_then(|bytes| bytes[..].try_into().ok());
     i64::from_be_bytes(bytes.expect("eight bytes"))

@@ -1,4 +1,4 @@
-//! The node's own tools, as clients with properties of their own.
+//! Runs Ottla's command-line tools with custom client properties.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -6,7 +6,7 @@ use std::process::Output;
 
 use crate::harness::node::Setup;
 
-/// A client at one listener.
+/// A client of one listener.
 pub struct Tools<'a> {
     setup: &'a Setup,
     address: SocketAddr,
@@ -14,13 +14,14 @@ pub struct Tools<'a> {
 }
 
 impl<'a> Tools<'a> {
-    /// A client of the listener at a port of the node, with the lines of its `--command-config`.
+    /// Creates a client for the node's listener on `port`. `properties` is the content of its
+    /// `--command-config` file.
     pub fn at(setup: &'a Setup, port: u16, properties: impl Into<String>) -> Tools<'a> {
         let address = SocketAddr::from((*setup.address().ip(), port));
         Tools { setup, address, properties: properties.into() }
     }
 
-    /// Runs a tool, and returns what it prints; an error is what it prints as one.
+    /// Runs a tool and returns its output, or its error output if it fails.
     pub fn run(&self, verb: &str, arguments: &[&str]) -> Result<String, String> {
         let path = self.setup.folder().join("client.properties");
         fs::write(&path, &self.properties).expect("a writable folder");

@@ -3,13 +3,13 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Longest wait for anything on a busy machine.
+/// The timeout for all waits, which is long enough for a busy machine.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Pause between two checks of a condition.
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// Looks until there is something to see.
+/// Polls until `look` returns a value.
 #[track_caller]
 pub fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + PATIENCE;
@@ -22,7 +22,7 @@ pub fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-/// Looks until it is so.
+/// Polls until `look` returns true.
 #[track_caller]
 pub fn until_true(what: &str, mut look: impl FnMut() -> bool) {
     until(what, || look().then_some(()));

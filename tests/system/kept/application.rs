@@ -1,4 +1,5 @@
-//! An application of Kafka Streams with each kind of store. Stored state belongs to these steps: they stay as they are.
+//! A Streams application with every kind of state store. The stored state depends on this topology,
+//! so it must not change.
 
 use std::path::Path;
 use std::time::Duration;
@@ -12,12 +13,12 @@ use crate::harness::wait::PATIENCE;
 
 /// Topics that the application reads: amounts by customer, payments, and names.
 pub const INPUTS: [&str; 3] = ["orders", "payments", "names"];
-/// Topics that it writes.
+/// Topics that the application writes.
 pub const OUTPUTS: [&str; 5] = ["totals", "amounts", "closed", "named", "paid"];
 
 const TEN_SECONDS: Duration = Duration::from_secs(10);
 
-/// Starts it with its state in `folder`, and waits until it is at work.
+/// Starts the application with its state in `folder`, and waits until it is running.
 pub async fn start(servers: &str, folder: &Path) -> KafkaStreams {
     let folder = folder.display().to_string();
     let config = StreamsConfig::new([
@@ -41,18 +42,18 @@ fn steps(builder: &StreamsBuilder) -> Result<()> {
     let payments: KStream<String, i64> = builder.stream("payments");
     let names: KTable<String, String> = builder.table("names");
 
-    // On disk.
+    // A persistent store.
     let total = |_: &str, amount: i64, total: i64| total + amount;
     let totals = orders.group_by_key().aggregate_with(|| 0, total, Materialized::named("totals"));
     totals.to_stream().to("totals");
 
-    // In memory, behind a repartition topic.
+    // An in-memory store, downstream of a repartition topic.
     let in_memory =
         Materialized { store_type: Some(StoreType::InMemory), ..Materialized::named("amounts") };
     let amounts = orders.group_by(|_, amount| amount.to_string()).count_with(in_memory);
     amounts.to_stream().to("amounts");
 
-    // Windows on disk, whose last counts wait in memory.
+    // A persistent window store, whose final counts are suppressed in memory.
     orders
         .group_by_key()
         .windowed_by(TimeWindows::of_size_with_no_grace(TEN_SECONDS)?)

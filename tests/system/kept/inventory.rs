@@ -1,4 +1,4 @@
-//! Ids and names of everything in the shop, a line each.
+//! Lists the IDs and names of everything in the shop, one per line.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::kept::shop::Shop;
 
-/// Topics, groups, queries, schemas with their settings, connectors.
+/// Returns the topics, groups, queries, schemas with their settings, and connectors.
 pub fn of(shop: &Shop) -> Vec<String> {
     let mut lines = Vec::new();
     let mut add = |kind: &str, names: BTreeSet<String>| {
@@ -38,7 +38,7 @@ pub fn of(shop: &Shop) -> Vec<String> {
     lines
 }
 
-/// A field of a JSON object.
+/// Returns a field of a JSON object.
 pub fn field(object: &str, name: &str) -> Option<String> {
     let object: Value = serde_json::from_str(object).ok()?;
     object.get(name).map(text)

@@ -1,13 +1,17 @@
-//! State that the last release has written opens, and goes on: topics, stores, offsets, ids and names.
+//! Upgrade tests: state written by the last release loads and keeps working, including topics,
+//! state stores, offsets, IDs and names.
 //!
-//! `tests/golden/state` holds a small shop: a node, its schemas, an application of Kafka Streams, SQL queries and file
-//! connectors, stopped in the middle of their work. The README there says how another release's state is added.
+//! `tests/golden/state` holds a small sample deployment, the shop: a node, its schemas, a Streams
+//! application, SQL queries and file connectors, all stopped in the middle of processing. The
+//! README there explains how to add another release's state.
 //!
 //! # Layout
-//! - `shop`: the processes, in a folder that is packed and unpacked
-//! - `application`: the steps of the application; `statements`: those in SQL; `schemas`: requests to the registry
-//! - `inventory`: ids and names, which must stay
-//! - `depot`: the state of a later release, with share groups, object storage, Iceberg tables and SQL joins
+//! - `shop`: the processes, in a directory that is packed and unpacked
+//! - `application`: the Streams topology; `statements`: the SQL statements; `schemas`: the registry
+//!   requests
+//! - `inventory`: the IDs and names that must not change
+//! - `depot`: the state of a later release, with share groups, object storage, Iceberg tables and
+//!   SQL joins
 
 mod application;
 mod depot;
@@ -22,12 +26,12 @@ use std::time::{Duration, Instant};
 use crate::harness::differences::Differences;
 use shop::Shop;
 
-/// The folder with the stored state.
+/// Returns the directory with the stored state.
 fn golden() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/golden/state")
 }
 
-/// Time for the last results. What is wrong then is told as a whole.
+/// Timeout for the final results. All remaining mismatches are then reported together.
 const SETTLED: Duration = Duration::from_secs(15);
 
 #[test]
@@ -36,7 +40,7 @@ fn state_of_the_last_release_goes_on_where_it_was() {
     goes_on(Shop::unpack(&golden().join("shop.tar.gz")), &inventory);
 }
 
-/// Checks that a shop which was started again has the lines of `inventory`, and works as if it had never stopped.
+/// Checks that a restarted shop matches `inventory` and works as if it had never stopped.
 pub fn goes_on(mut shop: Shop, inventory: &str) {
     let mut differences = Differences::default();
     let expected: Vec<&str> = inventory.lines().collect();
@@ -50,14 +54,14 @@ pub fn goes_on(mut shop: Shop, inventory: &str) {
     let rows = shop.sql.run_until_answered("SELECT total FROM sums WHERE customer = 'ann';");
     differences.compare("a pull query", &[rows], &["TOTAL\n22\n"]);
     schemas::go_on(&shop.registry, &mut differences);
-    // Results that come twice come before the end.
+    // Any duplicate results have been written by the time processing stops.
     shop.stop_work();
     differences.0.extend(shop.differences().0);
     shop.stop();
     assert!(differences.0.is_empty(), "{}", differences.0.join("\n"));
 }
 
-/// Writes the state anew, in a checkout of a release: see `tests/golden/state`.
+/// Regenerates the state from a checkout of a release. See `tests/golden/state`.
 #[test]
 fn write_the_state_of_this_release() {
     if std::env::var_os("OTTLA_TEST_WRITE_STATE").is_none() {

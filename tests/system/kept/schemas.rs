@@ -3,7 +3,7 @@
 use crate::harness::differences::Differences;
 use crate::harness::part::Part;
 
-/// Requests in their order.
+/// The requests, in order.
 const REQUESTS: [(&str, &str, &str); 17] = [
     ("POST", "/subjects/people-value/versions", PEOPLE),
     ("PUT", "/config", r#"{"compatibility":"FULL"}"#),
@@ -54,7 +54,7 @@ pub fn register(registry: &Part) {
     }
 }
 
-/// Changes go on by the same rules, with ids that were never given.
+/// Checks that further changes follow the same rules and never reuse an ID.
 pub fn go_on(registry: &Part, differences: &mut Differences) {
     let new = r#"{"schema":"\"bytes\""}"#;
     let required = r#"{"schema":"{\"type\":\"record\",\"name\":\"Customer\",\"fields\":[{\"name\":\"name\",\"type\":\"string\"},{\"name\":\"age\",\"type\":\"int\"}]}"}"#;

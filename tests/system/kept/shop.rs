@@ -1,4 +1,4 @@
-//! The shop: a node and all that works on it, in one folder.
+//! The shop: a node and all services that use it, in one directory.
 
 use std::fs;
 use std::net::SocketAddrV4;
@@ -17,7 +17,7 @@ use crate::harness::tools::Tools;
 use crate::harness::wait::{PATIENCE, until};
 use crate::kept::{application, schemas, statements};
 
-/// Time of the first order. Windows of ten seconds begin with it.
+/// Timestamp of the first order, aligned to a ten-second window.
 const MORNING: i64 = 1_767_225_600_000;
 
 pub struct Shop {
@@ -31,21 +31,21 @@ pub struct Shop {
 }
 
 impl Shop {
-    /// Opens one that was packed.
+    /// Unpacks and starts an archived shop.
     pub fn unpack(archive: &Path) -> Shop {
         let setup = Setup::new();
         run(Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(setup.folder()));
         Shop::start(setup)
     }
 
-    /// Opens an empty one.
+    /// Starts an empty shop.
     pub fn open() -> Shop {
         Shop::start(Setup::new())
     }
 
-    /// Opens the one in the folder of a node.
+    /// Starts the shop in a node's directory.
     pub fn start(setup: Setup) -> Shop {
-        // Records and offsets are as old as the release.
+        // The records and offsets are as old as the release, and must not expire.
         let never = i32::MAX;
         let setup = setup
             .set("log.retention.check.interval.ms", never)
@@ -101,14 +101,14 @@ impl Shop {
         self.application = Some(self.runtime.block_on(application::start(&servers, &state)));
     }
 
-    /// Everything that happens before the state is stored.
+    /// Runs the workload that produces the stored state.
     pub fn begin(&mut self) {
         let own = ["lines", "people"];
         for topic in application::INPUTS.into_iter().chain(application::OUTPUTS).chain(own) {
             self.tool("topics", &["--create", "--topic", topic, "--partitions", "1"]);
         }
         schemas::register(&self.registry);
-        // Avro: the id of the schema, and a text with its length in front.
+        // Avro: the schema ID, followed by a length-prefixed string.
         let ulm = b"\0\0\0\0\x01\x06Ulm".to_vec();
         self.write(vec![
             record("names", "ann", 0, b"Ann".to_vec()),
@@ -146,7 +146,8 @@ impl Shop {
         self.wait_for_copy("one\ntwo\n");
     }
 
-    /// Goes on: windows that were open close, and each kind of store is asked for what it held.
+    /// Sends more input, which closes the open windows and reads the earlier state of every kind of
+    /// store.
     pub fn sell_more(&self) {
         self.write(vec![amount("orders", "ann", 22, 9), amount("payments", "ann", 23, 9)]);
         self.wait_for("paid", 3);
@@ -158,7 +159,7 @@ impl Shop {
         self.wait_for_copy("one\ntwo\nthree\n");
     }
 
-    /// Results that are not those of the whole input.
+    /// Returns the differences from the results expected for the whole input.
     pub fn differences(&self) -> Differences {
         let mut differences = Differences::default();
         let mut numbers = |topic: &str, expected: &[&str]| {
@@ -211,7 +212,7 @@ impl Shop {
         differences
     }
 
-    /// Stops the application and the queries in order.
+    /// Shuts the application and the queries down cleanly.
     pub fn stop_work(&mut self) {
         let application = self.application.take().expect("it was started");
         assert!(self.runtime.block_on(application.close(PATIENCE)), "it closes in time");
@@ -226,7 +227,8 @@ impl Shop {
         self.node.take().expect("it runs").stop();
     }
 
-    /// Kills the node and the registry, and deletes all state but the files of the connectors. The rest has stopped.
+    /// Kills the node and the registry, and deletes all state except the connectors' files. The
+    /// other services must already be stopped.
     pub fn lose(mut self) -> Setup {
         self.node.take().expect("it runs").kill();
         self.registry.process.kill();
@@ -236,7 +238,7 @@ impl Shop {
         self.setup
     }
 
-    /// Stops the rest, and packs the folder.
+    /// Stops the remaining services and archives the directory.
     pub fn pack(mut self, archive: &Path) {
         self.stop();
         let folder = self.setup.folder();
@@ -246,7 +248,7 @@ impl Shop {
         run(&mut tar);
     }
 
-    /// Runs a tool, which succeeds.
+    /// Runs a tool that must succeed.
     #[track_caller]
     pub fn tool(&self, verb: &str, arguments: &[&str]) -> String {
         let tools = Tools::at(&self.setup, self.setup.address().port(), "");
@@ -265,7 +267,7 @@ impl Shop {
         self.runtime.block_on(records::read(&self.settings(), topic))
     }
 
-    /// Waits until a topic has so many records.
+    /// Waits until a topic has at least `count` records.
     #[track_caller]
     fn wait_for(&self, topic: &str, count: usize) {
         until(&format!("{count} records in {topic}"), || {
@@ -273,14 +275,14 @@ impl Shop {
         });
     }
 
-    /// Adds lines to the file that a connector reads.
+    /// Appends lines to the file that the source connector reads.
     fn type_lines(&self, lines: &str) {
         let path = self.setup.folder().join("connect/lines.txt");
         let written = fs::read_to_string(&path).unwrap_or_default() + lines;
         fs::write(path, written).expect("written");
     }
 
-    /// Waits until the other connector has written these lines, each once.
+    /// Waits until the sink connector has written each of these lines exactly once.
     #[track_caller]
     fn wait_for_copy(&self, lines: &str) {
         let path = self.setup.folder().join("connect/copy.txt");
@@ -290,7 +292,7 @@ impl Shop {
     }
 }
 
-/// A record so many seconds after the first order could come.
+/// Returns a record with a timestamp `second` seconds after `MORNING`.
 fn record(topic: &str, key: &str, second: i64, value: Vec<u8>) -> ProducerRecord {
     let record = ProducerRecord::new(topic, value).with_key(key.to_owned());
     record.with_timestamp(MORNING + second * 1000)

@@ -1,6 +1,7 @@
 //! Statements of the shop, in the order in which they were sent.
 
-/// One request each. Some make a query that is dropped or replaced later: those behind it keep their ids.
+/// One request each. Some create a query that is later dropped or replaced, which must not change
+/// the IDs of subsequent queries.
 pub const STATEMENTS: [&str; 14] = [
     "ALTER SYSTEM 'ksql.streams.auto.offset.reset' = 'earliest';",
     "CREATE STREAM orders (customer STRING KEY, amount BIGINT) WITH (KAFKA_TOPIC='orders', VALUE_FORMAT='KAFKA');",

@@ -1,4 +1,5 @@
-//! The company's application of Kafka Streams. It is a process of its own: this program, which runs one function alone.
+//! The company's Streams application. It runs as a separate process, by invoking a single test
+//! function of this binary.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -24,7 +25,7 @@ use crate::harness::wait::PATIENCE;
 /// Length of the windows in which orders are counted.
 pub const WINDOW_MS: i64 = 5_000;
 
-/// Variables with the settings of the process, and the address of the registry.
+/// Environment variables for the process's settings and the registry's address.
 const SETTINGS: &str = "OTTLA_TEST_APPLICATION";
 const REGISTRY: &str = "OTTLA_TEST_REGISTRY";
 
@@ -34,7 +35,7 @@ struct Order {
     id: i64,
 }
 
-/// The application, with its state below `folder`.
+/// Returns the application's process, with its state under `folder`.
 pub fn process(folder: &Path) -> Process {
     let program = std::env::current_exe().expect("this program has a path");
     let mut process = Process::new("streams", folder, program);
@@ -66,7 +67,7 @@ pub fn configure(process: &mut Process, settings: &Settings, registry: &str) {
     ];
 }
 
-/// True once its last state is that of an application at work.
+/// Returns whether the last state that the process printed is `RUNNING`.
 pub fn is_at_work(process: &Process) -> bool {
     let output = process.output();
     output.lines().rev().find_map(|line| line.strip_prefix("state ")) == Some("RUNNING")
@@ -105,7 +106,7 @@ impl Reader {
         Reader { deserializer, runtime: Runtime::new().expect("a runtime") }
     }
 
-    /// A new schema is asked for until the registry answers.
+    /// Decodes an order. The lookup of a new schema is retried until the registry responds.
     fn read(&self, order: &Bytes) -> Json<Order> {
         let read = async {
             let mut attempts = tokio::time::interval(Duration::from_millis(200));
@@ -117,7 +118,7 @@ impl Reader {
                 }
             }
         };
-        // The caller is on a runtime of its own, in which nothing may block.
+        // The caller is on another runtime, where `block_on` is not allowed.
         std::thread::scope(|scope| {
             scope.spawn(|| self.runtime.block_on(read)).join().expect("an order")
         })
@@ -126,7 +127,7 @@ impl Reader {
 
 #[test]
 fn runs_until_it_is_stopped() {
-    // The run of the company starts this as a process of its own.
+    // The company test starts this function as a separate process.
     let Ok(settings) = std::env::var(SETTINGS) else {
         println!("skipped: this is the entry point of a process that another test starts");
         return;

@@ -1,4 +1,4 @@
-//! Nodes, servers, programs and clients of the company, and the judgement of their work.
+//! The company's nodes, servers, programs and clients, and the verification of their results.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddrV4;
@@ -21,20 +21,22 @@ use crate::life::readers::Reader;
 use crate::life::results::{Results, difference};
 use crate::life::writer::{Writer, Writing};
 
-/// Time within which results have to be right after an event: members of groups are missed first, then transactions end.
+/// Timeout for results to be correct after an event. Group sessions have to expire first, and then
+/// transactions have to complete.
 const PATIENCE: Duration = Duration::from_secs(90);
 
-/// The node with a small disk of its own, and its size.
+/// The node that has a small dedicated disk, and the size of that disk.
 pub const DISK_NODE: i32 = 3;
 pub const DISK_MEGABYTES: usize = 768;
 
-/// Numbers of the groups by which the network knows whose packets it sees, behind those of nodes.
+/// Group numbers that identify each service's packets to the firewall. They come after those of the
+/// nodes.
 pub const STREAMS: i32 = 11;
 pub const SQL: i32 = 12;
 pub const CONNECT: i32 = 13;
 pub const REGISTRY: i32 = 14;
 
-/// Every topic but those that the parts make themselves, with its partitions.
+/// The topics and their partition counts, except for topics that the services create themselves.
 const TOPICS: [(&str, i32); 8] = [
     ("customers", 3),
     ("orders", 3),
@@ -70,13 +72,13 @@ pub struct Company {
     pub registry: Part,
     pub users: Users,
     pub cluster: Cluster,
-    /// The disk of the third node, where this system lets one mount it.
+    /// The third node's disk, if this system allows mounting it.
     pub disk: Option<OwnDisk>,
-    /// Network of its own, where the system has one.
+    /// The private network, if this system supports it.
     pub network: Option<OwnNetwork>,
-    /// Addresses of which the registry has one at a time.
+    /// The two addresses that the registry alternates between.
     pub registry_addresses: [SocketAddrV4; 2],
-    /// Name of the certificate that the nodes have.
+    /// File name of the nodes' current certificate.
     pub certificate: &'static str,
     names: usize,
     folder: TempDir,
@@ -84,7 +86,7 @@ pub struct Company {
 }
 
 impl Company {
-    /// Starts everything, and the first orders. Nodes and servers run this program.
+    /// Starts all components and the flow of orders. The nodes and servers run `program`.
     pub fn found(network: Option<OwnNetwork>, program: &Path) -> Company {
         let setups = [(); 3].map(|()| {
             let mut setup = logins::listen(Setup::new());
@@ -174,7 +176,7 @@ impl Company {
         };
         company.start_streams();
         company.start_sql();
-        // The schema of the orders is registered with the first of them.
+        // The orders' schema is registered with the first order.
         crate::harness::wait::until("the statements run", || company.sql.run(STATEMENTS).ok());
         company.start_connect();
         let config = format!(
@@ -185,7 +187,7 @@ impl Company {
         company
     }
 
-    /// Starts the application with the settings that count now.
+    /// Starts the application with the current settings.
     #[track_caller]
     pub fn start_streams(&mut self) {
         let settings = self.users.streams.settings(&self.cluster);
@@ -228,7 +230,7 @@ impl Company {
         self.registry.start();
     }
 
-    /// An empty folder, as that of a machine on which a part starts for the first time.
+    /// Creates an empty directory, which simulates a new machine.
     pub fn new_folder(&mut self) -> PathBuf {
         let name = self.new_name("machine");
         let folder = self.folder.path().join(name);
@@ -236,13 +238,13 @@ impl Company {
         folder
     }
 
-    /// A name that nothing had before.
+    /// Returns a unique name.
     pub fn new_name(&mut self, kind: &str) -> String {
         self.names += 1;
         format!("{kind}-{}", self.names)
     }
 
-    /// Changes the input while it pauses.
+    /// Pauses the input, changes it, and resumes it.
     #[track_caller]
     pub fn change_input(&mut self, change: impl FnOnce(&mut Writer)) {
         let mut writer = self.writing.take().expect("orders come").pause(&self.runtime);
@@ -250,12 +252,12 @@ impl Company {
         self.writing = Some(Writing::start(&self.runtime, writer));
     }
 
-    /// Lets each group of readers get another member.
+    /// Replaces the member of each consumer group.
     pub fn replace_readers(&mut self, replace: impl Fn(&mut Reader, &Runtime)) {
         self.readers.iter_mut().for_each(|reader| replace(reader, &self.runtime));
     }
 
-    /// Compares all results with those that follow from the input, which pauses meanwhile.
+    /// Pauses the input, and compares all results with the expected results.
     #[track_caller]
     pub fn judge(&mut self, event: &str) {
         let writer = self.writing.take().expect("orders come").pause(&self.runtime);
@@ -279,7 +281,7 @@ impl Company {
         self.writing = Some(Writing::start(&self.runtime, writer));
     }
 
-    /// Prints what helps to find a fault.
+    /// Prints diagnostics for a failure.
     fn describe(&self) {
         for (verb, arguments) in [
             ("transactions", &["list"][..]),
@@ -306,7 +308,7 @@ impl Company {
             difference("sums in SQL", &sums.latest, &expected.sums),
             difference("lines", &lines.each, &expected.lines),
         ];
-        // Each change of a count is another record.
+        // Every update of a count is a distinct record, so none may repeat.
         let changes = [visited, sums].into_iter().filter_map(Results::repeated);
         let missing = self.readers.iter().filter_map(|reader| reader.missing(writer.clicks));
         let mut all: Vec<String> =
@@ -317,7 +319,7 @@ impl Company {
         all
     }
 
-    /// Asks SQL for its table, whose rows lie in stores.
+    /// Queries the SQL table, which is served from state stores, and compares it with `expected`.
     fn difference_of_table(&self, expected: &BTreeMap<String, String>) -> Option<String> {
         let rows = match self.sql.run("SELECT * FROM sums;") {
             Ok(rows) => rows,
@@ -330,7 +332,7 @@ impl Company {
         difference("rows in SQL", &rows.lines().skip(1).map(row).collect(), expected)
     }
 
-    /// Ends everything in order.
+    /// Shuts everything down cleanly.
     pub fn close(mut self) {
         let writer = self.writing.take().expect("orders come").pause(&self.runtime);
         println!("{} orders in all", writer.orders.len());

@@ -1,4 +1,4 @@
-//! Results as they follow from the input alone.
+//! The expected results, computed only from the input.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -6,7 +6,7 @@ use std::fmt::Display;
 use crate::life::application::WINDOW_MS;
 use crate::life::writer::{Order, Writer, name_of};
 
-/// Everything that the results should hold.
+/// The expected contents of all result topics.
 pub struct Expected {
     /// Each order once, with its customer's name.
     pub named: BTreeMap<String, u64>,
@@ -41,7 +41,7 @@ fn named(orders: &[Order]) -> BTreeMap<String, u64> {
     orders.iter().map(|order| (line(order), 1)).collect()
 }
 
-/// Windows that later orders of the same partition have closed.
+/// Returns the counts of the windows that later orders in the same partition have closed.
 fn closed(orders: &[Order]) -> BTreeMap<String, u64> {
     let mut times: BTreeMap<i32, i64> = BTreeMap::new();
     let mut counts: BTreeMap<(i32, &str, i64), u64> = BTreeMap::new();
@@ -69,7 +69,7 @@ fn sums(orders: &[Order]) -> BTreeMap<String, String> {
     sums.into_iter().map(row).collect()
 }
 
-/// Number and sum of a customer's orders, as SQL writes them.
+/// Formats the count and total of a customer's orders as the SQL server does.
 pub fn sum(count: impl Display, total: impl Display) -> String {
     format!(r#"{{"N":{count},"TOTAL":{total}}}"#)
 }

@@ -1,4 +1,5 @@
-//! Users and certificates of the company. Nodes and clients meet on a listener with TLS and passwords.
+//! The company's users and certificates. Nodes and clients connect through a listener with TLS and
+//! SASL.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,14 +9,14 @@ use crate::harness::node::Setup;
 use crate::harness::records::Settings;
 use crate::harness::tools::Tools;
 
-/// Certificates of servers, and of their authority.
+/// Server and CA certificates.
 const CERTIFICATES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/fixtures");
 const MODULES: &str = "org.apache.kafka.common.security";
-/// Certificate with which nodes begin.
+/// The nodes' initial certificate.
 pub const FIRST_CERTIFICATE: &str = "server.pem";
-/// One with the same names, by an authority below the first.
+/// A certificate for the same names, issued by an intermediate CA.
 pub const OTHER_CERTIFICATE: &str = "below-authority.pem";
-/// Port of the listener with logins.
+/// Port of the authenticated listener.
 pub const PORT: u16 = 9094;
 
 /// A user of the cluster.
@@ -26,14 +27,14 @@ pub struct Login {
 }
 
 impl Login {
-    /// A user who is made with a first password.
+    /// Creates a user with an initial password.
     pub fn new(cluster: &Cluster, name: &'static str) -> Login {
         let mut login = Login { name, password: String::new() };
         login.change(cluster, "first");
         login
     }
 
-    /// Gives the user another password.
+    /// Changes the user's password.
     pub fn change(&mut self, cluster: &Cluster, password: &str) {
         password.clone_into(&mut self.password);
         let credential = format!("SCRAM-SHA-512=[iterations=4096,password={password}]");
@@ -42,7 +43,7 @@ impl Login {
         cluster.tool("configs", &[&entity[..], &change].concat());
     }
 
-    /// Settings of a client that logs in.
+    /// Returns the client settings that authenticate as this user.
     pub fn settings(&self, cluster: &Cluster) -> Settings {
         let jaas = format!(
             "{MODULES}.scram.ScramLoginModule required username=\"{}\" password=\"{}\";",
@@ -64,21 +65,22 @@ impl Login {
         pairs.map(|(key, value)| (key.to_owned(), value)).into()
     }
 
-    /// Whether a client that trusts nothing but the other certificate gets an answer from a node.
+    /// Returns whether a client that trusts only `OTHER_CERTIFICATE` can reach the node.
     pub fn trusts_other(&self, cluster: &Cluster, id: i32) -> bool {
         let trust = format!("ssl.truststore.location={CERTIFICATES}/{OTHER_CERTIFICATE}\n");
         let tools = Tools::at(cluster.setup(id), PORT, self.lines(cluster, "") + &trust);
         tools.run("broker-api-versions", &[]).is_ok()
     }
 
-    /// The same as lines of a file, each key behind a prefix.
+    /// Returns the client settings as properties lines, each prefixed with `prefix`.
     pub fn lines(&self, cluster: &Cluster, prefix: &str) -> String {
         let settings = self.settings(cluster).into_iter();
         settings.map(|(key, value)| format!("{prefix}{key}={value}\n")).collect()
     }
 }
 
-/// Listeners of a node: an open one for the tests, and one for everybody else.
+/// Configures a node's listeners: a plaintext listener for the test harness, and a secured listener
+/// for everything else.
 pub fn listen(setup: Setup) -> Setup {
     let host = *setup.address().ip();
     place_certificate(setup.folder(), FIRST_CERTIFICATE);
@@ -88,7 +90,7 @@ pub fn listen(setup: Setup) -> Setup {
     setup.set("listeners", listeners).set("ssl.keystore.location", certificate)
 }
 
-/// Settings that the nodes share. They log in as any client does.
+/// Returns the settings that the nodes share. They authenticate like any other client.
 pub fn of_nodes() -> String {
     format!(
         "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SSL,SECURE:SASL_SSL\n\
@@ -102,7 +104,7 @@ pub fn of_nodes() -> String {
     )
 }
 
-/// Puts a certificate in place of the node's, as tools do: a new file takes the place of the old one.
+/// Replaces the node's certificate by renaming a new file over it, as rotation tools do.
 pub fn place_certificate(folder: &Path, name: &str) {
     let new = folder.join("new.pem");
     fs::copy(Path::new(CERTIFICATES).join(name), &new).expect("a copy");

@@ -1,17 +1,21 @@
-//! A small company on three nodes, and all that happens to it in a hundred days.
+//! A long-running test of a small company's workload on three nodes, with the failures and changes
+//! of a hundred days in production.
 //!
-//! Clients write orders. An application of Kafka Streams, a SQL table and a file connector work on them, and groups of both
-//! protocols read. Events come in an order that the seed decides. After each of them the orders pause, and every result has
-//! to be the one that follows from the input, so a failure names the event before it.
+//! Clients write orders. A Streams application, a SQL table and a file connector process the input,
+//! and consumer groups of both protocols read it. Events are injected in a seeded order. After each
+//! event the input pauses and every result is checked against it, so a failure identifies the event
+//! that preceded it.
 //!
-//! `cargo xtask life --minutes 60`. `OTTLA_TEST_EVENT=StreamsKilled` has that one alone, `Streams,Sql` all that begin so, and
-//! `OTTLA_TEST_BEFORE` names the binary of another release, from which everything is upgraded first.
+//! Run it with `cargo xtask life --minutes 60`. `OTTLA_TEST_EVENT=StreamsKilled` selects one event,
+//! and `Streams,Sql` selects all events with those prefixes. `OTTLA_TEST_BEFORE` names the binary
+//! of an earlier release to upgrade from first.
 //!
 //! # Layout
 //! - `company`: nodes, servers and programs; `logins`: their users and certificates
-//! - `writer`: the input; `readers`: groups that read it; `application`: the steps of Kafka Streams, and the process that runs them
-//! - `results`: the topics that are judged; `expected`: what they should hold
-//! - `events`: a file for each part of the company
+//! - `writer`: the input; `readers`: the consumer groups; `application`: the Streams topology and
+//!   its process
+//! - `results`: the topics that are verified; `expected`: their expected contents
+//! - `events`: the failures and changes
 
 mod application;
 mod company;
@@ -30,7 +34,7 @@ use company::Company;
 use crate::harness::own_network::{OwnNetwork, Place};
 use crate::harness::random::Random;
 
-/// The last event. A run that fails tells it behind all that its processes said.
+/// The last event. A failed run prints it after the output of all processes.
 struct Last {
     event: String,
     seed: u64,

@@ -1,4 +1,5 @@
-//! Groups that read clicks, one by each protocol. Records may come again after a fault, and none may be missing.
+//! Consumer groups that read the clicks, one per group protocol. Records may be redelivered after a
+//! fault, but none may be missing.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -33,7 +34,7 @@ impl Reader {
             ("auto.offset.reset", "earliest"),
             ("auto.commit.interval.ms", "200"),
         ];
-        // Members of the other protocol have the broker's.
+        // With the consumer protocol, the broker controls these settings.
         let session = [("session.timeout.ms", "3000"), ("heartbeat.interval.ms", "500")];
         let session = session.into_iter().filter(|_| protocol == "classic");
         let own = own.into_iter().chain(session);
@@ -44,7 +45,7 @@ impl Reader {
         Reader { protocol, settings, seen, member }
     }
 
-    /// Clicks of so many that it has not seen.
+    /// Describes which of the first `clicks` clicks the group has not seen, if any.
     pub fn missing(&self, clicks: usize) -> Option<String> {
         assert!(!self.member.task.is_finished(), "the {} reader has ended", self.protocol);
         let seen = self.seen.lock().expect("no panic");
@@ -54,13 +55,13 @@ impl Reader {
         Some(format!("{} clicks from {first} on, by {}", missing.len(), self.protocol))
     }
 
-    /// Another member takes the place of one that leaves.
+    /// Replaces the member, which leaves the group cleanly.
     pub fn restart(&mut self, runtime: &Runtime) {
         let next = Member::start(runtime, &self.settings, &self.seen);
         std::mem::replace(&mut self.member, next).close(runtime);
     }
 
-    /// Another member takes the place of one that is gone without a word.
+    /// Replaces the member, which disappears without leaving the group.
     pub fn kill(&mut self, runtime: &Runtime) {
         self.member.task.abort();
         self.member = Member::start(runtime, &self.settings, &self.seen);

@@ -1,4 +1,4 @@
-//! Topics with results, read on as they grow.
+//! Reads the result topics incrementally.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,18 +8,18 @@ use tokio::runtime::Runtime;
 
 use crate::harness::records::{Settings, text};
 
-/// A topic, and what was read of it so far.
+/// A topic and the records read from it so far.
 pub struct Results {
     pub topic: &'static str,
     consumer: Consumer,
-    /// Number of records with a key and value.
+    /// The number of occurrences of each key-value pair.
     pub each: BTreeMap<String, u64>,
     /// Newest value of each key.
     pub latest: BTreeMap<String, String>,
 }
 
 impl Results {
-    /// Follows what is committed of a topic, from its first record on.
+    /// Creates a reader of a topic's committed records, starting at the earliest offset.
     pub fn of(topic: &'static str, settings: &Settings) -> Results {
         let own = [("isolation.level", "read_committed"), ("auto.offset.reset", "earliest")];
         let own = own.map(|(key, value)| (key.to_owned(), value.to_owned()));
@@ -28,7 +28,7 @@ impl Results {
         Results { topic, consumer, each: BTreeMap::new(), latest: BTreeMap::new() }
     }
 
-    /// Reads to the present end.
+    /// Reads up to the current end offsets.
     pub fn read_on(&mut self, runtime: &Runtime) {
         for record in runtime.block_on(read_on(&mut self.consumer, self.topic)) {
             let (key, value) = (text(record.key.as_ref()), text(record.value.as_ref()));
@@ -37,7 +37,7 @@ impl Results {
         }
     }
 
-    /// Records that came more than once, where each should be another one.
+    /// Describes any duplicates, for topics whose records must all be distinct.
     pub fn repeated(&self) -> Option<String> {
         let mut repeated = self.each.iter().filter(|(_, count)| **count > 1);
         let (first, count) = repeated.next()?;
@@ -46,7 +46,7 @@ impl Results {
     }
 }
 
-/// New records, up to the end that the topic has now. A topic that is not there yet has none.
+/// Returns the new records up to the current end offsets. A topic that does not exist yet has none.
 async fn read_on(consumer: &mut Consumer, topic: &str) -> Vec<ConsumerRecord> {
     let partitions = match consumer.partitions_for(topic).await {
         Ok(partitions) => partitions,
@@ -67,7 +67,7 @@ async fn read_on(consumer: &mut Consumer, topic: &str) -> Vec<ConsumerRecord> {
     records
 }
 
-/// The differences, with a few examples; `None` if nothing does.
+/// Describes the differences with a few examples, or returns `None` if there are none.
 pub fn difference<T: PartialEq + std::fmt::Debug>(
     what: &str,
     found: &BTreeMap<String, T>,

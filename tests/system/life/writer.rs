@@ -37,7 +37,7 @@ pub struct Order {
     pub partition: i32,
 }
 
-/// Everything that was written, and the means to write more.
+/// The input generator, with a record of everything it has written.
 pub struct Writer {
     pub orders: Vec<Order>,
     /// Visits of each customer.
@@ -59,7 +59,7 @@ pub fn name_of(customer: &str) -> String {
 }
 
 impl Writer {
-    /// Introduces the customers. Lines go to this file.
+    /// Writes the customer records. Lines are later appended to `file`.
     pub async fn new(settings: &Settings, registry: &str, file: &Path) -> Writer {
         let customers = (0..CUSTOMERS).map(|number| {
             let customer = format!("customer-{number}");
@@ -84,18 +84,19 @@ impl Writer {
         }
     }
 
-    /// Adds a column to the orders from now on.
+    /// Adds a column to all future orders.
     pub fn add_column(&mut self) {
         self.columns += 1;
         self.serializer = serializer(&self.registry, self.columns);
     }
 
-    /// An order in Avro.
+    /// Serializes an order as Avro.
     async fn value(&self, id: i64, amount: i64) -> Bytes {
         let notes = (1..=self.columns).map(|column| (note(column), format!("order {id}").into()));
         let numbers = [("id".to_owned(), id.into()), ("amount".to_owned(), amount.into())];
         let value: BTreeMap<String, serde_json::Value> = numbers.into_iter().chain(notes).collect();
-        // The first order with another column needs the registry, which may be away: a shop tries again.
+        // The first order with a new column needs the registry, which may be unavailable, so retry
+        // as an application would.
         let mut attempts = tokio::time::interval(PACE);
         loop {
             attempts.tick().await;
@@ -106,14 +107,14 @@ impl Writer {
         }
     }
 
-    /// Writes until it is over, and waits for all acknowledgements.
+    /// Writes until `is_over` is set, and waits for all acknowledgments.
     async fn write(mut self, is_over: Arc<AtomicBool>) -> Writer {
         let (mut pace, mut others) = (tokio::time::interval(PACE), Vec::new());
         let mut sent: Vec<(Order, Delivery)> = Vec::new();
         while !is_over.load(Ordering::Relaxed) {
             pace.tick().await;
             let id = (self.orders.len() + sent.len()) as i64;
-            // Neighbours in time are of different customers, and amounts differ too.
+            // Consecutive orders have different customers and amounts.
             let (customer, amount) = (format!("customer-{}", id * 7 % CUSTOMERS), 1 + id * 13 % 97);
             self.last_ms = self.last_ms.max(now_ms());
             let value = self.value(id, amount).await;
@@ -143,7 +144,7 @@ impl Writer {
         self
     }
 
-    /// Ends the producer.
+    /// Closes the producer.
     pub async fn close(self) {
         self.producer.close(PATIENCE).await.expect("closed");
     }
@@ -153,7 +154,7 @@ fn note(column: usize) -> String {
     format!("note{column}")
 }
 
-/// Writes orders with so many columns more.
+/// Returns a serializer for orders with `columns` extra columns.
 fn serializer(registry: &Arc<RegistryClient>, columns: usize) -> Serializer {
     let column = |column| {
         format!(r#",{{"name":"{}","type":["null","string"],"default":null}}"#, note(column))
@@ -164,7 +165,7 @@ fn serializer(registry: &Arc<RegistryClient>, columns: usize) -> Serializer {
     Serializer::new(Arc::clone(registry), schema, SerializerConfig::new(Field::Value))
 }
 
-/// A writer at work.
+/// A running writer.
 pub struct Writing {
     is_over: Arc<AtomicBool>,
     task: JoinHandle<Writer>,
@@ -176,7 +177,7 @@ impl Writing {
         Writing { task: runtime.spawn(writer.write(Arc::clone(&is_over))), is_over }
     }
 
-    /// Pauses, with every record acknowledged.
+    /// Pauses the writer once every record is acknowledged.
     #[track_caller]
     pub fn pause(self, runtime: &Runtime) -> Writer {
         self.is_over.store(true, Ordering::Relaxed);

@@ -1,4 +1,5 @@
-//! The steps of `docs/backup.md`, with a folder for each machine and the test as its systemd.
+//! Runs the steps in `docs/backup.md`. Each machine is a directory, and the test takes the role of
+//! systemd.
 
 use std::fs;
 use std::path::Path;
@@ -14,7 +15,7 @@ struct Machine {
 }
 
 impl Machine {
-    /// One whose node runs, as after the installation.
+    /// Creates a machine with a running node, as after installation.
     fn new() -> Machine {
         let setup = Setup::new();
         let host = *setup.address().ip();
@@ -35,7 +36,7 @@ impl Machine {
         shell::run(self.setup.folder(), &script.replace("localhost", &self.host()))
     }
 
-    /// Follows a section of the page, with other words in place of some of its own.
+    /// Runs the commands in a section of the page, with the substitutions in `words`.
     #[track_caller]
     fn follow(&mut self, title: &str, backups: &Path, words: &[(&str, String)]) {
         let folder = self.setup.folder().display().to_string();
@@ -56,7 +57,7 @@ impl Machine {
         }
     }
 
-    /// Checks that it has the shop as it was at the backup, and takes further records.
+    /// Checks that the machine has the data from the backup and accepts new records.
     #[track_caller]
     fn has_the_shop(&self) {
         let said = self.run(

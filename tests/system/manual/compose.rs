@@ -1,4 +1,5 @@
-//! The nodes of `packaging/docker-compose.yml` without containers: each has a folder and a loopback address.
+//! Runs the nodes of `packaging/docker-compose.yml` without containers, each with its own directory
+//! and loopback address.
 
 use std::net::{Ipv4Addr, TcpStream};
 use std::path::Path;
@@ -11,7 +12,7 @@ use crate::harness::wait::{until, until_true};
 
 const NAMES: [&str; 3] = ["node-1", "node-2", "node-3"];
 
-/// Lines that stand below this one and further right, without their indentation.
+/// Returns the lines nested under `line`, without their indentation.
 fn below(text: &str, line: &str) -> String {
     let depth = |line: &str| line.len() - line.trim_start().len();
     let mut lines = text.lines().skip_while(|found| found.trim() != line);
@@ -20,12 +21,13 @@ fn below(text: &str, line: &str) -> String {
     lines.map(|found| format!("{}\n", &found[head + 2..])).collect()
 }
 
-/// Items of a list of a service.
+/// Returns the items of a list in a service definition.
 fn items(service: &str, key: &str) -> Vec<String> {
     below(service, key).lines().map(|line| line.trim_start_matches("- ").to_owned()).collect()
 }
 
-/// The process of a service, whose own address stands for all of its container.
+/// Returns a service's process, with one loopback address in place of all of its container's
+/// addresses.
 fn container(file: &str, name: &'static str, hosts: [Ipv4Addr; 3], folder: &Path) -> Process {
     let service = below(file, &format!("{name}:"));
     let command = service.lines().find_map(|line| line.strip_prefix("command: "));
@@ -47,7 +49,8 @@ fn container(file: &str, name: &'static str, hosts: [Ipv4Addr; 3], folder: &Path
     process
 }
 
-/// Starts the nodes. The `localhost` that each advertises leads to the address that is given for it.
+/// Starts the nodes, replacing each advertised `localhost` with the corresponding address in
+/// `localhost`.
 fn start(
     file: &str,
     hosts: [Ipv4Addr; 3],
@@ -68,7 +71,7 @@ fn start(
     nodes
 }
 
-/// Checks that a server stands behind each published port, and that only the host reaches it.
+/// Checks that a server listens on each published port, and that only the host can reach it.
 fn check_ports(file: &str, hosts: [Ipv4Addr; 3]) {
     for (name, host) in NAMES.into_iter().zip(hosts) {
         let service = below(file, &format!("{name}:"));
@@ -76,7 +79,7 @@ fn check_ports(file: &str, hosts: [Ipv4Addr; 3]) {
             let ports = published.strip_prefix("127.0.0.1:").expect("the host's loopback alone");
             let (outer, inner) = ports.split_once(':').expect("two ports");
             TcpStream::connect(format!("{host}:{inner}")).expect(&published);
-            // Clients are told the port of the container.
+            // The container's port is advertised to clients.
             let is_advertised = service.contains(&format!("HOST_PORT={inner}\n"));
             assert!(!is_advertised || outer == inner, "{published}");
         }
@@ -90,7 +93,7 @@ fn the_nodes_of_the_compose_file_form_a_cluster_that_outlives_a_restart_and_one_
     let hosts = NAMES.map(|_| own_host());
     let run = |script: &str| shell::run(folder.path(), script);
 
-    // As the first container sees them, the addresses for the host all lead to itself.
+    // Inside the first container, every address advertised for the host resolves to that container.
     let mut nodes = start(&file, hosts, [hosts[0]; 3], folder.path());
     check_ports(&file, hosts);
     let at = format!("--bootstrap-server {}:9094 --topic greetings", hosts[0]);
@@ -101,7 +104,7 @@ fn the_nodes_of_the_compose_file_form_a_cluster_that_outlives_a_restart_and_one_
     assert!(page.contains("hello"), "{page}");
     nodes.iter_mut().for_each(Process::kill);
 
-    // As the host sees them, each leads to its node.
+    // On the host, each address resolves to its own node.
     let mut nodes = start(&file, hosts, hosts, folder.path());
     let at = at.replace(":9094", ":9092");
     until_true("all replicas are in sync", || {

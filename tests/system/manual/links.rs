@@ -1,4 +1,4 @@
-//! Links between the pages.
+//! Checks the links between documentation pages.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -7,7 +7,7 @@ use regex::Regex;
 
 use super::pages::{path, read};
 
-/// Pages of a folder, named from the root of the tree.
+/// Returns the pages in a directory, relative to the repository root.
 fn pages(folder: &str) -> Vec<String> {
     let entries = fs::read_dir(path(folder)).expect("a folder");
     let names = entries.map(|entry| entry.expect("readable").file_name());
@@ -15,12 +15,12 @@ fn pages(folder: &str) -> Vec<String> {
     names.filter(|name| name.ends_with(".md")).collect()
 }
 
-/// A page without its blocks of code.
+/// Returns a page without its code blocks.
 fn prose(page: &str) -> String {
     page.split("```").step_by(2).collect()
 }
 
-/// Names under which GitHub links the headings of a page.
+/// Returns the anchors that GitHub generates for a page's headings.
 fn anchors(page: &str) -> BTreeSet<String> {
     let is_kept = |letter: &char| letter.is_alphanumeric() || " -_".contains(*letter);
     let anchor = |line: &str| {

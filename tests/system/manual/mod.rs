@@ -1,11 +1,12 @@
-//! The manual and the files of `packaging/`, as they stand there.
+//! Tests the manual and the files in `packaging/` exactly as written.
 //!
 //! # Layout
-//! - `pages`: files of the tree, their sections and blocks; `shell`: their commands, on addresses of a test's own
-//! - `links`: each leads to a file and a heading
+//! - `pages`: reads files, sections and code blocks; `shell`: runs their commands on test-specific
+//!   addresses
+//! - `links`: every link resolves to a file and a heading
 //! - `backup`: `docs/backup.md`; `compose`: the three nodes of `docker-compose.yml`
-//! - `monitor`: metrics of the page, the dashboard and the alerts
-//! - `sql_reference`: its examples, and the part that is made from the code
+//! - `monitor`: the metrics used by the manual, the dashboard and the alerts
+//! - `sql_reference`: the SQL reference's examples and its generated section
 
 mod backup;
 mod compose;

@@ -1,4 +1,5 @@
-//! Metrics and labels that `docs/monitor.md`, the dashboard and the alert rules use are on the page of a node.
+//! Checks that a node exports all metrics and labels used in `docs/monitor.md`, the dashboard and
+//! the alert rules.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,13 +12,13 @@ use crate::background_jobs::listener_without_keys;
 use crate::harness::node::Setup;
 use crate::harness::wait::until;
 
-/// Labels that Prometheus adds to all that it scrapes.
+/// Labels that Prometheus adds to every scraped metric.
 const OF_PROMETHEUS: [&str; 2] = ["job", "instance"];
 
-/// Names of metrics, each with all of its labels, alone and as `name="value"`.
+/// The labels of each metric, both as bare names and as `name="value"`.
 struct Scraped(BTreeMap<String, BTreeSet<String>>);
 
-/// The first group of each match.
+/// Returns the first capture group of each match.
 fn matches(pattern: &str, text: &str) -> Vec<String> {
     let pattern = Regex::new(pattern).expect("a pattern");
     pattern.captures_iter(text).map(|found| found[1].to_owned()).collect()
@@ -37,7 +38,8 @@ impl Scraped {
         Scraped(metrics)
     }
 
-    /// Metrics and labels of a query, and of the texts around it, that are not there. `name_*` stands for a family.
+    /// Returns the metrics and labels in a query and its surrounding text that were not scraped.
+    /// `name_*` matches a family of metrics.
     fn lacks(&self, query: &str) -> Vec<String> {
         let (mut missing, mut known) = (Vec::new(), BTreeSet::new());
         for name in matches(r"\b((?:kafka|ottla)_\w+\*?)", query) {
@@ -61,7 +63,7 @@ impl Scraped {
     }
 }
 
-/// Queries of the dashboard, each with its legend.
+/// Returns the dashboard's queries, each with its legend.
 fn of_dashboard() -> Vec<String> {
     let dashboard = read("packaging/monitoring/grafana-dashboard.json");
     let dashboard: Value = serde_json::from_str(&dashboard).expect("JSON");
@@ -74,7 +76,8 @@ fn of_dashboard() -> Vec<String> {
     queries.chain(variables.iter().map(|variable| text(&variable["query"]))).collect()
 }
 
-/// The page of a node with logins and a store that has had a producer, a group, a refusal and a failing job.
+/// Scrapes a node with authentication and object storage, after a producer, a group, a rejected
+/// request and a failing job.
 fn scrape() -> Scraped {
     let setup = Setup::new();
     let host = *setup.address().ip();

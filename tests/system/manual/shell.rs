@@ -1,18 +1,18 @@
-//! Commands as a reader types them.
+//! Runs shell commands as a reader of the manual would.
 
 use std::path::Path;
 use std::process::{Command, Output};
 
-/// A search path on which `ottla` is the program of this build.
+/// Returns a `PATH` in which `ottla` is the binary of this build.
 pub fn search_path() -> String {
     let folder = Path::new(env!("CARGO_BIN_EXE_ottla")).parent().expect("it lies in a folder");
     format!("{}:{}", folder.display(), std::env::var("PATH").unwrap_or_default())
 }
 
-/// Runs commands in a folder, and returns what they print.
+/// Runs commands in a directory and returns their output.
 ///
 /// # Errors
-/// One of them has failed, and they said this.
+/// Returns the output if a command fails.
 pub fn attempt(folder: &Path, script: &str) -> Result<String, String> {
     let mut command = Command::new("timeout");
     command.args(["60", "bash", "-e", "-o", "pipefail", "-c", script]);
@@ -25,7 +25,7 @@ pub fn attempt(folder: &Path, script: &str) -> Result<String, String> {
     }
 }
 
-/// Runs commands that succeed.
+/// Runs commands that must succeed.
 #[track_caller]
 pub fn run(folder: &Path, script: &str) -> String {
     attempt(folder, script).unwrap_or_else(|said| panic!("{script}\n{said}"))

@@ -1,5 +1,5 @@
-//! `docs/sql-reference.md`: the parser takes its examples, they leave no statement out, and its tables of formats and
-//! functions are those of the code. `cargo xtask docs` writes the tables anew.
+//! Checks `docs/sql-reference.md`: its examples parse and cover every statement, and its format and
+//! function tables match the code. `cargo xtask docs` regenerates the tables.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -16,10 +16,10 @@ mod page;
 
 const PAGE: &str = "sql-reference.md";
 
-/// Line behind which the page is made from the code.
+/// Everything after this line is generated.
 const MARK: &str = "<!-- from here on: written by cargo xtask docs -->\n";
 
-/// Forms of a function beyond which its row has the first ones alone.
+/// A function with more signatures than this has only its first signatures listed.
 const FORMS_MAX: usize = 8;
 
 fn formats() -> String {
@@ -56,7 +56,7 @@ fn formats() -> String {
     text
 }
 
-/// A table of the functions of one kind.
+/// Renders the table for one kind of function.
 fn functions(all: &Functions, title: &str, is_listed: impl Fn(&str) -> bool) -> String {
     let mut text = format!("\n## {title}\n\n| function | gives | takes |\n|---|---|---|\n");
     let names: BTreeSet<&str> = all.names().filter(|name| is_listed(name)).collect();

@@ -123,7 +123,7 @@ fn unfinished_copy_of_the_old_topic_is_not_adopted() {
     assert_eq!(recreate(&setup, &[]).end_offset(TOPIC), 0);
 }
 
-/// A symbolic link stands for a file system that ignores case.
+/// A symbolic link simulates a case-insensitive file system.
 #[test]
 fn directory_of_a_topic_that_differs_in_case_is_left_untouched() {
     let setup = Setup::new();

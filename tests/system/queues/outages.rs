@@ -1,4 +1,4 @@
-//! Dead letters and their redrive while the only replica of a topic that they need is down.
+//! Dead-letter records and their redrive while the only replica of a required topic is down.
 
 use std::time::{Duration, Instant};
 

@@ -16,7 +16,7 @@ async fn partition_without_a_delivery_keeps_its_start_while_workers_restart() {
     let queue = Queue::start(2);
     let mut member = queue.member().await;
     let begun = Instant::now();
-    // The group begins at the latest offsets, at a moment that only a delivery shows.
+    // The group starts at the latest offsets, and only a delivery shows that it has started.
     let probes = loop {
         assert!(begun.elapsed() < PATIENCE, "no delivery");
         queue.send(0, "probe").await;
@@ -63,7 +63,7 @@ async fn new_jobs_are_delivered_after_a_truncation(mut queue: Queue, new_jobs: &
     let mut member = queue.member().await;
     accept(&mut member, new_jobs).await;
     queue.node.says("the group continues at offset 1");
-    // The next load does not set the group back again.
+    // The next load does not rewind the group again.
     member.close(PATIENCE).await.expect("closed");
     queue.send(0, "later").await;
     accept(&mut queue.member().await, &["later"]).await;

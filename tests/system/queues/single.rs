@@ -1,4 +1,4 @@
-//! One node with the topic of the jobs and a dead-letter topic.
+//! One node with a job topic and a dead-letter topic.
 
 use ottla_client::{AcknowledgeType, ProducerRecord, ShareConsumer, ShareRecord};
 
@@ -37,7 +37,7 @@ impl Queue {
         self.setup.address().to_string()
     }
 
-    /// Runs a tool that succeeds, and returns its standard error.
+    /// Runs a tool that must succeed, and returns its standard error.
     #[track_caller]
     pub fn tool(&self, verb: &str, arguments: &str) -> String {
         let mut command = self.setup.command();

@@ -1,4 +1,4 @@
-//! A worker that needs most of a lock for each job, with jobs on several brokers.
+//! A worker that needs most of the lock duration for each job, with jobs on several brokers.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! Three nodes come back as one, which takes in another.
+//! A three-node cluster is restored as a single node, and then another node joins.
 
 use std::fs;
 
@@ -31,7 +31,8 @@ fn three_nodes_come_back_as_one_that_grows_again() {
     lost.client(1).create_replicated(TOPIC, (1, 3), &tiered);
     lost.client(1).create_replicated("orders", (1, 1), &[DISKLESS]);
     write(&mut lost.client(lost.leader(TOPIC, 0)), 0..105);
-    // Another controller writes the next images, and the segments are of two leader epochs.
+    // A different controller writes the next metadata images, and the segments span two leader
+    // epochs.
     let active = lost.active_controller();
     lost.stop(active);
     lost.restart(active);

@@ -1,11 +1,13 @@
-//! `ottla storage restore`: lost clusters come back from their object stores.
+//! `ottla storage restore`: restoring lost clusters from object storage.
 //!
 //! # Layout
-//! - `stage`: the command, and waits for the store
-//! - `single`: one node with topics of each kind, twice; `shop`: registry, Connect, Streams and SQL
-//! - `cluster`: three nodes and MinIO, where it is installed
-//! - `moments`: snapshots of different moments; `refusals`: damage, and nodes that would harm a store
-//! - `identity`: wrong, emptied and shared buckets, and the way out when a bucket is lost
+//! - `stage`: runs the command and waits for uploads
+//! - `single`: one node with every kind of topic, restored twice; `shop`: registry, Connect,
+//!   Streams and SQL
+//! - `cluster`: three nodes, with MinIO if it is installed
+//! - `moments`: snapshots from different times; `refusals`: corruption, and nodes that would damage
+//!   a bucket
+//! - `identity`: wrong, emptied and shared buckets, and recovery from a lost bucket
 
 mod cluster;
 pub mod identity;

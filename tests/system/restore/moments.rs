@@ -42,7 +42,7 @@ fn older_snapshots_are_made_to_fit_transactions_offsets_and_segments() {
     lost.stop();
     fs::remove_dir_all(&setup.data).expect("removed");
     ids.iter().for_each(|id| copy(&earlier.join(id), &root.join("snapshots").join(id)));
-    // The first segment has expired since, and a copy did not end.
+    // The first segment has since expired, and one upload is incomplete.
     let segments = root.join(format!("{TOPIC}-{}/0", ids[0]));
     for name in files(&segments).iter().filter(|name| name.starts_with(&"0".repeat(20))) {
         fs::remove_file(segments.join(name)).expect("removed");
@@ -70,7 +70,7 @@ fn diskless_topic_that_was_just_created_loses_nothing() {
     let setup = node("ottla.remote.snapshot.interval.ms=3600000");
     let lost = setup.start();
     let mut client = Client::to(lost.address);
-    // After so many images the controller pauses before the next.
+    // After this many metadata images, the controller delays the next one.
     (0..35).for_each(|_| settle(&store(&folder(&setup)), lost.address, |_| false));
     client.create_topic("orders", 1, &[DISKLESS]);
     append(&mut client, "orders", &["acknowledged"]);

@@ -1,4 +1,4 @@
-//! Restores that cannot be done, and nodes that must leave a store alone.
+//! Restores that must be rejected, and nodes that must not modify a bucket.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -15,7 +15,7 @@ use crate::harness::node::Setup;
 use crate::harness::wait::until_true;
 use crate::tiered::stage::{TIERED, TOPIC, files, offloaded, write};
 
-/// A node that has stopped, and the ids of its tiered topic and of `ledger`.
+/// Returns a stopped node, and the IDs of its tiered topic and of `ledger`.
 fn stopped() -> (Setup, [String; 2]) {
     let setup = node("");
     let running = setup.start();
@@ -32,12 +32,12 @@ fn stopped() -> (Setup, [String; 2]) {
     (setup, ids)
 }
 
-/// All objects of a store.
+/// Returns all objects in a bucket.
 fn objects(root: &Path) -> [BTreeSet<String>; 3] {
     [files(root), files(&root.join("metadata")), files(&root.join("snapshots"))]
 }
 
-/// The objects below a folder that `is_wanted` chooses by name and content.
+/// Returns the objects under `folder` that `is_wanted` selects by name and content.
 fn chosen(folder: &Path, is_wanted: impl Fn(&str, &[u8]) -> bool) -> Vec<PathBuf> {
     let content = |name: &String| fs::read(folder.join(name)).expect("readable");
     let names = files(folder).into_iter().filter(|name| is_wanted(name, &content(name)));
@@ -71,7 +71,7 @@ fn restore_names_what_is_wrong_and_can_be_run_again() {
     manifests.iter().for_each(|path| fs::rename(path, aside(path)).expect("moved"));
     has(&restore(&setup, &[]).expect_err("no manifest"), &[&tiered, "has lost its manifest"]);
     manifests.iter().for_each(|path| fs::rename(aside(path), path).expect("moved"));
-    // The last attempt has ended half way, as a killed one does.
+    // The last restore stopped halfway, as if it had been killed.
     has(&setup.fail().output, &["a restore into it has not ended"]);
     let segments = root.join(format!("{TOPIC}-{tiered}"));
     let second = chosen(&segments, |name, _| name.starts_with(&format!("0/{:020}", 20)));
@@ -98,7 +98,7 @@ fn nodes_of_other_histories_leave_a_store_alone() {
     fs::create_dir(&new.data).expect("a directory");
     fs::copy(lost.data.join("meta.properties"), new.data.join("meta.properties")).expect("copied");
     has(&new.fail().output, &["another history", "ottla storage restore --from"]);
-    // With topics of its own it serves.
+    // A node that has its own topics does start.
     let own = new.set(key, url(&root.with_file_name("other")));
     let running = own.start();
     Client::to(running.address).create_topic("ledger", 1, &[SNAPSHOTS]);
@@ -179,7 +179,7 @@ fn node_does_not_start_when_it_cannot_tell_whether_a_restore_has_finished() {
     let setup = Setup::new();
     setup.start().stop();
     let marker = setup.data.join("ottla-restore-unfinished");
-    // Looking at a link to itself is an IO error, even for root.
+    // A symlink loop causes an I/O error, even for root.
     std::os::unix::fs::symlink(&marker, &marker).expect("a link");
     has(&setup.fail().output, &["cannot open log directory", "symbolic links"]);
 }

@@ -1,10 +1,10 @@
-//! Schemas, connectors, an application of Kafka Streams and SQL queries go on after a restore.
+//! Schemas, connectors, a Streams application and SQL queries keep working after a restore.
 
 use super::stage::{SNAPSHOTS, folder, node, restore, settle, store};
 use crate::kept::shop::Shop;
 use crate::kept::{goes_on, inventory};
 
-/// Topics of the shop's own records. All others have snapshots without being asked.
+/// The shop's data topics. All other topics have snapshots by default.
 const RECORDS: [&str; 15] = [
     "orders",
     "payments",

@@ -1,4 +1,4 @@
-//! One node with topics of each kind is lost, and so is the node that is restored from it.
+//! A node with every kind of topic is lost and restored, and then the restored node is lost too.
 
 use std::fs;
 
@@ -19,7 +19,7 @@ use crate::tiered::stage::{
     EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, TIERED, TOPIC, offloaded, offset_at, read, write,
 };
 
-/// The listener for logins.
+/// The port of the SASL listener.
 const LOGIN: u16 = 9094;
 
 const CHANGES: [&str; 6] = [
@@ -51,7 +51,7 @@ fn secured() -> Setup {
     setup.set("listeners", format!("PLAINTEXT://{address},LOGIN://{host}:{LOGIN}"))
 }
 
-/// The answers to [`QUESTIONS`], without the offsets of the metadata.
+/// Returns the output of [`QUESTIONS`], without metadata offsets.
 fn answers(setup: &Setup) -> Vec<String> {
     let said = QUESTIONS.map(|question| tool(setup, question)).concat();
     said.lines().map(|line| line.split("Epoch:").next().unwrap_or(line).to_owned()).collect()
@@ -70,7 +70,8 @@ fn killed_node_comes_back_with_all_that_it_had_and_goes_on() {
     client.create_topic("orders", 1, &[DISKLESS]);
     write(&mut client, 0..200);
     offloaded(&mut client, 200);
-    // A snapshot with these has none of the records that have left the disk.
+    // A snapshot that includes these records has none of the records that were removed from local
+    // disk.
     write(&mut client, 200..205);
     append(&mut client, "quiet", &["calm"]);
     append(&mut client, "plain", &["a", "b", "c"]);
@@ -134,7 +135,7 @@ fn killed_node_comes_back_with_all_that_it_had_and_goes_on() {
     write(&mut client, 205..305);
     offloaded(&mut client, 305);
 
-    // A stop in order leaves everything in the store, whatever the interval.
+    // A clean shutdown uploads everything, regardless of the snapshot interval.
     tool(
         &setup,
         "configs --alter --entity-type brokers --entity-default --add-config ottla.remote.snapshot.interval.ms=3600000",

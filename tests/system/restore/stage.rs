@@ -1,4 +1,4 @@
-//! The command, waits for the store, and requests that several tests make.
+//! Shared helpers that run the restore command, wait for uploads and send common requests.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -21,14 +21,15 @@ use crate::harness::tools::Tools;
 use crate::harness::wait::{until, until_true};
 use crate::tiered::stage::node_with;
 
-/// Settings of nodes whose snapshots follow each other quickly.
+/// Node settings for frequent snapshots.
 pub const OFTEN: &str = "ottla.remote.snapshot.interval.ms=200\ntransaction.state.log.num.partitions=2\n\
                          group.initial.rebalance.delay.ms=0\n";
 
 pub const SNAPSHOTS: (&str, &str) = ("ottla.remote.snapshot.enable", "true");
 pub const DISKLESS: (&str, &str) = ("ottla.diskless.enable", "true");
 
-/// A single node with further lines of configuration, whose store is the folder `store` beside its data.
+/// Returns a single node with extra configuration lines. Its bucket is the `store` directory next
+/// to its data.
 pub fn node(lines: &str) -> Setup {
     let setup = node_with(&format!("{OFTEN}{lines}"));
     let url = url(&folder(&setup));
@@ -47,7 +48,7 @@ pub fn store(folder: &Path) -> Arc<dyn ObjectStore> {
     StoreSettings::new(&url(folder), Environment::default()).open().expect("a folder")
 }
 
-/// Runs `ottla storage restore` in a node's folder. Returns its output, as an error if it fails.
+/// Runs `ottla storage restore` in a node's directory. Returns its output, as an error if it fails.
 pub fn run(setup: &Setup, arguments: &[&str]) -> Result<String, String> {
     let mut command = setup.command();
     command.current_dir(setup.folder()).args(["storage", "restore"]).args(arguments);
@@ -56,13 +57,13 @@ pub fn run(setup: &Setup, arguments: &[&str]) -> Result<String, String> {
     if output.status.success() { Ok(said) } else { Err(said) }
 }
 
-/// Restores the data of a [`node`] from its store.
+/// Restores the data of a [`node`] from its bucket.
 pub fn restore(setup: &Setup, further: &[&str]) -> Result<String, String> {
     let (url, data) = (url(&folder(setup)), format!("log.dirs={}", setup.data.display()));
     run(setup, &[&["--from", &url, "--override", &data], further].concat())
 }
 
-/// Checks that a text has all these.
+/// Asserts that the output contains all `expected` strings.
 #[track_caller]
 pub fn has(said: &str, expected: &[&str]) {
     for words in expected {
@@ -70,7 +71,7 @@ pub fn has(said: &str, expected: &[&str]) {
     }
 }
 
-/// Runs a tool, which succeeds. `line` has its verb and arguments.
+/// Runs a tool that must succeed. `line` holds the subcommand and its arguments.
 #[track_caller]
 pub fn tool(setup: &Setup, line: &str) -> String {
     let words: Vec<&str> = line.split(' ').collect();
@@ -78,7 +79,7 @@ pub fn tool(setup: &Setup, line: &str) -> String {
     tools.run(words[0], &words[1..]).unwrap_or_else(|said| panic!("{line}: {said}"))
 }
 
-/// The committed offset of a group for partition 0.
+/// Returns a group's committed offset for partition 0.
 #[track_caller]
 pub fn committed(setup: &Setup, group: &str, topic: &str) -> Option<i64> {
     let rows = tool(setup, &format!("consumer-groups --describe --group {group}"));
@@ -100,13 +101,13 @@ pub fn append(client: &mut Client, topic: &str, values: &[&str]) -> i64 {
     until("a batch is written", || client.produce(topic, &values).expect("an answer").ok())
 }
 
-/// The values that a consumer with `read_committed` gets.
+/// Returns the values that a `read_committed` consumer sees.
 pub fn values(runtime: &Runtime, address: SocketAddr, topic: &str) -> Vec<String> {
     let found = runtime.block_on(records::read(&at(&address.to_string()), topic));
     found.iter().map(|record| text(record.value.as_ref())).collect()
 }
 
-/// A producer with a transactional id, whose transaction has begun with one record.
+/// Returns a transactional producer with an open transaction that contains one record.
 pub async fn begin(address: SocketAddr, id: &str, topic: &str, value: &str) -> Producer {
     let own = [("transactional.id", id), ("transaction.timeout.ms", "900000")];
     let own = own.map(|(key, value)| (key.to_owned(), value.to_owned()));
@@ -119,11 +120,12 @@ pub async fn begin(address: SocketAddr, id: &str, topic: &str, value: &str) -> P
     producer
 }
 
-/// Waits until a store has the metadata of a cluster, and all records of the topics that are `wanted`.
+/// Waits until the bucket has the cluster's metadata and all records of the topics that `wanted`
+/// selects.
 #[track_caller]
 pub fn settle(store: &Arc<dyn ObjectStore>, address: SocketAddr, wanted: impl Fn(&str) -> bool) {
     let (runtime, mut client) = (Runtime::new().expect("a runtime"), Client::to(address));
-    // An image with this topic has all earlier changes.
+    // A metadata image that contains this topic also contains all earlier changes.
     let mark = format!("mark-{}", crate::harness::client::now_ms());
     client.create_topic(&mark, 1, &[]);
     until_true("the store has the metadata", || {
@@ -174,7 +176,7 @@ fn end_at(leader: &str, partition: &PartitionId) -> Option<i64> {
     (found.error_code == 0).then_some(found.offset)
 }
 
-/// Replaces a folder by a copy of another that no process changes.
+/// Replaces a directory with a copy of another directory, which must not be changing.
 #[track_caller]
 pub fn copy(from: &Path, to: &Path) {
     let _ = fs::remove_dir_all(to);
@@ -182,7 +184,7 @@ pub fn copy(from: &Path, to: &Path) {
     assert!(status.expect("cp starts").success());
 }
 
-/// The id of a topic.
+/// Returns the ID of a topic.
 #[track_caller]
 pub fn topic_id(address: SocketAddr, name: &str) -> String {
     let all = MetadataRequest { topics: None, ..MetadataRequest::default() };

@@ -162,7 +162,7 @@ impl SqlNode {
         serde_json::from_str(&read_to_end(answer).await?).map_err(text)
     }
 
-    /// Runs statements, and returns the answer to the last one.
+    /// Runs statements and returns the response to the last one.
     pub async fn execute(&self, statements: &str) -> Outcome<Value> {
         let body = json!({ "ksql": statements });
         let answers = self.request(Method::POST, SQL_PORT, "/ksql", &body).await?;
@@ -182,7 +182,7 @@ impl SqlNode {
         Ok(ResultStream { body, buffer: Vec::new() })
     }
 
-    /// All rows of a query that ends.
+    /// Returns all rows of a query that terminates.
     pub async fn rows(&self, query: &str) -> Outcome<Vec<Row>> {
         let mut result = self.select(query).await?;
         let mut rows = Vec::new();
@@ -212,7 +212,7 @@ impl SqlNode {
         self.prompt_at(SQL_PORT, statements)
     }
 
-    /// The same for the server at a port.
+    /// Like `prompt`, for the server on `port`.
     pub fn prompt_at(&self, port: u16, statements: &str) -> (String, String) {
         let mut command = self.setup.command();
         command.args(["sql", &self.url(port, ""), "-o", "csv", "-e", statements]);
@@ -291,7 +291,7 @@ impl SqlNode {
             .collect()
     }
 
-    /// All records of a topic that is neither compacted yet nor written in transactions.
+    /// Returns all records of a topic that is neither compacted yet nor written in transactions.
     pub async fn consume(&self, topic: &str) -> Outcome<Vec<ConsumerRecord>> {
         let ends = self.end_offsets(|name| name == topic).await?;
         let mut consumer = Consumer::new(ConsumerConfig {
@@ -315,7 +315,8 @@ impl SqlNode {
 }
 
 impl ResultStream {
-    /// The next row; none at the end of the result. A part that ksqlDB's clients would not know is an error.
+    /// Returns the next row, or `None` at the end of the result. A message that ksqlDB clients
+    /// would not recognize is an error.
     pub async fn next(&mut self) -> Outcome<Option<Change>> {
         while let Some(line) = self.next_line().await? {
             let object = line.trim_matches(['[', ']', ',', '\n']);

@@ -1,4 +1,4 @@
-//! One node, whose store is a bucket of a real server.
+//! Tiered storage on one node, with a bucket on a real server.
 
 use ottla_object_store::list_all;
 

@@ -1,4 +1,4 @@
-//! Three nodes that share a folder as their store.
+//! Tiered storage on three nodes that share a directory as their object storage.
 
 use std::fs;
 
@@ -11,7 +11,7 @@ use super::stage::{
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::wait::until_true;
 
-/// A cluster with a topic of so many replicas and 200 records, most of which are remote.
+/// Starts a cluster with a topic that has `replicas` replicas and 200 records, most of them remote.
 fn filled(replicas: i16, settings: &str) -> (Cluster, TempDir) {
     let store = TempDir::new().expect("a temporary directory");
     let url = format!("ottla.remote.storage.url=file://{}\n", store.path().display());
@@ -23,7 +23,7 @@ fn filled(replicas: i16, settings: &str) -> (Cluster, TempDir) {
     (cluster, store)
 }
 
-/// Ends the leader, and has the next one copy further records and serve all.
+/// Kills the leader, and checks that the new leader uploads further records and serves all of them.
 #[track_caller]
 fn take_over(cluster: &mut Cluster, end: i64) -> i32 {
     let former = cluster.leader(TOPIC, 0);
@@ -44,7 +44,7 @@ fn new_leaders_and_emptied_followers_go_on_from_the_store() {
             segments(&log_folder(cluster.data(id))).len() <= 3
         });
     }
-    // It comes back behind the start of the leader's disk.
+    // The old leader returns with a log that ends before the new leader's local log start offset.
     let behind = take_over(&mut cluster, 200);
     cluster.restart(behind);
     cluster.in_sync(TOPIC, 0, 3);
@@ -58,7 +58,7 @@ fn new_leaders_and_emptied_followers_go_on_from_the_store() {
         cluster.lead(TOPIC, id);
         read(&mut cluster.client(id), 0..400);
     }
-    // All nodes end before they can have deleted the objects.
+    // All nodes are killed before they can delete the objects.
     cluster.tool("topics", &["--delete", "--topic", TOPIC]);
     (1..=3).for_each(|id| cluster.kill(id));
     cluster.start_together(&[1, 2, 3]);

@@ -1,10 +1,11 @@
-//! Topics whose old segments are in an object store.
+//! Topics whose old segments are in object storage.
 //!
 //! # Layout
-//! - `stage`: nodes, topics and records for all of them
-//! - `single`: one node with a folder; `bucket`: with MinIO, where it is installed; `cluster`: three nodes
+//! - `stage`: shared nodes, topics and records
+//! - `single`: one node with a directory; `bucket`: with MinIO, if it is installed; `cluster`:
+//!   three nodes
 //! - `reading`: transactions, share groups and slow reads
-//! - `outage`: the clients of Java and C, while nodes are killed and the bucket is away
+//! - `outage`: Java and C clients, while nodes are killed and the bucket is unavailable
 
 mod bucket;
 mod cluster;

@@ -1,4 +1,5 @@
-//! A topic ten times the size of its disks, read by the clients of Java and C while nodes are killed and the bucket is away.
+//! Java and C clients read a topic ten times the size of the local disks, while nodes are killed
+//! and the bucket is unavailable.
 
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader};
@@ -19,7 +20,7 @@ use crate::harness::node::Setup;
 use crate::harness::records;
 use crate::harness::wait::{until, until_true};
 
-/// Records before the readers begin, in steps that the disks have room for.
+/// Records written before the readers start, in steps that fit on the disks.
 const STEPS: i64 = 32;
 const RECORDS_PER_STEP: i64 = 2_000;
 const RECORDS: i64 = STEPS * RECORDS_PER_STEP;
@@ -28,7 +29,8 @@ const DISK_BYTES_MAX: u64 = RECORDS as u64 * VALUE_BYTES as u64 / 10;
 /// Pause of the producer between two records.
 const PACE: Duration = Duration::from_millis(100);
 
-/// Longest wait for an acknowledgement while only the store is away, on a busy machine.
+/// Longest acceptable wait for an acknowledgment on a busy machine, while only the bucket is
+/// unavailable.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 
 #[test]
@@ -117,7 +119,7 @@ fn replace_leader(cluster: &mut Cluster, meanwhile: impl FnOnce()) {
     cluster.in_sync(TOPIC, 0, 3);
 }
 
-/// An idempotent producer that goes on behind the first records.
+/// An idempotent producer that keeps writing after the initial records.
 struct Writer {
     end: Arc<AtomicI64>,
     is_over: Arc<AtomicBool>,
@@ -143,7 +145,7 @@ impl Writer {
         Self { end, is_over, thread }
     }
 
-    /// Watches the acknowledgements for a time.
+    /// Returns the longest gap between acknowledgments during `time`.
     #[track_caller]
     fn longest_silence(&self, time: Duration) -> Duration {
         let acknowledged = || {
@@ -156,7 +158,7 @@ impl Writer {
         std::iter::from_fn(|| (Instant::now() < over).then(acknowledged)).max().unwrap_or_default()
     }
 
-    /// Returns the end of the topic.
+    /// Stops the producer and returns the topic's end offset.
     fn stop(self) -> i64 {
         self.is_over.store(true, SeqCst);
         self.thread.join().expect("every record was written");
@@ -164,7 +166,7 @@ impl Writer {
     }
 }
 
-/// A consumer that prints a line for each record. It gets no further than its output is taken.
+/// A consumer that prints a line for each record. It advances only as fast as its output is read.
 struct Reader {
     name: &'static str,
     process: Child,

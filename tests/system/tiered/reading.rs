@@ -1,4 +1,5 @@
-//! Remote records as transactional consumers and share groups get them, and reads that outlast their fetches.
+//! Reading remote records with `read_committed` consumers and share groups, and remote reads that
+//! outlast their fetch requests.
 
 use std::time::{Duration, Instant};
 
@@ -36,7 +37,7 @@ async fn aborted_transactions_stay_hidden_in_remote_segments() {
     client.create_topic(TOPIC, 1, &TIERED);
     let (long, short) =
         (transactional(&settings, "long").await, transactional(&settings, "short").await);
-    // The marker of this one comes several segments after its first record.
+    // This transaction's marker is several segments after its first record.
     long.begin_transaction().expect("begun");
     let mut committed = Vec::new();
     for round in 0..12 {
@@ -55,7 +56,7 @@ async fn aborted_transactions_stay_hidden_in_remote_segments() {
     }
     long.abort_transaction().await.expect("aborted");
     offloaded(&mut client, 145);
-    // Small fetches begin in the middle of what one read has brought.
+    // Small fetches start in the middle of the data from one remote read.
     for bytes in ["1048576", "2500"] {
         let settings = with(&settings, "max.partition.fetch.bytes", bytes);
         let found = records::read(&settings, TOPIC).await;
@@ -98,7 +99,7 @@ async fn share_group_that_begins_by_time_gets_every_remote_record_once() {
 
 #[test]
 fn reads_that_take_longer_than_any_fetch_waits_serve_later_fetches() {
-    // The quota makes the store slow: reads wait for up to a second.
+    // The quota simulates slow object storage: reads wait for up to a second.
     let setup = (node_with_folder().0)
         .set("remote.fetch.max.wait.ms", 1)
         .set("remote.log.manager.fetch.max.bytes.per.second", 30_000)

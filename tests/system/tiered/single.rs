@@ -1,4 +1,4 @@
-//! One node, whose store is a folder.
+//! Tiered storage on one node, with a directory as its object storage.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -156,7 +156,7 @@ fn objects_of_a_deleted_topic_go_after_a_kill_and_spare_its_namesake() {
     let (mut setup, store, node, _) = filled();
     let old = files(&store);
     node.stop();
-    // The deletion finds a store that takes no requests.
+    // Object storage is unavailable during the deletion.
     let away = store.with_extension("away");
     fs::rename(&store, &away).expect("moved");
     fs::write(&store, "").expect("a file in place of the folder");

@@ -1,4 +1,5 @@
-//! Nodes that tier at once, topics with small segments, and records that are known by their offsets.
+//! Shared setup: nodes that tier segments immediately, topics with small segments, and records
+//! whose values derive from their offsets.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -15,43 +16,43 @@ use crate::harness::wait::{until, until_true};
 
 pub const TOPIC: &str = "archive";
 
-/// Times that ListOffsets takes for something else.
+/// Special ListOffsets timestamps.
 pub const EARLIEST: i64 = -2;
 pub const EARLIEST_LOCAL: i64 = -4;
 pub const LATEST_TIERED: i64 = -5;
 
-/// Settings of nodes whose rounds follow each other quickly.
+/// Node settings for frequent tiering and retention checks.
 pub const QUICK: &str = "remote.log.storage.system.enable=true\nremote.log.manager.task.interval.ms=100\n\
                          log.retention.check.interval.ms=100\nlog.initial.task.delay.ms=0\n\
                          log.segment.delete.delay.ms=0\nrlmm.config.remote.log.metadata.topic.num.partitions=3\n";
 
-/// A topic with 20 records in a segment, of which the disk keeps two or three.
+/// Topic settings for 20 records per segment, with two or three segments kept on local disk.
 pub const TIERED: [(&str, &str); 3] = [
     ("remote.storage.enable", "true"),
     ("internal.segment.bytes", "24000"),
     ("local.retention.bytes", "30000"),
 ];
 
-/// Records that the disk keeps of such a topic at most, once all else is remote.
+/// Maximum number of local records in such a topic once tiering has caught up.
 const LOCAL_RECORDS_MAX: i64 = 60;
 
 const RECORDS_PER_BATCH: usize = 5;
 pub const VALUE_BYTES: usize = 1000;
 
-/// A single node with these lines of configuration beside [`QUICK`].
+/// Returns a single node with [`QUICK`] and these extra configuration lines.
 pub fn node_with(lines: &str) -> Setup {
     let pairs = QUICK.lines().chain(lines.lines()).filter_map(|line| line.split_once('='));
     pairs.fold(Setup::new(), |setup, (key, value)| setup.set(key, value))
 }
 
-/// A single node, and the folder that is its store.
+/// Returns a single node and the directory that serves as its bucket.
 pub fn node_with_folder() -> (Setup, PathBuf) {
     let setup = node_with("");
     let store = setup.folder().join("store");
     (setup.set("ottla.remote.storage.url", format!("file://{}", store.display())), store)
 }
 
-/// The value of the record at an offset.
+/// Returns the value of the record at `offset`.
 pub fn value(offset: i64) -> String {
     format!("{offset:09}.").repeat(VALUE_BYTES / 10)
 }
@@ -85,7 +86,7 @@ pub fn read(client: &mut Client, offsets: Range<i64>) {
     }
 }
 
-/// The offset that ListOffsets gives for a time.
+/// Returns the ListOffsets result for a timestamp.
 #[track_caller]
 pub fn offset_at(client: &mut Client, timestamp: i64) -> i64 {
     let partitions = vec![ListOffsetsPartition { timestamp, ..Default::default() }];
@@ -107,8 +108,8 @@ pub fn offloaded(client: &mut Client, end: i64) {
     });
 }
 
-/// The files below a folder, by their paths from there. Hidden ones are left out, and the folders that are
-/// there for a restore, and the identity and the heartbeat of the cluster.
+/// Returns the relative paths of the files under `folder`. Skips hidden files, the directories used
+/// for restores, and the cluster's identity and heartbeat.
 pub fn files(folder: &Path) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
@@ -128,7 +129,7 @@ pub fn files(folder: &Path) -> BTreeSet<String> {
     found
 }
 
-/// The base offsets of the segments below a folder, in order.
+/// Returns the sorted base offsets of the segments under `folder`.
 pub fn segments(folder: &Path) -> Vec<i64> {
     let names = files(folder)
         .into_iter()
@@ -139,7 +140,7 @@ pub fn segments(folder: &Path) -> Vec<i64> {
     offsets
 }
 
-/// The folder of partition 0 in a node's data.
+/// Returns the directory of partition 0 in a node's data directory.
 pub fn log_folder(data: &Path) -> PathBuf {
     data.join(format!("{TOPIC}-0"))
 }

@@ -1,33 +1,34 @@
-//! The work tree, and how it is built.
+//! Paths in the work tree, and cargo commands that build it.
 //!
-//! Clippy's driver is the compiler with lints added. Everything that the tests' build compiles is compiled with it, once.
+//! Clippy's driver is the compiler plus lints. The test build uses it throughout, so everything is
+//! compiled only once.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 
-/// Arguments for clippy's driver, each closed by its separator, as `cargo clippy` passes them.
+/// Arguments for clippy's driver, each followed by the separator that `cargo clippy` uses.
 const LINT_LEVEL: &str = "-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__";
 
-/// Root of the work tree that this was compiled in.
+/// Returns the root of the work tree in which this crate was compiled.
 pub fn root() -> &'static Path {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
     folder.ancestors().nth(2).expect("the package lies two folders below the root")
 }
 
-/// Cargo's folder for what it builds: `CARGO_TARGET_DIR`, or `target` in the project's root.
+/// Returns cargo's target directory: `CARGO_TARGET_DIR`, or `target` in the project root.
 pub fn target_folder(root: &Path) -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or(root.join("target"), PathBuf::from)
 }
 
-/// The node under test: `OTTLA_BINARY`, or the release build of this work tree.
+/// Returns the binary under test: `OTTLA_BINARY`, or the release build of this work tree.
 pub fn ottla_binary(root: &Path) -> PathBuf {
     std::env::var_os("OTTLA_BINARY")
         .map_or_else(|| target_folder(root).join("release/ottla"), PathBuf::from)
 }
 
-/// An example of the project that was built with this node.
+/// Returns the path of an example from the same build as `binary`.
 pub fn example(binary: &Path, name: &str) -> Result<PathBuf> {
     let built = binary.with_file_name("examples").join(name);
     ensure!(
@@ -38,12 +39,12 @@ pub fn example(binary: &Path, name: &str) -> Result<PathBuf> {
     Ok(built)
 }
 
-/// Folder of the last run's logs.
+/// Returns the directory with the last run's logs.
 pub fn log_folder(root: &Path) -> PathBuf {
     root.join("target/conformance")
 }
 
-/// A cargo command in the project's root.
+/// Returns a cargo command that runs in the project root.
 pub fn cargo(root: &Path, arguments: &[&str]) -> Command {
     let mut command = Command::new("cargo");
     command.args(arguments).current_dir(root);
@@ -58,7 +59,7 @@ pub fn cargo(root: &Path, arguments: &[&str]) -> Command {
     command
 }
 
-/// A cargo command that compiles with lints, and finds what others of its kind have compiled.
+/// Returns a cargo command that compiles with lints. All such commands share their build artifacts.
 pub fn linted(root: &Path, arguments: &[&str]) -> Result<Command> {
     let mut command = cargo(root, arguments);
     add_lints(&mut command, &sysroot(root)?)?;
@@ -77,7 +78,7 @@ pub fn add_lints(command: &mut Command, sysroot: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Returns the folder of the toolchain that compiles the project.
+/// Returns the sysroot of the toolchain that compiles the project.
 pub fn sysroot(root: &Path) -> Result<PathBuf> {
     let mut command = Command::new("rustc");
     let output = command.args(["--print", "sysroot"]).current_dir(root).output();

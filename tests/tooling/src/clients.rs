@@ -1,4 +1,5 @@
-//! Sets the clients up, each in a folder of the cache, and only when what it needs has changed.
+//! Installs each third-party client in a cache directory, and reinstalls it only when its
+//! requirements change.
 
 mod mirror_maker;
 
@@ -9,13 +10,14 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Sources of the clients, and the folder that keeps them.
+/// The locations of the clients' sources and of their cache.
 pub struct Clients {
     pub root: PathBuf,
     pub cache: PathBuf,
 }
 
-/// `$HOME/.cache/ottla-conformance`: it outlives the work tree, so a fresh clone reuses it.
+/// Returns `$HOME/.cache/ottla-conformance`. It is outside the work tree, so a fresh clone reuses
+/// it.
 pub fn cache_folder() -> Result<PathBuf> {
     let home = std::env::var_os("HOME").ok_or_else(|| anyhow!("HOME is not set"))?;
     let folder = PathBuf::from(home).join(".cache/ottla-conformance");
@@ -24,19 +26,19 @@ pub fn cache_folder() -> Result<PathBuf> {
 }
 
 impl Clients {
-    /// The folder of the suites' sources.
+    /// Returns a suite's source directory.
     pub fn sources(&self, language: &str) -> PathBuf {
         self.root.join("tests/conformance").join(language)
     }
 
-    /// The Python of a virtual environment that holds the Python clients.
+    /// Returns the interpreter of a virtual environment with the Python clients.
     pub fn python(&self) -> Result<PathBuf> {
         let folder = self.cache.join("python");
         self.python_environment(&folder, &self.sources("python").join("requirements.txt"))?;
         Ok(folder.join("bin/python"))
     }
 
-    /// The library that confluent-kafka for Python comes with.
+    /// Returns the librdkafka that is bundled with confluent-kafka for Python.
     pub fn librdkafka(&self) -> Result<PathBuf> {
         let script = "import confluent_kafka as c, glob, os; \
                       print(*glob.glob(os.path.dirname(c.__file__) + '.libs/librdkafka*'))";
@@ -48,36 +50,37 @@ impl Clients {
         Ok(path)
     }
 
-    /// The Python of a virtual environment with confluent-kafka and its serializers.
+    /// Returns the interpreter of a virtual environment with confluent-kafka and its serializers.
     pub fn registry_python(&self) -> Result<PathBuf> {
         let folder = self.cache.join("registry-python");
         self.python_environment(&folder, &self.sources("registry").join("requirements.txt"))?;
         Ok(folder.join("bin/python"))
     }
 
-    /// The Python of a virtual environment with pyiceberg, DuckDB and the database drivers.
+    /// Returns the interpreter of a virtual environment with pyiceberg, DuckDB and the database
+    /// drivers.
     pub fn iceberg_python(&self) -> Result<PathBuf> {
         let folder = self.cache.join("iceberg-python");
         self.python_environment(&folder, &self.sources("iceberg").join("requirements.txt"))?;
         Ok(folder.join("bin/python"))
     }
 
-    /// A class path with Apache Iceberg.
+    /// Returns a class path with Apache Iceberg.
     pub fn iceberg_jars(&self) -> Result<String> {
         self.jars_for("iceberg", "iceberg")
     }
 
-    /// A class path with Spark and its runtime for Apache Iceberg.
+    /// Returns a class path with Spark and its Apache Iceberg runtime.
     pub fn spark_jars(&self) -> Result<String> {
         self.jars_for("change-data", "spark")
     }
 
-    /// A class path with Aiven's plug-in for tiered storage.
+    /// Returns a class path with Aiven's tiered storage plugin.
     pub fn plug_in_jars(&self) -> Result<String> {
         self.jars_for("exchange", "plug-in")
     }
 
-    /// A folder with the clients of schema registries for node, and a copy of their suite.
+    /// Returns a directory with the Node.js schema registry clients and a copy of their suite.
     pub fn registry_js(&self) -> Result<PathBuf> {
         self.node_project("registry", &["registry.test.mjs"])
     }
@@ -91,17 +94,17 @@ impl Clients {
         })
     }
 
-    /// A folder with kafkajs, its codecs and a copy of its suite.
+    /// Returns a directory with kafkajs, its codecs and a copy of its suite.
     pub fn kafkajs(&self) -> Result<PathBuf> {
         self.node_project("kafkajs", &["cluster.mjs", "kafkajs.test.mjs", "security.test.mjs"])
     }
 
-    /// A folder with Playwright, axe-core and a copy of the walk through the console.
+    /// Returns a directory with Playwright, axe-core and a copy of the console's browser tests.
     pub fn console(&self) -> Result<PathBuf> {
         self.node_project("console", &["browser.mjs", "servers.mjs", "walk.test.mjs"])
     }
 
-    /// A folder with what a project's lock file names, and copies of its files.
+    /// Returns a directory with a Node.js project's locked dependencies and copies of `files`.
     fn node_project(&self, name: &str, files: &[&str]) -> Result<PathBuf> {
         let sources = self.sources(name);
         let folder = self.cache.join(name);
@@ -115,7 +118,7 @@ impl Clients {
         Ok(folder)
     }
 
-    /// A Go suite, built with the modules that its go.sum names.
+    /// Builds a Go suite with the modules in its go.sum, and returns the binary.
     pub fn go(&self, sources: &str) -> Result<PathBuf> {
         let suite = self.cache.join(format!("{sources}.test"));
         run(Command::new(self.go_tool()?)
@@ -125,7 +128,8 @@ impl Clients {
         Ok(suite)
     }
 
-    /// The machine's Go, or one from PyPI where there is none that is new enough for the modules.
+    /// Returns the system's Go, or one from PyPI if the system's is missing or too old for the
+    /// modules.
     pub fn go_tool(&self) -> Result<PathBuf> {
         let sources = self.sources("go");
         let serves = Command::new("go").args(["list", "-m"]).current_dir(&sources).output();
@@ -137,12 +141,12 @@ impl Clients {
         Ok(folder.join("bin/go"))
     }
 
-    /// A class path with Apache Kafka, its clients and its tools.
+    /// Returns a class path with Apache Kafka, its clients and its tools.
     pub fn jars(&self) -> Result<String> {
         self.jars_for("java", "kafka")
     }
 
-    /// A `plugin.path` with Debezium's connector for MariaDB.
+    /// Returns a `plugin.path` with Debezium's MariaDB connector.
     pub fn debezium(&self) -> Result<PathBuf> {
         let plugins = Clients { root: self.root.clone(), cache: self.cache.join("plugins") };
         fs::create_dir_all(&plugins.cache)?;
@@ -150,12 +154,12 @@ impl Clients {
         Ok(plugins.cache)
     }
 
-    /// Fetches what a folder's Maven project names, and returns the class path of it.
+    /// Downloads a Maven project's dependencies and returns their class path.
     fn jars_for(&self, sources: &str, name: &str) -> Result<String> {
         let folder = self.cache.join(name);
         let project = self.sources(sources).join("pom.xml");
         self.once(&folder, &project, || {
-            // Jars of another release would lie on the same class path.
+            // Otherwise jars from another release would stay on the class path.
             if folder.exists() {
                 fs::remove_dir_all(&folder)?;
             }
@@ -168,43 +172,45 @@ impl Clients {
         Ok(format!("{}/*", folder.display()))
     }
 
-    /// Compiles the Java sources of these folders and returns the class path to run them with.
+    /// Compiles the Java sources of these suites and returns the class path to run them with.
     pub fn classes(&self, folders: &[&str]) -> Result<String> {
         let folders: Vec<PathBuf> = folders.iter().map(|folder| self.sources(folder)).collect();
         self.compiled(&folders)
     }
 
-    /// The same for any folders.
+    /// Like `classes`, for arbitrary directories.
     pub fn compiled(&self, folders: &[PathBuf]) -> Result<String> {
         self.compiled_with(&self.jars()?, folders)
     }
 
-    /// Kafka Streams, and the program that runs applications on it.
+    /// Returns a class path with Kafka Streams and the program that runs the test applications.
     pub fn streams(&self) -> Result<String> {
         let jars = self.jars_for("streams", "streams")?;
         self.compiled_with(&jars, &[self.sources("streams")])
     }
 
-    /// Apache Kafka's own integration tests, and what makes them take Ottla for their cluster.
+    /// Returns a class path with Apache Kafka's integration tests and the adapter that runs them
+    /// against Ottla.
     pub fn kafka_tests(&self) -> Result<String> {
         let jars = self.jars_for("kafka-tests", "kafka-tests")?;
         self.compiled_with(&jars, &[self.sources("kafka-tests")])
     }
 
-    /// The same for its tests of single requests, which are of a newer release.
+    /// Like `kafka_tests`, for Kafka's request tests, which come from a newer release.
     pub fn kafka_requests(&self) -> Result<String> {
         const SOURCES: &str = "kafka-tests/requests";
         let jars = self.jars_for(SOURCES, "kafka-requests")?;
         self.compiled_with(&jars, &[self.sources("kafka-tests"), self.sources(SOURCES)])
     }
 
-    /// Apache Kafka with Kafka Streams, and the tests of clusters that have nodes of both kinds.
+    /// Returns a class path with Apache Kafka, Kafka Streams and the mixed-cluster tests.
     pub fn cluster(&self) -> Result<String> {
         let jars = format!("{}:{}", self.jars()?, self.jars_for("streams", "streams")?);
         self.compiled_with(&jars, &[self.sources("cluster"), self.sources("java")])
     }
 
-    /// Compiled classes come first on the class path. They lie in the build folder, by their sources.
+    /// Compiles the sources into a separate build directory for each set of sources. The classes
+    /// come first on the returned class path.
     fn compiled_with(&self, jars: &str, folders: &[PathBuf]) -> Result<String> {
         let mut files: Vec<PathBuf> = Vec::new();
         for sources in folders {
@@ -234,7 +240,7 @@ impl Clients {
         Ok(format!("{}:{jars}", folder.display()))
     }
 
-    /// kcat, installed from Debian where that is possible.
+    /// Installs kcat from Debian if it is missing.
     pub fn kcat(&self) -> Result<()> {
         if Command::new("kcat").arg("-V").output().is_ok() {
             return Ok(());
@@ -242,10 +248,10 @@ impl Clients {
         run(Command::new("apt-get").args(["install", "--yes", "--quiet", "kcat"]))
     }
 
-    /// Runs `install` unless `folder` was filled from just this `wanted` file before.
+    /// Runs `install`, unless `folder` was already installed from the same content of `wanted`.
     fn once(&self, folder: &Path, wanted: &Path, install: impl Fn() -> Result<()>) -> Result<()> {
         let name = folder.file_name().unwrap_or_default().to_string_lossy();
-        // Lanes that run side by side need the same clients.
+        // Test suites that run in parallel need the same clients.
         let _lock = locked(&self.cache.join(format!("{name}.lock")))?;
         let stamp = self.cache.join(format!("{name}.installed"));
         let wanted = fs::read(wanted)?;
@@ -259,7 +265,7 @@ impl Clients {
     }
 }
 
-/// Waits for the lock of a file, which ends with the returned handle.
+/// Locks a file, blocking if necessary. Dropping the returned handle releases the lock.
 fn locked(path: &Path) -> Result<File> {
     let file = File::create(path).with_context(|| path.display().to_string())?;
     file.lock()?;

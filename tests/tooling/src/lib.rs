@@ -1,11 +1,11 @@
-//! Shared by the project's commands (`xtask`), its judges and its benches.
+//! Helpers shared by `xtask`, the reference checks and the benchmarks.
 //!
 //! # Layout
-//! - `cargo`: the work tree, and how it is built
-//! - `clients`: Apache Kafka and the clients of others, set up in a cache
-//! - `servers`: ports, settings and logs of servers that a run starts
-//! - `minio`: a server for S3
-//! - `report`: counts and minutes of everything that a command ran
+//! - `cargo`: work tree paths and cargo commands
+//! - `clients`: Apache Kafka and third-party clients, installed in a cache
+//! - `servers`: ports, settings and logs of test servers
+//! - `minio`: an S3-compatible server
+//! - `report`: test counts and durations
 
 mod cargo;
 mod clients;

@@ -1,4 +1,4 @@
-//! MinIO, a real server for S3, with one bucket.
+//! Runs MinIO, an S3-compatible server, with one bucket.
 
 use std::io;
 use std::path::Path;
@@ -7,12 +7,12 @@ pub const BUCKET: &str = "bucket";
 pub const KEY_ID: &str = "test";
 pub const SECRET: &str = "test-secret";
 
-/// Creates the bucket in `folder`, and returns the arguments with which `env` starts the server there.
+/// Creates the bucket in `folder`, and returns the arguments for `env` that start the server there.
 ///
 /// # Errors
-/// The folder cannot be written.
+/// Fails if the directory is not writable.
 pub fn prepare(program: &Path, folder: &Path, port: u16) -> io::Result<Vec<String>> {
-    // A directory that is there before the first start becomes a bucket.
+    // A directory that exists before the first startup becomes a bucket.
     std::fs::create_dir_all(folder.join("data").join(BUCKET))?;
     let command = format!(
         "MINIO_ROOT_USER={KEY_ID} MINIO_ROOT_PASSWORD={SECRET} MINIO_UPDATE=off MINIO_BROWSER=off \

@@ -1,4 +1,4 @@
-//! Counts and minutes of everything that a command ran, printed at its end.
+//! The test counts and durations that a command prints when it finishes.
 
 use std::fmt;
 use std::process::ExitCode;
@@ -12,16 +12,16 @@ pub struct Entry {
     pub name: String,
     pub passed: u64,
     pub failed: u64,
-    /// Reason why it did not run.
+    /// The reason why the stage or suite was skipped.
     pub skipped: Option<String>,
     pub took: Duration,
 }
 
-/// Everything that ran, in the order in which it ended.
+/// All stages and suites, in order of completion.
 #[derive(Debug, Default)]
 pub struct Report {
     entries: Vec<Entry>,
-    /// Single tests that returned without running, each with its reason.
+    /// Individual tests that were skipped, each with its reason.
     skipped_tests: Vec<String>,
 }
 
@@ -48,11 +48,11 @@ impl Report {
         self.skipped_tests.push(description);
     }
 
-    /// Prints the skipped tests, a line for each entry, and the closing `N passed, N failed`. If tests were skipped,
-    /// that line ends with `, N skipped`.
+    /// Prints the skipped tests, one line per entry, and the summary line `N passed, N failed`. If
+    /// tests were skipped, that line ends with `, N skipped`.
     ///
     /// # Errors
-    /// When anything failed; with `strict` also when anything was skipped.
+    /// Fails if anything failed or, with `strict`, if anything was skipped.
     pub fn close(&self, strict: bool, took: Duration) -> Result<()> {
         println!();
         for test in &self.skipped_tests {
@@ -76,7 +76,7 @@ impl Report {
     }
 }
 
-/// Counts of a run that prints its findings itself.
+/// The counts of a run that prints its own failures.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Outcome {
     pub passed: u64,
@@ -84,10 +84,10 @@ pub struct Outcome {
 }
 
 impl Outcome {
-    /// Prints the closing `N passed, N failed`.
+    /// Prints the summary line `N passed, N failed`.
     ///
     /// # Errors
-    /// When anything failed: the number, and the words for it.
+    /// Fails if anything failed. The message is the count followed by `words`.
     pub fn close(self, words: &str) -> Result<()> {
         let Outcome { passed, failed } = self;
         println!("{passed} passed, {failed} failed");
@@ -96,7 +96,7 @@ impl Outcome {
     }
 }
 
-/// Ends a command: its error is printed.
+/// Prints a command's error, if any, and returns its exit code.
 pub fn exit_code(outcome: Result<()>) -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
@@ -107,7 +107,8 @@ pub fn exit_code(outcome: Result<()>) -> ExitCode {
     }
 }
 
-/// Numbers of a closing line: `test result: ok. 12 passed; 0 failed; …` of cargo, or `12 passed, 0 failed`.
+/// Parses the counts from a summary line: cargo's `test result: ok. 12 passed; 0 failed; …`, or
+/// `12 passed, 0 failed`.
 pub fn closing_line(line: &str) -> Option<(u64, u64)> {
     let rest = line.strip_prefix("test result: ").unwrap_or(line);
     let words: Vec<&str> = rest.split_whitespace().collect();
@@ -115,7 +116,7 @@ pub fn closing_line(line: &str) -> Option<(u64, u64)> {
         let at = words.iter().position(|word| word.trim_end_matches([';', ',', '.']) == label)?;
         words.get(at.checked_sub(1)?)?.parse().ok()
     };
-    // Any other line may hold both words: a closing line begins with its counts.
+    // Other lines may contain both words too, but a summary line starts with its counts.
     let is_closing = rest.len() < line.len() || words.get(1) == Some(&"passed,");
     is_closing.then(|| Some((before("passed")?, before("failed")?))).flatten()
 }

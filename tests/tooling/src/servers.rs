@@ -7,15 +7,15 @@ use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context as _, Result};
 
-/// Id of every cluster that a run formats.
+/// The cluster ID of all test clusters.
 pub const CLUSTER_ID: &str = "Zm9ydHktdHdvLWNsdXN0ZQ";
 
-/// A loopback port that is free now.
+/// Returns a loopback port that is currently free.
 pub fn free_port() -> Result<u16> {
     Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?.port())
 }
 
-/// Settings with which Apache Kafka serves clients as a single node, with its data in `folder`.
+/// Returns the settings for a single-node Apache Kafka cluster with its data in `folder`.
 pub fn single_kafka(folder: &Path, port: u16, controller_port: u16) -> String {
     format!(
         "process.roles=broker,controller\nnode.id=1\n\
@@ -39,7 +39,7 @@ pub fn spawn_logged(command: &mut Command, log: &Path) -> Result<Child> {
     command.spawn().with_context(|| format!("cannot start {command:?}"))
 }
 
-/// End of a log file; nothing where there is none.
+/// Returns the last lines of a log file, or an empty string if it does not exist.
 pub fn last_lines(path: &Path, max: usize) -> String {
     let text = fs::read(path).unwrap_or_default();
     let text = String::from_utf8_lossy(&text);

@@ -1,15 +1,15 @@
-//! A lane is a command of the project or of cargo, with its expected duration.
+//! A test suite (`Lane`) is a project command or a cargo command, with its expected duration.
 
 use anyhow::{Result, ensure};
 
-/// Number of seeds that the client simulation runs in its lane.
+/// Number of seeds in one run of the client simulation suite.
 const CLIENT_SEED_COUNT: u64 = 4000;
 
-/// One command with its own nodes.
+/// A test suite: one command that starts its own nodes.
 #[derive(Clone, Debug)]
 pub struct Lane {
     pub name: String,
-    /// Expected duration on two cores, beside other lanes.
+    /// Expected duration on two cores while other suites are running.
     pub minutes: f64,
     pub program: Program,
     pub arguments: Vec<String>,
@@ -18,7 +18,7 @@ pub struct Lane {
     pub seed_input: SeedInput,
 }
 
-/// The program that a lane runs.
+/// The program that a suite runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Program {
     Judges,
@@ -26,7 +26,7 @@ pub enum Program {
     Cargo,
 }
 
-/// The way in which a lane's program receives a seed.
+/// How a suite's program receives a seed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SeedInput {
     /// Only the variable `OTTLA_TEST_SEED`.
@@ -38,7 +38,7 @@ pub enum SeedInput {
 }
 
 impl Lane {
-    /// Creates a lane that runs a command of the judges.
+    /// Creates a suite that runs a subcommand of the `judges` program.
     pub fn new(name: &str, minutes: f64, arguments: &[&str]) -> Lane {
         Lane {
             name: name.to_owned(),
@@ -50,12 +50,13 @@ impl Lane {
         }
     }
 
-    /// Creates a lane that runs a command of `cargo xtask`.
+    /// Creates a suite that runs a `cargo xtask` subcommand.
     pub fn xtask(name: &str, minutes: f64, arguments: &[&str]) -> Lane {
         Lane { program: Program::Xtask, ..Lane::new(name, minutes, arguments) }
     }
 
-    /// Creates a lane that runs Rust tests. `selection` has arguments of `cargo test`, separated by spaces.
+    /// Creates a suite that runs Rust tests. `selection` holds space-separated `cargo test`
+    /// arguments.
     pub fn tests(name: &str, minutes: f64, selection: &str) -> Lane {
         let mut arguments = vec!["test", "--quiet", "--workspace"];
         arguments.extend(selection.split(' '));
@@ -68,7 +69,7 @@ impl Lane {
         self
     }
 
-    /// Makes the lane use this seed, or consecutive seeds that start with it.
+    /// Makes the suite use this seed, or consecutive seeds that start with it.
     pub fn with_seed(mut self, seed: u64) -> Lane {
         match self.seed_input {
             SeedInput::Variable => {}
@@ -82,7 +83,8 @@ impl Lane {
     }
 }
 
-/// Keeps the named lanes, or all lanes if there are no names. A name that no lane has is a prefix.
+/// Returns the named suites, or all suites if `names` is empty. A name without an exact match is
+/// treated as a prefix.
 pub fn select(lanes: Vec<Lane>, names: &[String]) -> Result<Vec<Lane>> {
     if names.is_empty() {
         return Ok(lanes);

@@ -1,4 +1,4 @@
-//! The lists of lanes: the short ones that CI runs, and the long ones that the soak runs.
+//! The lists of test suites: short suites for CI, and long suites for the soak test.
 
 use std::fs;
 use std::path::Path;
@@ -7,7 +7,8 @@ use anyhow::{Context as _, Result, ensure};
 
 use super::lane::{Lane, SeedInput};
 
-/// Classes of Kafka's tests that take longer than a minute or so: into how many lanes they are split, and the minutes of each.
+/// Kafka test classes that take more than about a minute: the class, the number of suites it is
+/// split into, and the minutes per suite.
 const SLOW_CLASSES: [(&str, u8, f64); 9] = [
     ("DeleteStreamsGroupTest", 1, 1.5),
     ("DescribeConsumerGroupTest", 1, 3.0),
@@ -20,13 +21,13 @@ const SLOW_CLASSES: [(&str, u8, f64); 9] = [
     ("StreamsUncaughtExceptionHandlerIntegrationTest", 1, 3.0),
 ];
 
-/// Short lanes whose input depends on the seed.
+/// Short suites whose input depends on the seed.
 const SEEDED_SHORT_LANES: [&str; 2] = ["exchange", "drill-java-2"];
 
 const MINUTES: &str = "OTTLA_TEST_MINUTES";
 const ROUNDS: &str = "OTTLA_TEST_ROUNDS";
 
-/// Returns the lanes that CI runs.
+/// Returns the suites that CI runs.
 pub fn short() -> Vec<Lane> {
     let suite = |name: &str, minutes| Lane::new(name, minutes, &["conformance", name]);
     vec![
@@ -53,7 +54,7 @@ pub fn short() -> Vec<Lane> {
     ]
 }
 
-/// Returns the lanes that run only by name and in the soak.
+/// Returns the suites that run only when named, or in the soak test.
 pub fn long(root: &Path) -> Result<Vec<Lane>> {
     let mut lanes = vec![
         Lane::new("differ-all", 8.0, &["differ"]),
@@ -92,7 +93,8 @@ pub fn long(root: &Path) -> Result<Vec<Lane>> {
     Ok(lanes)
 }
 
-/// Returns the lanes of the soak: the long lanes, and the short lanes that depend on the seed.
+/// Returns the suites of the soak test: all long suites, and the short suites that depend on the
+/// seed.
 pub fn soak(root: &Path) -> Result<Vec<Lane>> {
     let mut lanes = long(root)?;
     lanes.extend(short().into_iter().filter(|lane| SEEDED_SHORT_LANES.contains(&&*lane.name)));
@@ -133,7 +135,7 @@ fn simulations() -> Vec<Lane> {
     vec![
         disk("os"),
         disk("fsync"),
-        // The simulation of share partitions has the same target name, so it runs in this lane too.
+        // The share partition simulation has the same target name, so it runs in this suite too.
         client.env(ROUNDS, 300),
         Lane::tests("parser-seeds", 3.0, "--test mutations").env(ROUNDS, 300),
         Lane::tests("journal-seeds", 2.0, "--test stored").env(ROUNDS, 800),
@@ -149,18 +151,21 @@ fn simulations() -> Vec<Lane> {
     ]
 }
 
-/// A program copies exactly once while the node is killed, at one level of `transaction.version`.
+/// Returns a crash test in which `program` copies records exactly once while the node is killed, at
+/// the given `transaction.version`.
 fn drill(program: &str, version: &str) -> Lane {
     let name = format!("drill-{program}-{version}");
     Lane::new(&name, 1.5, &["drill", "--minutes", "1", "--only", program, "--versions", version])
 }
 
-/// One round of the change data pipeline's events, for one database and one converter.
+/// Returns a suite that runs one round of change data capture events for one database and
+/// converter.
 fn change_data(test: &str) -> Lane {
     Lane::new(&format!("change-data-{test}"), 4.0, &["conformance", "change-data", "--only", test])
 }
 
-/// A suite of Apache Kafka's own tests: a lane for each class that its file lists, and several for a slow one.
+/// Returns one suite for each Apache Kafka test class listed in `file`. Slow classes are split into
+/// several suites.
 fn kafka_tests(root: &Path, suite: &str, file: &str) -> Result<Vec<Lane>> {
     let path = root.join("tests/conformance/kafka-tests").join(file);
     let text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;

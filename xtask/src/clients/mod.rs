@@ -1,12 +1,14 @@
-//! `cargo xtask clients`: real clients, Apache's tools and Apache Kafka itself against this build.
+//! `cargo xtask clients`: tests this build against real clients, Kafka's tools and Apache Kafka
+//! itself.
 //!
-//! A lane is another command of the project, with its own nodes. Several lanes run side by side. Without names the short
-//! lanes run, with the same seeds every time. Long lanes run when they are named, and in `cargo xtask soak`.
+//! Each test suite is a separate command that starts its own nodes, and several suites run in
+//! parallel. By default the short suites run, with fixed seeds. Long suites run when they are
+//! named, and in `cargo xtask soak`.
 //!
 //! # Layout
-//! - `lane`: one lane, and the selection of lanes by name
-//! - `lanes`: the lists of lanes
-//! - `work`: runs lanes
+//! - `lane`: a single suite, and selection by name
+//! - `lanes`: the lists of suites
+//! - `work`: runs suites
 
 pub mod lane;
 pub mod lanes;
@@ -24,23 +26,23 @@ use work::Programs;
 /// Options of `cargo xtask clients`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
-    /// Run only these lanes, short or long. A prefix selects all lanes that begin with it
+    /// Run only these test suites, short or long. A prefix selects all suites that start with it
     lanes: Vec<String>,
-    /// List the lanes and their minutes
+    /// List the test suites and their expected durations
     #[arg(long)]
     list: bool,
-    /// Lanes side by side
+    /// Number of test suites to run in parallel
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u8).range(1..=16))]
     jobs: u8,
-    /// Run the lanes with this seed instead of their fixed seeds
+    /// Run the test suites with this seed instead of their fixed seeds
     #[arg(long, env = "OTTLA_TEST_SEED")]
     seed: Option<u64>,
-    /// Use this binary; the tests' build when not given
+    /// Use this binary instead of the test build
     #[arg(long, value_name = "PATH")]
     binary: Option<PathBuf>,
 }
 
-/// Runs the lanes and fails if one of them did.
+/// Runs the selected suites and returns an error if any of them fails.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
     let lanes = if options.lanes.is_empty() && !options.list {
         lanes::short()
@@ -64,7 +66,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
     report.close(true, begun.elapsed())
 }
 
-/// Builds the programs that lanes run. `binary` replaces the node of the tests' build.
+/// Builds the programs that the suites run. `binary` overrides the test build of the node.
 pub fn build_programs(root: &Path, binary: Option<&Path>) -> Result<Programs> {
     let ottla = match binary {
         Some(binary) => binary.canonicalize().with_context(|| binary.display().to_string())?,
@@ -73,10 +75,11 @@ pub fn build_programs(root: &Path, binary: Option<&Path>) -> Result<Programs> {
     Ok(Programs { ottla, judges: programs::build(root, programs::JUDGES)? })
 }
 
-/// The node of the tests' build: with debug assertions, and compiled already when the tests have run.
+/// Builds the node as `cargo test` does, with debug assertions, and returns its path. Nothing is
+/// compiled if the tests have already run.
 ///
-/// Cargo builds it, and the programs that lanes run beside it, for the tests. Asked for the binary alone, it would leave
-/// out the features of test dependencies, and compile much anew.
+/// This also builds the other programs that the suites need. Building only the binary would omit
+/// the features enabled by test dependencies, and recompile many crates.
 fn build(root: &Path) -> Result<PathBuf> {
     let begun = Instant::now();
     let mut cargo = linted(root, &["test", "--quiet", "--workspace", "--no-run"])?;

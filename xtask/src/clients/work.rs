@@ -1,4 +1,4 @@
-//! Runs lanes side by side, each as a process of its own with a log of its own.
+//! Runs test suites in parallel, each in a separate process with a separate log file.
 
 use std::collections::VecDeque;
 use std::fs::{self, File};
@@ -13,17 +13,17 @@ use tooling::{Entry, Report, closing_line, linted, log_folder, target_folder};
 use super::lane::{Lane, Program};
 use crate::test::SKIP_MARKER;
 
-/// Lines of a failed lane's log that are shown; the whole log stays in its file.
+/// Maximum number of log lines printed for a failed suite. The file keeps the full log.
 const SHOWN_LINES_MAX: usize = 400;
 
-/// Programs that lanes run.
+/// The programs that the suites run.
 pub struct Programs {
     /// The node under test.
     pub ottla: PathBuf,
     pub judges: PathBuf,
 }
 
-/// Runs the lanes, the longest first, `jobs` at a time.
+/// Runs the suites, longest first, `jobs` at a time.
 pub fn side_by_side(
     root: &Path,
     programs: &Programs,
@@ -54,14 +54,16 @@ pub fn side_by_side(
     })
 }
 
-/// Runs one lane with its output in the file at `path`, and prints the end of that file if the lane fails.
+/// Runs one suite with its output redirected to `path`, and prints the end of that file if the
+/// suite fails.
 pub fn run(root: &Path, programs: &Programs, lane: &Lane, path: &Path) -> Result<Entry> {
     let begun = Instant::now();
     fs::create_dir_all(log_folder(root))?;
     let log = File::create(path).with_context(|| path.display().to_string())?;
     let mut command = match lane.program {
         Program::Judges => Command::new(&programs.judges),
-        // The build of the tests has replaced the running program's file, so `current_exe` no longer names a file.
+        // The test build has replaced the running executable, so the path from `current_exe` no
+        // longer exists.
         Program::Xtask => Command::new(target_folder(root).join("debug/xtask")),
         Program::Cargo => linted(root, &[])?,
     };
@@ -89,7 +91,8 @@ pub fn run(root: &Path, programs: &Programs, lane: &Lane, path: &Path) -> Result
             failed += 1;
         }
     }
-    // A lane that ran nothing or died has failed, whatever it counted.
+    // A suite that ran no tests or exited with an error has failed, even if it reported no
+    // failures.
     if failed == 0 && (!status.success() || passed == 0) {
         failed = 1;
     }

@@ -25,7 +25,7 @@ pub struct Toolchain {
     root: PathBuf,
     target: Target,
     profile: String,
-    /// Folder with `cargo-zigbuild`. A Mac uses Apple's tools instead.
+    /// Directory that contains `cargo-zigbuild`. `None` on macOS, which uses Apple's tools.
     zig: Option<PathBuf>,
     sysroot: PathBuf,
     builds_std: bool,
@@ -127,7 +127,8 @@ impl Toolchain {
         Ok(command)
     }
 
-    /// Returns a folder for each compiler. In a shared folder they would invalidate each other's build scripts.
+    /// Returns a separate directory for each compiler. In a shared directory they would invalidate
+    /// each other's build scripts.
     fn target_folder(&self) -> PathBuf {
         let name = if self.builds_std { "cross/build-std" } else { "cross/rustup" };
         self.root.join(tooling::target_folder(&self.root)).join(name)
@@ -169,7 +170,8 @@ pub(super) fn windows_cc(root: &Path) -> Result<Command> {
     Ok(command)
 }
 
-/// Installs zig and cargo-zigbuild from PyPI, and returns the folder with their programs.
+/// Installs zig and cargo-zigbuild from PyPI, and returns the directory that contains their
+/// executables.
 fn install_zig(root: &Path) -> Result<PathBuf> {
     let clients = Clients { root: root.to_owned(), cache: tooling::cache_folder()? };
     let folder = clients.cache.join("zig");

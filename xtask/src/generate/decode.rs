@@ -1,11 +1,11 @@
-//! The code that reads a structure.
+//! Generates the code that decodes a struct.
 
 use super::structs::{Schema, Shape, StructField, Structure};
 use super::versions::{Condition, Versions};
 use anyhow::Result;
 use std::fmt::Write;
 
-/// The body of `decode(reader, version)`.
+/// Returns the body of `decode(reader, version)`.
 pub fn body(schema: &Schema<'_>, structure: &Structure) -> Result<String> {
     let mut fields = String::new();
     let flexible = structure.flexible_condition();
@@ -75,7 +75,7 @@ fn field_value(schema: &Schema<'_>, structure: &Structure, field: &StructField) 
     Ok(present.choose(&value, &field.default_expression()?))
 }
 
-/// The word for "is the version flexible" inside the structure.
+/// Returns the expression that tells whether the field uses the flexible encoding.
 pub fn flexible_argument(structure: &Structure, field: &StructField) -> String {
     if field.never_flexible {
         return "false".to_owned();
@@ -86,7 +86,7 @@ pub fn flexible_argument(structure: &Structure, field: &StructField) -> String {
     }
 }
 
-/// Reads a field that is there.
+/// Returns the code that decodes a field that is present in the version.
 fn present_value(
     schema: &Schema<'_>,
     structure: &Structure,

@@ -1,11 +1,11 @@
-//! The facts of Kafka's message definitions, without their prose.
+//! Kafka's message definitions, without their descriptions and comments.
 
 use super::versions::Versions;
 use anyhow::{Context, Result, bail};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// One message.
+/// The definition of a message.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Definition {
@@ -30,7 +30,7 @@ pub struct Definition {
     pub fields: Vec<Field>,
 }
 
-/// A structure that several fields of a message have as their type.
+/// A struct type that several fields of a message share.
 #[derive(Debug, Deserialize, Serialize)]
 pub struct CommonStruct {
     pub name: String,
@@ -38,7 +38,7 @@ pub struct CommonStruct {
     pub fields: Vec<Field>,
 }
 
-/// One field.
+/// The definition of a field.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Field {
@@ -78,7 +78,8 @@ impl Definition {
 }
 
 impl Field {
-    /// A tagged field may leave its versions out; they are those in which it is tagged then.
+    /// Returns the versions that contain the field. For a tagged field, they default to its tagged
+    /// versions.
     pub fn versions(&self) -> Result<Versions> {
         match self.versions.as_ref().or(self.tagged_versions.as_ref()) {
             Some(versions) => Versions::parse(versions),
@@ -94,7 +95,8 @@ impl Field {
         self.tagged_versions.as_deref().map_or(Ok(Versions::NONE), Versions::parse)
     }
 
-    /// The default as text; JSON's own null counts as none given, as it does for Kafka.
+    /// Returns the default value as a string. As in Kafka, a JSON null means that there is no
+    /// default.
     pub fn default_text(&self) -> Option<String> {
         match self.default.as_ref()? {
             Value::Null => None,
@@ -105,7 +107,7 @@ impl Field {
     }
 }
 
-/// Reads a resource of an artifact, which has whole lines of comments.
+/// Parses a JSON resource from an artifact, skipping its comment lines.
 pub fn from_resource(text: &str, artifact: &str) -> Result<Definition> {
     let without_comments: Vec<&str> =
         text.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
@@ -119,7 +121,7 @@ pub fn from_json(text: &str) -> Result<Vec<Definition>> {
     Ok(serde_json::from_str(text)?)
 }
 
-/// Writes definitions for people to compare: one field a line.
+/// Serializes definitions with one field per line, so that diffs are readable.
 pub fn to_json(definitions: &[Definition]) -> Result<String> {
     let mut text = String::from("[\n");
     for (index, definition) in definitions.iter().enumerate() {

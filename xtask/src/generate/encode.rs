@@ -1,4 +1,4 @@
-//! The code that writes a structure.
+//! Generates the code that encodes a struct.
 
 use super::decode::flexible_argument;
 use super::structs::{Shape, StructField, Structure};
@@ -6,7 +6,7 @@ use super::versions::Condition;
 use anyhow::Result;
 use std::fmt::Write;
 
-/// The body of `encode(&self, writer, version)`.
+/// Returns the body of `encode(&self, writer, version)`.
 pub fn body(structure: &Structure) -> Result<String> {
     let mut statements = String::new();
     for field in &structure.fields {
@@ -97,7 +97,7 @@ fn with_flexible(structure: &Structure, field: &StructField, flexible: &str) -> 
     Ok(field.nullable.condition(versions).choose(&nullable, &plain))
 }
 
-/// Writes a value that is owned, or an `Option` of a borrowed one if `nullable`.
+/// Returns the code that encodes an owned value or, if `nullable`, an `Option` of a reference.
 fn write(shape: &Shape, flexible: &str, value: &str, nullable: bool) -> String {
     match shape {
         Shape::Bool | Shape::Number(_) | Shape::Uuid => {
@@ -118,7 +118,7 @@ fn write(shape: &Shape, flexible: &str, value: &str, nullable: bool) -> String {
     }
 }
 
-/// Writes a value that is borrowed.
+/// Returns the code that encodes a borrowed value.
 fn write_borrowed(shape: &Shape, flexible: &str, value: &str) -> String {
     match shape {
         Shape::Struct(_) => format!("{value}.encode(writer, version)?;"),

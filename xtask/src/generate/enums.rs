@@ -1,4 +1,5 @@
-//! The files that enumerate messages: API keys, bodies, and the records of internal topics.
+//! Generates the enums over messages: API keys, request and response bodies, and the records of
+//! internal topics.
 
 use super::definitions::Definition;
 use super::render::NOTICE;
@@ -17,7 +18,7 @@ const COORDINATORS: [(&str, &str, &str); 3] = [
     ("kafka-share-coordinator", "Share", "__share_group_state"),
 ];
 
-/// The enumerating files by name.
+/// Returns the contents of the enum files, by file name.
 pub fn files(schemas: &[Schema<'_>]) -> Result<BTreeMap<String, String>> {
     let definitions: Vec<&Definition> = schemas.iter().map(|schema| schema.definition).collect();
     let contents = [
@@ -195,7 +196,7 @@ fn coordinator_records(definitions: &[&Definition]) -> Result<String> {
     Ok(text)
 }
 
-/// The parts of an enumeration of records that differ by record.
+/// The per-record variants and match arms of a record enum.
 #[derive(Default)]
 struct Arms {
     variants: String,
@@ -418,7 +419,8 @@ fn metadata_enum(
     metadata_enum_methods(text, &arms)
 }
 
-/// Methods and conversions of a record: the rest of the block that [`metadata_enum`] began.
+/// Writes the methods and conversions of a record enum, completing the block that [`metadata_enum`]
+/// opened.
 fn metadata_enum_methods(text: &mut String, arms: &Arms) -> Result<()> {
     writeln!(
         text,

@@ -1,4 +1,4 @@
-//! The published artifacts that carry the definitions as resources.
+//! Downloads and reads the published Kafka artifacts that contain the message definitions.
 
 use super::definitions::{self, Definition};
 use anyhow::{Context, Result, bail};
@@ -19,10 +19,10 @@ const ARTIFACTS: [&str; 7] = [
     "kafka-storage",
 ];
 
-/// The folders inside the artifacts that hold message definitions and nothing else.
+/// The directories inside the artifacts that contain only message definitions.
 const FOLDERS: [&str; 3] = ["common/message/", "common/metadata/", "message/"];
 
-/// Fetches the artifacts into `cache` through Maven unless they are there.
+/// Downloads the artifacts into `cache` with Maven, unless they are already cached.
 pub fn fetch(cache: &Path, version: &str) -> Result<PathBuf> {
     let folder = cache.join(version);
     if ARTIFACTS.iter().all(|artifact| jar(&folder, artifact, version).exists()) {

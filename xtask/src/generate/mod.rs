@@ -1,9 +1,10 @@
-//! `cargo xtask gen`: the protocol's messages, from Kafka's definitions to committed Rust.
+//! `cargo xtask gen`: generates the committed Rust code for protocol messages from Kafka's
+//! definitions.
 //!
-//! Two steps. Refreshing reads the JSON resources of the published artifacts and keeps their
-//! facts (names, types, versions, defaults) in `crates/wire/definitions.json`. Rendering turns
-//! that file into `crates/wire/src/messages/`. `--check` repeats the second step only, so it
-//! needs no network and still proves that the committed code follows from the committed facts.
+//! There are two steps. Refreshing reads the JSON resources of the published artifacts and stores
+//! the names, types, versions and defaults in `crates/wire/definitions.json`. Rendering turns that
+//! file into `crates/wire/src/messages/`. `--check` repeats only the second step, so it verifies
+//! without network access that the committed code matches the committed definitions.
 
 mod decode;
 mod definitions;
@@ -30,19 +31,19 @@ const KAFKA_VERSION: &str = "4.4.0";
 const DEFINITIONS: &str = "crates/wire/definitions.json";
 const MESSAGES: &str = "crates/wire/src/messages";
 
-/// The tests find a message by its name through this file.
+/// The table in which tests look up a message by name.
 const TEST_TABLE: &str = "crates/wire/tests/messages/table.rs";
 
 /// Options of `cargo xtask gen`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
-    /// Read the artifacts from this folder instead of fetching them through Maven
+    /// Read the artifacts from this directory instead of downloading them with Maven
     #[arg(long, value_name = "DIR")]
     jars: Option<PathBuf>,
     /// Render from the committed definitions, without looking at the artifacts
     #[arg(long, conflicts_with = "jars")]
     offline: bool,
-    /// Change nothing; fail if the generated files are not what the definitions say
+    /// Change nothing; fail if the generated files do not match the definitions
     #[arg(long, conflicts_with = "jars")]
     check: bool,
 }
@@ -67,7 +68,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
     )
 }
 
-/// Generated files that are not what the committed definitions say.
+/// Returns the generated files that do not match the committed definitions.
 pub fn stale(root: &Path) -> Result<Vec<String>> {
     if root.join(DEFINITIONS).exists() { render(root, true) } else { Ok(Vec::new()) }
 }
@@ -111,7 +112,7 @@ fn render(root: &Path, check: bool) -> Result<Vec<String>> {
     Ok(stale)
 }
 
-/// The files in `folder` that nobody generates.
+/// Returns the files in `folder` that the generator does not produce.
 fn orphans(folder: &Path, files: &BTreeMap<String, String>) -> Result<Vec<String>> {
     fs::create_dir_all(folder)?;
     let mut orphans = Vec::new();
@@ -135,7 +136,7 @@ fn format(root: &Path, files: BTreeMap<String, String>) -> Result<BTreeMap<Strin
     let status = Command::new("rustfmt")
         .arg("--config-path")
         .arg(root.join("rustfmt.toml"))
-        // The others are its modules and are formatted with it.
+        // rustfmt also formats the other files, because they are submodules of this one.
         .arg(folder.join("mod.rs"))
         .arg(folder.join(render::TEST_TABLE))
         .status()
@@ -150,7 +151,8 @@ fn format(root: &Path, files: BTreeMap<String, String>) -> Result<BTreeMap<Strin
     Ok(formatted)
 }
 
-/// Leaves an unchanged file alone, so that it is not compiled again.
+/// Writes a file only if its content differs, to avoid recompilation. Returns whether it was
+/// written.
 fn write_if_changed(path: &Path, content: &str) -> io::Result<bool> {
     if fs::read_to_string(path).is_ok_and(|existing| existing == content) {
         return Ok(false);

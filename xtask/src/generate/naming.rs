@@ -1,4 +1,4 @@
-//! Kafka's names as Rust names.
+//! Converts Kafka's names to Rust identifiers.
 
 /// `TopicId` and `topicId` become `topic_id`; a keyword becomes a raw identifier.
 pub fn field(name: &str) -> String {

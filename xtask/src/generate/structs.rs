@@ -1,4 +1,4 @@
-//! The structures of one message, resolved: types, versions, defaults.
+//! The structs of a message, with their types, versions and defaults resolved.
 
 use super::definitions::{Definition, Field};
 use super::naming;
@@ -13,10 +13,10 @@ pub struct Schema<'a> {
     pub structures: Vec<Structure>,
 }
 
-/// A Rust struct to be written.
+/// A Rust struct to generate.
 pub struct Structure {
     pub name: String,
-    /// The versions in which it is on the wire; closed.
+    /// The versions in which the struct appears on the wire. The range has an upper bound.
     pub versions: Versions,
     pub flexible: Versions,
     pub fields: Vec<StructField>,
@@ -38,7 +38,7 @@ pub struct StructField {
     pub default: Option<String>,
 }
 
-/// Type and default of a field.
+/// The type of a field.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Shape {
     Bool,
@@ -74,7 +74,8 @@ impl<'a> Schema<'a> {
         found.with_context(|| format!("{} has no structure {name}", self.definition.name))
     }
 
-    /// The least number of bytes that an element takes in any of `versions`, at least one.
+    /// Returns the minimum encoded size of an element across `versions`, which is at least one
+    /// byte.
     pub fn bytes_min(&self, shape: &Shape, versions: Versions) -> Result<usize> {
         let sizes = versions.each().map(|version| self.bytes_min_at(shape, false, version));
         Ok(sizes.collect::<Result<Vec<usize>>>()?.into_iter().min().unwrap_or(1).max(1))
@@ -127,7 +128,7 @@ impl<'a> Schema<'a> {
 }
 
 impl Structure {
-    /// An expression that says whether the version at hand is flexible.
+    /// Returns the condition under which the current version is flexible.
     pub fn flexible_condition(&self) -> Condition {
         self.flexible.condition(self.versions)
     }
@@ -136,7 +137,7 @@ impl Structure {
         self.flexible_condition() != Condition::Never
     }
 
-    /// The fields of the tagged section, in ascending order of tag.
+    /// Returns the tagged fields, sorted by tag.
     pub fn tagged(&self) -> Vec<&StructField> {
         let present = |field: &&StructField| {
             field.tag.is_some() && !field.versions.intersect(self.versions).is_empty()
@@ -185,7 +186,7 @@ impl StructField {
         self.optional && (self.shape == Shape::Records || self.default.as_deref() == Some("null"))
     }
 
-    /// The default as a Rust expression.
+    /// Returns the default value as a Rust expression.
     pub fn default_expression(&self) -> Result<String> {
         if self.defaults_to_null() {
             return Ok("None".to_owned());
@@ -207,7 +208,7 @@ impl StructField {
         Ok(if self.optional { format!("Some({plain})") } else { plain })
     }
 
-    /// Whether `#[derive(Default)]` gives the default.
+    /// Returns whether `#[derive(Default)]` produces the correct default.
     pub fn derives_default(&self) -> Result<bool> {
         if self.optional {
             return Ok(self.defaults_to_null());
@@ -221,7 +222,7 @@ impl StructField {
         })
     }
 
-    /// A Rust condition: the field of `self` holds something else than its default.
+    /// Returns a Rust expression that is true if the field of `self` differs from its default.
     pub fn differs_from_default(&self) -> Result<String> {
         let value = format!("self.{}", self.rust_name);
         if self.defaults_to_null() {
@@ -241,7 +242,7 @@ impl StructField {
         })
     }
 
-    /// The facts that a reader of the struct wants to know.
+    /// Returns the text of the field's doc comment: its versions, nullability, tag and default.
     pub fn facts(&self, versions: Versions) -> String {
         let mut facts = vec![match self.versions.condition(versions) {
             Condition::Always => "every version".to_owned(),
@@ -260,7 +261,7 @@ impl StructField {
     }
 }
 
-/// A range as the definitions write it.
+/// Formats a version range in the notation of Kafka's definitions.
 pub fn spell(versions: Versions) -> String {
     match versions {
         Versions { first, last } if first == last => first.to_string(),
@@ -313,7 +314,7 @@ impl Shape {
         }
     }
 
-    /// The method of reader and writer, for what has one.
+    /// Returns the name of the reader and writer method for this type, where such a method exists.
     pub fn method(&self) -> &str {
         match self {
             Shape::Bool => "bool",

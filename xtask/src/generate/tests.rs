@@ -1,4 +1,4 @@
-//! Small definitions, and what has to come of them.
+//! Tests the generator's output for small definitions.
 
 use super::definitions::{self, Definition};
 use super::render;
@@ -13,7 +13,7 @@ fn definition(fields: &str) -> Definition {
     definitions::from_resource(&text, "kafka-clients").expect("the sample is JSON")
 }
 
-/// The generated code without its layout.
+/// Returns the generated code with its whitespace normalized.
 fn rendered(fields: &str) -> Result<String> {
     let files = render::files(&[definition(fields)])?;
     Ok(files["sample.rs"].split_whitespace().collect::<Vec<_>>().join(" "))

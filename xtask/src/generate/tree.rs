@@ -1,16 +1,16 @@
-//! The code that shows a structure as names and values.
+//! Generates the code that converts a struct to a tree of names and values.
 
 use super::structs::{Shape, StructField, Structure};
 use super::versions::Condition;
 use anyhow::Result;
 use std::fmt::Write;
 
-/// The body of `tree(&self, version)`.
+/// Returns the body of `tree(&self, version)`.
 pub fn body(structure: &Structure) -> Result<String> {
     let always = |field: &&StructField| {
         field.tag.is_none() && field.versions.condition(structure.versions) == Condition::Always
     };
-    // The fields that are always there and come first are one literal, the rest is pushed.
+    // Leading fields that are always present form one literal. The remaining fields are pushed.
     let leading = structure.fields.iter().take_while(always);
     let count = leading.clone().count();
     let mut literal = String::from("vec![");

@@ -1,4 +1,4 @@
-//! Ranges of versions as the definitions write them: `3`, `0-4`, `2+`, `none`.
+//! Version ranges in the notation of Kafka's definitions: `3`, `0-4`, `2+`, `none`.
 
 use anyhow::{Context, Result};
 
@@ -37,12 +37,12 @@ impl Versions {
         if both.is_empty() { Versions::NONE } else { both }
     }
 
-    /// Every version of a closed range.
+    /// Iterates over the versions of a bounded range.
     pub fn each(self) -> impl Iterator<Item = i16> {
         self.first..=self.last
     }
 
-    /// When a version of `within` is in this range too.
+    /// Returns the condition under which a version in `within` is also in this range.
     pub fn condition(self, within: Versions) -> Condition {
         let both = self.intersect(within);
         if both.is_empty() {
@@ -72,7 +72,7 @@ pub enum Condition {
 }
 
 impl Condition {
-    /// An expression of type `bool`.
+    /// Returns the condition as a `bool` expression.
     pub fn expression(&self) -> String {
         match self {
             Condition::Always => "true".to_owned(),
@@ -81,7 +81,7 @@ impl Condition {
         }
     }
 
-    /// The opposite of a test on `version`.
+    /// Negates a condition on `version`.
     pub fn negated(test: &str) -> String {
         for (operator, opposite) in [(" >= ", " < "), (" <= ", " > "), (" == ", " != ")] {
             if let Some((left, right)) = test.split_once(operator) {
@@ -91,7 +91,7 @@ impl Condition {
         format!("!{test}")
     }
 
-    /// `if` and `else`, or only the branch that is ever taken.
+    /// Returns an `if`/`else` expression, or just one branch if the condition is constant.
     pub fn choose(&self, then: &str, otherwise: &str) -> String {
         match self {
             Condition::Always => then.to_owned(),

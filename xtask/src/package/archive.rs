@@ -1,4 +1,5 @@
-//! The tar: binary, launchers, configuration, completions, manual, dashboard and alert rules in one folder.
+//! Builds the tarball: the binary, launchers, configuration, completions, manual, dashboard and
+//! alert rules in one directory.
 
 use std::fs;
 use std::path::PathBuf;

@@ -1,4 +1,5 @@
-//! The Debian package: `/usr/bin/ottla` with Kafka's command names beside it, a unit, `/etc/ottla`, `/var/lib/ottla`.
+//! Builds the Debian package: `/usr/bin/ottla` with symlinks for Kafka's command names, a systemd
+//! unit, `/etc/ottla` and `/var/lib/ottla`.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -16,7 +17,7 @@ pub fn build(package: &Package, runner: &Runner) -> Result<PathBuf> {
     let tree = package.folder.join("debian");
     copy(&package.binary, &tree.join("usr/bin/ottla"), 0o755)?;
     for name in commands(&package.root)? {
-        // The binary takes the name by which it is called for the verb.
+        // The binary derives the subcommand from the name it is invoked with.
         symlink("ottla", tree.join("usr/bin").join(name))?;
     }
     fs::create_dir_all(tree.join("var/lib/ottla"))?;
@@ -49,7 +50,7 @@ pub fn build(package: &Package, runner: &Runner) -> Result<PathBuf> {
     Ok(path)
 }
 
-/// Names of Kafka's commands, as the launchers in `bin/` have them, without the ending.
+/// Returns the names of Kafka's commands: the launchers in `bin/`, without the extension.
 fn commands(root: &Path) -> Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in fs::read_dir(root.join("bin"))? {
@@ -60,7 +61,7 @@ fn commands(root: &Path) -> Result<Vec<String>> {
     Ok(names)
 }
 
-/// The configuration with another `log.dirs`.
+/// Returns the configuration with `log.dirs` set to `directory`.
 fn with_directory(settings: &str, directory: &str) -> Result<String> {
     let is_key = |line: &&str| line.starts_with("log.dirs=");
     let Some(line) = settings.lines().find(is_key) else {

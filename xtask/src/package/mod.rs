@@ -31,13 +31,13 @@ pub use trial::unpack;
 const DOCUMENTS: [&str; 6] =
     ["LICENSE", "README.md", "CHANGELOG.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "SECURITY.md"];
 
-/// Line of the configuration that packages switch on.
+/// The configuration line that packages uncomment.
 const CONSOLE: &str = "ottla.console.listener=localhost:9021";
 
 /// The cargo profile of released packages.
 const DIST_PROFILE: &str = "dist";
 
-/// File with the checksums of all others.
+/// The file that holds the checksums of all other files.
 const CHECKSUMS: &str = "SHA256SUMS";
 
 /// Options of `cargo xtask package`.
@@ -52,13 +52,14 @@ pub struct Options {
     /// Package this binary instead of building one
     #[arg(long, value_name = "PATH", env = "OTTLA_BINARY")]
     binary: Option<PathBuf>,
-    /// Write to this folder below `target`, and delete its earlier contents
+    /// Write to this directory under `target`, deleting its previous contents
     #[arg(long, value_name = "NAME", default_value = "package", value_parser = ["package", "package-trial"], hide = true)]
     folder: String,
     /// Install each package in a scratch root, and run the README's first commands there (as root)
     #[arg(long)]
     trial: bool,
-    /// Install this package of an earlier release in a scratch root, and have the new one take over from it (as root)
+    /// Install this package of an earlier release in a scratch root, and upgrade it to the new
+    /// package (as root)
     #[arg(long, value_name = "DEB")]
     upgrade_from: Option<PathBuf>,
 }
@@ -96,12 +97,13 @@ impl Options {
 /// Everything that goes into the packages of one target.
 pub struct Package {
     root: PathBuf,
-    /// Folder of the results.
+    /// Output directory.
     folder: PathBuf,
     target: Target,
     binary: PathBuf,
     version: String,
-    /// Seconds of the Unix epoch of the packaged commit, so that the same tree gives the same bytes.
+    /// Time of the packaged commit in seconds since the Unix epoch, which makes the packages
+    /// reproducible.
     date: String,
     compression: Compression,
 }
@@ -178,7 +180,8 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
     Ok(())
 }
 
-/// The whole path of a file that outlasts the folder of the results.
+/// Returns the canonical path of a file, or an error if it is in the output directory, which will
+/// be deleted.
 fn outside(path: &Path, folder: &Path) -> Result<PathBuf> {
     let path = path.canonicalize().with_context(|| path.display().to_string())?;
     ensure!(
@@ -189,7 +192,7 @@ fn outside(path: &Path, folder: &Path) -> Result<PathBuf> {
     Ok(path)
 }
 
-/// Writes the checksums of a folder's files, and returns the names of all files.
+/// Writes the checksums of a directory's files, and returns the names of all files.
 fn write_checksums(folder: &Path) -> Result<Vec<OsString>> {
     let mut names = Vec::new();
     for entry in fs::read_dir(folder)? {
@@ -207,7 +210,7 @@ fn write_checksums(folder: &Path) -> Result<Vec<OsString>> {
     Ok(names)
 }
 
-/// Fails if the work tree differs from the commit that the packages are dated by.
+/// Fails if the work tree differs from the commit that provides the packages' timestamp.
 fn ensure_committed(root: &Path) -> Result<()> {
     let mut changed = Command::new("git");
     changed.args(["status", "--porcelain", "--untracked-files=no"]).current_dir(root);
@@ -219,7 +222,7 @@ fn ensure_committed(root: &Path) -> Result<()> {
     Ok(())
 }
 
-/// `0.1.0`, from the words that `ottla --version` prints.
+/// Extracts a version such as `0.1.0` from the output of `ottla --version`.
 fn version(runner: &Runner, binary: &Path) -> Result<String> {
     let text = capture(runner.command(binary).arg("--version"), "")?.success()?;
     let is_number = |word: &&str| word.starts_with(|first: char| first.is_ascii_digit());
@@ -227,7 +230,7 @@ fn version(runner: &Runner, binary: &Path) -> Result<String> {
     Ok(version.with_context(|| format!("no version in {text:?}"))?.to_owned())
 }
 
-/// Writes a file with this mode, and the folders above it.
+/// Writes a file with this mode, creating its parent directories.
 fn write(path: &Path, content: &[u8], mode: u32) -> Result<()> {
     fs::create_dir_all(path.parent().context("a file lies in a folder")?)?;
     fs::write(path, content).with_context(|| path.display().to_string())?;
@@ -238,7 +241,7 @@ fn copy(from: &Path, to: &Path, mode: u32) -> Result<()> {
     write(to, &fs::read(from).with_context(|| from.display().to_string())?, mode)
 }
 
-/// Copies the documents of a folder, and of those below it.
+/// Copies a directory recursively.
 fn copy_all(from: &Path, to: &Path) -> Result<()> {
     for entry in fs::read_dir(from).with_context(|| from.display().to_string())? {
         let entry = entry?;
@@ -304,7 +307,7 @@ impl Package {
         Ok(Artifacts { archive, debian })
     }
 
-    /// Returns the name of the one folder that an archive holds.
+    /// Returns the name of the archive's top-level directory.
     pub fn folder_name(&self) -> String {
         format!("ottla-{}", self.version)
     }
@@ -319,7 +322,7 @@ impl Package {
         glibc::required(&fs::read(&self.binary)?)
     }
 
-    /// The configuration of a node: that of the tree, with the console switched on.
+    /// Returns the work tree's node configuration with the console enabled.
     fn settings(&self) -> Result<String> {
         let settings = fs::read_to_string(self.root.join("config/server.properties"))?;
         let off = format!("#{CONSOLE}");
@@ -327,7 +330,7 @@ impl Package {
         Ok(settings.replace(&off, CONSOLE))
     }
 
-    /// A file of `packaging/` with its marks replaced.
+    /// Returns a template from `packaging/` with its placeholders replaced.
     fn template(&self, name: &str, marks: &[(&str, &str)]) -> Result<String> {
         let path = self.root.join("packaging").join(name);
         let mut text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
@@ -337,7 +340,7 @@ impl Package {
         Ok(text)
     }
 
-    /// Scripts for completion, by shell.
+    /// Returns the completion script for `shell`.
     fn completion(&self, runner: &Runner, shell: &str) -> Result<Vec<u8>> {
         Ok(stdout_of(runner.command(&self.binary).args(["completion", shell]))?.into_bytes())
     }

@@ -1,8 +1,10 @@
-//! Installs the packages in scratch roots, and does there what the README and `docs/install.md` tell.
+//! Installs the packages in scratch roots, and follows the instructions in the README and
+//! `docs/install.md`.
 //!
 //! # Layout
-//! - `machine`: a scratch root with a loopback address of its own, its node and its user's commands
-//! - `dpkg`: the Debian package there, new and over an earlier one
+//! - `machine`: a scratch root with a dedicated loopback address, in which a node and user commands
+//!   run
+//! - `dpkg`: fresh installation and upgrade of the Debian package
 
 mod dpkg;
 mod machine;
@@ -25,7 +27,8 @@ pub struct Built<'a> {
     pub debian: &'a Path,
 }
 
-/// Tries new installations, the upgrade from an `earlier` package, or both, and prints `N passed, N failed`.
+/// Tests fresh installations, the upgrade from an `earlier` package, or both, and prints
+/// `N passed, N failed`.
 pub fn run(built: &Built<'_>, installs: bool, earlier: Option<&Path>) -> Result<()> {
     let scratch = std::env::temp_dir().join(format!("ottla-package-{}", std::process::id()));
     let machine = |number: u8| Machine::new(&scratch, number, &built.package.root);
@@ -64,7 +67,7 @@ fn of_checksums(built: &Built<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Unpacks the tar in a folder, and returns the folder that it holds.
+/// Unpacks the tarball into `folder`, and returns its top-level directory.
 pub fn unpack(archive: &Path, folder: &Path) -> Result<PathBuf> {
     fs::create_dir_all(folder)?;
     stdout_of(Command::new("tar").arg("--extract").arg("--file").arg(archive).current_dir(folder))?;
@@ -81,7 +84,7 @@ fn has_files(folder: &Path, files: &[&str]) -> Result<()> {
     Ok(())
 }
 
-/// Started through a launcher, from another folder.
+/// Tests the tarball, starting the node through a launcher from a different directory.
 fn of_archive(mut machine: Machine, built: &Built<'_>) -> Result<()> {
     let folder = unpack(built.archive, &machine.root)?;
     let settings = folder.join("config/server.properties");
@@ -93,7 +96,7 @@ fn of_archive(mut machine: Machine, built: &Built<'_>) -> Result<()> {
     machine.console_shows("greetings")
 }
 
-/// Put together and started as the Containerfile says, without a container.
+/// Tests the image by following the Containerfile's instructions, without a container runtime.
 fn of_image(mut machine: Machine, built: &Built<'_>) -> Result<()> {
     let folder = &built.package.folder;
     let file = machine.adapt(&fs::read_to_string(folder.join("Containerfile"))?);

@@ -23,7 +23,7 @@ pub fn build(package: &Package) -> Result<PathBuf> {
     Ok(path)
 }
 
-/// Adds a file, or all files below a folder in the order of their names.
+/// Adds a file, or all files under a directory, sorted by name.
 fn add(zip: &mut ZipWriter<File>, path: &Path, name: &str) -> Result<()> {
     if path.is_dir() {
         let mut entries = fs::read_dir(path)?.collect::<io::Result<Vec<_>>>()?;

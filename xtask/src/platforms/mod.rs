@@ -48,7 +48,7 @@ enum Platform {
 struct Build<'a> {
     root: &'a Path,
     profile: &'a str,
-    /// Folder for the packages.
+    /// Output directory for the packages.
     folder: PathBuf,
 }
 
@@ -62,7 +62,7 @@ impl Build<'_> {
     }
 }
 
-/// Checks each platform, also after another has failed, and prints the table of results.
+/// Checks each platform, even if an earlier one failed, and prints the table of results.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
     ensure!(
         cfg!(target_os = "linux"),

@@ -40,7 +40,7 @@ fn check_launchers(
     let launch = |name: &str, arguments: &str, input: &str| -> Result<Captured> {
         let mut command = wine.command("cmd");
         command.args(["/c", &format!(r"bin\windows\{name}.bat")]).args(arguments.split(' '));
-        // A launcher would prefer that program to the one in the zip.
+        // A launcher would prefer `OTTLA_BINARY` to the binary in the zip.
         capture(command.env_remove("OTTLA_BINARY").current_dir(installation), input)
     };
     let tool = |name: &str, arguments: &str, input: &str| {

@@ -1,4 +1,4 @@
-//! The record of when each lane last ran on this machine, and how long it took.
+//! Records when each test suite last ran on this machine, and how long it took.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -8,7 +8,7 @@ use std::path::Path;
 use anyhow::{Context as _, Result};
 use serde::{Deserialize, Serialize};
 
-/// The last run of each lane, by its name.
+/// The last run of each suite, by name.
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct History(BTreeMap<String, LastRun>);
 
@@ -34,12 +34,13 @@ impl History {
         self.0.get(lane).map(|run| run.ended_at_ms)
     }
 
-    /// Returns the duration of the lane's last run that passed.
+    /// Returns the duration of the suite's last successful run.
     pub fn minutes(&self, lane: &str) -> Option<f64> {
         self.0.get(lane)?.minutes
     }
 
-    /// Makes the lane the most recent one, even if the clock was set back. `minutes` is `None` for a failure.
+    /// Marks the suite as the most recently run, even if the clock was set back. `minutes` is
+    /// `None` for a failure.
     pub fn record(&mut self, lane: &str, now_ms: u64, minutes: Option<f64>) {
         let latest_ms = self.0.values().map(|run| run.ended_at_ms).max().unwrap_or(0);
         let run = self.0.entry(lane.to_owned()).or_default();

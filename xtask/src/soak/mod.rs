@@ -1,10 +1,12 @@
-//! `cargo xtask soak`: runs the long lanes and the seeded tests with new seeds, for a given time.
+//! `cargo xtask soak`: runs the long test suites and the seeded tests with new seeds, for a given
+//! time.
 //!
-//! Lanes run one at a time, so the command that reproduces a failure runs its lane under the same load.
+//! Suites run one at a time, so the command that reproduces a failure runs the suite under the same
+//! load.
 //!
 //! # Layout
-//! - `history`: when each lane last ran on this machine
-//! - `schedule`: which lane runs next
+//! - `history`: when each suite last ran on this machine
+//! - `schedule`: which suite runs next
 
 mod history;
 mod schedule;
@@ -26,18 +28,19 @@ const HISTORY_FILE: &str = "soak-history.json";
 /// Options of `cargo xtask soak`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
-    /// Run only these lanes. A prefix selects all lanes that begin with it
+    /// Run only these test suites. A prefix selects all suites that start with it
     #[arg(value_name = "NAME")]
     lanes: Vec<String>,
-    /// Time for the lanes, after the build. The first lane runs even if it takes longer
+    /// Time limit in minutes, excluding the build. The first suite runs even if it takes longer
     #[arg(long, value_name = "N", required_unless_present = "list")]
     minutes: Option<u32>,
-    /// List the lanes, least recently run first, and run nothing. With --minutes, list those that are expected to fit
+    /// List the test suites, least recently run first, and run nothing. With --minutes, list only
+    /// the suites that are expected to fit
     #[arg(long)]
     list: bool,
 }
 
-/// Runs lanes until the time is over, and fails if one of them failed.
+/// Runs suites until the time limit, and returns an error if any of them failed.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
     let lanes = lane::select(lanes::soak(root)?, &options.lanes)?;
     let history_file = cache_folder()?.join(HISTORY_FILE);

@@ -1,9 +1,9 @@
-//! The choice of the next lane. This module reads no clock and no file.
+//! Chooses the next test suite. This module does not read clocks or files.
 
 use super::history::History;
 use crate::clients::lane::Lane;
 
-/// The lanes of one soak, and its time limit.
+/// The suites and the time limit of a soak test.
 pub struct Schedule {
     lanes: Vec<Lane>,
     history: History,
@@ -16,9 +16,10 @@ impl Schedule {
         Schedule { lanes, history, limit_minutes, has_started: false }
     }
 
-    /// Returns the least recently run lane that fits into the remaining time.
+    /// Returns the least recently run suite that fits into the remaining time.
     ///
-    /// The first lane does not have to fit. Otherwise short soaks would never run the longest lanes.
+    /// The first suite does not have to fit. Otherwise short soak tests would never run the longest
+    /// suites.
     pub fn start_next(&mut self, elapsed_minutes: f64) -> Option<Lane> {
         let fits =
             |lane: &Lane| elapsed_minutes + self.expected_minutes(lane) <= self.limit_minutes;
@@ -28,7 +29,7 @@ impl Schedule {
         Some(lane)
     }
 
-    /// Returns the lane's last duration on this machine, or else its declared duration.
+    /// Returns the suite's last duration on this machine, or else its declared duration.
     pub fn expected_minutes(&self, lane: &Lane) -> f64 {
         self.history.minutes(&lane.name).unwrap_or(lane.minutes)
     }
@@ -37,7 +38,8 @@ impl Schedule {
         self.history.record(name, now_ms, Some(minutes));
     }
 
-    /// Records a failure. The lane does not run again in this soak, because one that fails at once would fill the output.
+    /// Records a failure. The suite does not run again in this soak test, because a suite that
+    /// fails immediately would flood the output.
     pub fn failed(&mut self, name: &str, now_ms: u64) {
         self.history.record(name, now_ms, None);
         self.remove(name);
@@ -56,8 +58,8 @@ impl Schedule {
 mod tests {
     use super::*;
 
-    /// Returns the names of the lanes in the order in which they run. Lanes `a`, `b` and `c` take 1, 5 and 2 minutes.
-    /// The clock stands still at zero, before every entry of the history.
+    /// Returns the names of the suites in the order in which they run. Suites `a`, `b` and `c` take
+    /// 1, 5 and 2 minutes. The clock is fixed at zero, before every entry in the history.
     fn simulate(history: History, limit_minutes: f64, failing: &str) -> String {
         let lanes = [("a", 1.0), ("b", 5.0), ("c", 2.0)];
         let lanes = lanes.map(|(name, minutes)| Lane::new(name, minutes, &[]));

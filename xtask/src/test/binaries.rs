@@ -1,4 +1,4 @@
-//! Test binaries, run several at a time: many of them wait more than they compute.
+//! Runs test binaries in parallel, because many of them spend most of their time waiting.
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -14,14 +14,14 @@ use super::skips::{self, Skip};
 /// Binaries that run at the same time: the two long ones, and a third that uses the CPU while they wait.
 const JOBS: usize = 3;
 
-/// Names of targets that take longest; they start first, so that nothing is left running alone.
+/// The slowest targets. They start first, so that they do not end up running alone.
 const LONG: [&str; 2] = ["system", "clients"];
 
-/// One compiled test, as `cargo test` would run it.
+/// A test binary, as `cargo test` would run it.
 #[derive(Debug, PartialEq)]
 pub struct Binary {
     name: String,
-    /// Folder of its package, in which it runs.
+    /// The package's directory, which is the test's working directory.
     folder: PathBuf,
     path: PathBuf,
     /// Root source file of its target.
@@ -57,7 +57,8 @@ struct Profile {
     test: bool,
 }
 
-/// The binaries that a `cargo test --no-run --message-format json` names.
+/// Runs a `cargo test --no-run --message-format json` command and returns the binaries that it
+/// lists.
 pub fn compiled(mut command: Command) -> Result<Vec<Binary>> {
     let done = command.stderr(Stdio::inherit()).output().context("cannot run cargo")?;
     ensure!(done.status.success(), "the tests do not compile");
@@ -130,13 +131,14 @@ fn run_command(mut command: Command, name: &str) -> Result<(String, Results)> {
     output.push_str(&stdout);
     output.push_str(&String::from_utf8_lossy(&done.stderr));
     let (passed, failed) = counts(&output);
-    // Recorded cases may fail where fewer were known to pass; and a test that died has no closing line.
+    // The exit status decides: a binary that replays recorded cases may report known failures, and
+    // a binary that crashed prints no summary line.
     let failed = if done.status.success() { 0 } else { failed.max(1) };
     let passed = passed.saturating_sub(skipped.len() as u64);
     Ok((output, Results { passed, failed, skipped }))
 }
 
-/// Sum of all closing lines in an output.
+/// Sums the passed and failed counts of all summary lines in `output`.
 pub fn counts(output: &str) -> (u64, u64) {
     let closing = output.lines().filter_map(closing_line);
     closing.fold((0, 0), |sum, (passed, failed)| (sum.0 + passed, sum.1 + failed))

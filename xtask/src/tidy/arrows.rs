@@ -1,9 +1,10 @@
-//! Which crate may name which: arrows point down, never in a circle.
+//! The allowed dependencies between crates. They point from higher to lower layers and form no
+//! cycles.
 
 use super::Finding;
 use super::source::Tree;
 
-/// A crate and the crates it may depend on; `cli` may name them all.
+/// Each crate and the crates that it may depend on. `cli` may depend on all of them.
 const ARROWS: &[(&str, &[&str])] = &[
     ("wire", &[]),
     ("java", &[]),
@@ -227,7 +228,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("xtask", &[]),
 ];
 
-/// A line for each crate with those that it may name.
+/// Formats one line per crate with its allowed dependencies.
 pub fn table() -> String {
     let width = ARROWS.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
     let line = |(name, allowed): &(&str, &[&str])| {
@@ -263,7 +264,8 @@ pub fn check(tree: &Tree, findings: &mut Vec<Finding>) {
     }
 }
 
-/// The project's own crates among the dependencies; those of tests are free to name more.
+/// Returns the Ottla crates among a manifest's dependencies. Dev-dependencies are unrestricted, so
+/// they are omitted.
 fn dependencies(manifest: &str) -> Vec<&str> {
     let mut section = "";
     let mut found = Vec::new();

@@ -1,4 +1,5 @@
-//! Files that are made from others: the protocol's messages, the arrows in `ARCHITECTURE.md`.
+//! Checks that generated content is up to date: the protocol messages, and the dependency table in
+//! `ARCHITECTURE.md`.
 
 use std::fs;
 use std::path::Path;
@@ -24,7 +25,7 @@ pub fn check(root: &Path, findings: &mut Vec<Finding>) -> Result<()> {
     Ok(())
 }
 
-/// Writes the arrows into `ARCHITECTURE.md`.
+/// Writes the dependency table into `ARCHITECTURE.md`.
 pub fn write_arrows(root: &Path) -> Result<()> {
     let path = root.join(ARCHITECTURE);
     let page = fs::read_to_string(&path)?;

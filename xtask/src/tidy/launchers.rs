@@ -1,4 +1,5 @@
-//! Launchers: each script of `bin` has its twin in `bin/windows`, which runs the same verb.
+//! Checks that each launcher in `bin` has a counterpart in `bin/windows` that runs the same
+//! subcommand.
 
 use super::Finding;
 use anyhow::{Context, Result};
@@ -6,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-/// Text before and after the verb, in the launchers of both kinds.
+/// The text before and after the subcommand, in shell and Windows launchers.
 const SHELL: (&str, &str) = ("ottla-run\" ", " \"$@\"");
 const WINDOWS: (&str, &str) = ("ottla-run.bat\" ", " %*");
 
@@ -34,7 +35,8 @@ pub fn check(root: &Path, findings: &mut Vec<Finding>) -> Result<()> {
     Ok(())
 }
 
-/// The launchers of a folder by name, each with its verb; none where there is no folder.
+/// Returns the subcommand of each launcher in `folder`, by name. The map is empty if the directory
+/// does not exist.
 fn verbs(
     folder: &Path,
     extension: &str,

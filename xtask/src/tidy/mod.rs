@@ -1,7 +1,8 @@
-//! `cargo xtask tidy`: rules whose breach would go unnoticed.
+//! `cargo xtask tidy`: checks rules whose violations would otherwise go unnoticed.
 //!
-//! Arrows between crates, purity, generated files, and words that do not belong into code. Every finding
-//! is one line: a rule, a place, the fault. Sizes and names are for a reader to judge.
+//! The rules cover crate dependencies, purity, generated files and forbidden patterns. Each finding
+//! is printed as one line with the rule, the location and the problem. Sizes and naming are left to
+//! code review.
 
 mod arrows;
 pub mod generated;
@@ -18,7 +19,7 @@ use std::path::Path;
 
 use source::Tree;
 
-/// One breach of a rule.
+/// A violation of a rule.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Finding {
     rule: &'static str,
@@ -51,7 +52,7 @@ pub fn run(root: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Everything that is wrong.
+/// Returns all violations in the work tree.
 pub fn check(root: &Path) -> Result<Vec<Finding>> {
     let tree = Tree::read(root)?;
     let mut findings = Vec::new();

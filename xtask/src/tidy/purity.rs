@@ -1,4 +1,4 @@
-//! Pure crates say so and do no IO, read no clock, draw no random number.
+//! Checks that pure crates are marked as pure and use no I/O, clocks or random numbers.
 
 use super::Finding;
 use super::source::{File, Tree};

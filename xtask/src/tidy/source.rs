@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
-/// Folders that hold nothing of the project's own.
+/// Directories that contain no project sources.
 const SKIPPED: [&str; 6] =
     ["target", ".git", "node_modules", "__pycache__", ".cache", "ottla-data"];
 
-/// Files larger than this are data, not text for people.
+/// Larger files are treated as data and skipped.
 const TEXT_BYTES_MAX: u64 = 2 << 20;
 
 /// One text file.
@@ -17,11 +17,11 @@ pub struct File {
     /// Relative to the root, with `/`.
     pub path: String,
     pub text: String,
-    /// Whether all of it is test code.
+    /// Whether the whole file is test code.
     pub is_test: bool,
 }
 
-/// All text files, and the number of entries of each folder.
+/// All text files, and the number of entries in each directory.
 pub struct Tree {
     pub files: Vec<File>,
     pub folders: BTreeMap<String, usize>,
@@ -36,7 +36,7 @@ impl File {
         self.path.rsplit('/').next().unwrap_or(&self.path)
     }
 
-    /// The lines before the tests at the end of the file.
+    /// Returns the text before the file's trailing test module.
     pub fn production(&self) -> &str {
         if self.is_test {
             return "";
@@ -47,12 +47,12 @@ impl File {
         }
     }
 
-    /// The tests of the file.
+    /// Returns the file's test code.
     pub fn tests(&self) -> &str {
         &self.text[self.production().len()..]
     }
 
-    /// The crate that the file belongs to.
+    /// Returns the crate that the file belongs to.
     pub fn crate_name(&self) -> Option<&str> {
         self.path.strip_prefix("crates/")?.split('/').next()
     }
@@ -66,7 +66,7 @@ impl Tree {
         Ok(tree)
     }
 
-    /// The production and test files written in Rust, generated ones left out.
+    /// Returns all Rust files except generated files.
     pub fn rust(&self) -> impl Iterator<Item = &File> {
         self.files.iter().filter(|file| file.is_rust() && !is_generated(&file.path))
     }
@@ -97,7 +97,7 @@ impl Tree {
         Ok(())
     }
 
-    /// Modules declared under `#[cfg(test)]` are tests, and so is all below them.
+    /// Marks modules declared under `#[cfg(test)]`, and their submodules, as test code.
     fn mark_tests(&mut self) {
         let mut modules = BTreeSet::new();
         for file in self.files.iter().filter(|file| file.is_rust()) {
@@ -120,7 +120,7 @@ impl Tree {
     }
 }
 
-/// Paths of the modules that a file declares.
+/// Returns the directory that contains a file's submodules.
 fn module_folder(path: &str) -> String {
     let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
     match name {
@@ -131,13 +131,13 @@ fn module_folder(path: &str) -> String {
 
 fn is_test_path(path: &str) -> bool {
     let folders = ["/tests/", "/benches/"];
-    // The packages of `tests` are programs.
+    // The packages under `tests` are programs, so their `src` is checked as production code.
     path.starts_with("tests/") && !path.contains("/src/")
         || folders.iter().any(|folder| path.contains(folder))
         || path.ends_with("/tests.rs")
 }
 
-/// Written by `cargo xtask gen`.
+/// Returns whether `cargo xtask gen` writes this file.
 pub fn is_generated(path: &str) -> bool {
     path.starts_with("crates/wire/src/messages/")
         || path.starts_with("crates/wire/tests/messages/table")

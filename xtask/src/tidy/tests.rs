@@ -1,10 +1,10 @@
-//! Trees that break one rule each, so that tidy is known to be able to fail.
+//! Verifies that tidy can fail, using trees that each violate one rule.
 
 use super::{check, run};
 use std::fs;
 use std::path::PathBuf;
 
-/// A small tree in a temporary folder of its own, gone when dropped.
+/// A small tree in a temporary directory that is deleted on drop.
 struct Sample(PathBuf);
 
 impl Sample {

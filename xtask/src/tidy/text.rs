@@ -1,4 +1,4 @@
-//! Words that do not belong: in production code, in tests, anywhere.
+//! Checks for patterns that are forbidden in production code, in tests, or everywhere.
 
 use super::Finding;
 use super::source::{File, Tree};
@@ -6,11 +6,11 @@ use super::source::{File, Tree};
 const NOT_IN_PRODUCTION: [&str; 4] = [".unwrap()", "todo!(", "unimplemented!(", "dbg!("];
 const NOT_IN_TESTS: [&str; 3] = ["thread::sleep(", "time::sleep(", "#[ignore]"];
 
-/// Places on one person's machine; split, so that this file does not name them itself.
+/// Machine-specific paths. They are split so that this file does not match them.
 const NOT_ANYWHERE: [&str; 3] =
     [concat!("/wo", "rk/"), concat!("/root", "/"), concat!("/tmp", "/brief")];
 
-/// A doc comment says what a thing is: it opens with a noun or a verb.
+/// Words that must not open a doc comment, which should start with a noun or a verb.
 const RIDDLES: [&str; 4] = ["What", "Who", "Whoever", "Those"];
 
 pub fn check(tree: &Tree, findings: &mut Vec<Finding>) {
@@ -20,7 +20,7 @@ pub fn check(tree: &Tree, findings: &mut Vec<Finding>) {
         }
     }
     of_examples(tree, findings);
-    // The rules' own words stand in tidy's sources and in its violating trees.
+    // Tidy's own sources and test fixtures necessarily contain the forbidden patterns.
     for file in tree.rust().filter(|file| !file.path.starts_with("xtask/src/tidy/")) {
         of_production(file, findings);
         of_doc_comments(file, findings);
@@ -34,7 +34,7 @@ pub fn check(tree: &Tree, findings: &mut Vec<Finding>) {
     }
 }
 
-/// Examples compile: a crate that has one has its documentation tested.
+/// Checks that a crate with doc examples does not disable doc tests.
 fn of_examples(tree: &Tree, findings: &mut Vec<Finding>) {
     let manifests = tree.files.iter().filter(|file| file.name() == "Cargo.toml");
     for manifest in manifests.filter(|file| file.text.contains("\ndoctest = false\n")) {
@@ -47,7 +47,8 @@ fn of_examples(tree: &Tree, findings: &mut Vec<Finding>) {
     }
 }
 
-/// True if a doc comment has a block of Rust, which is one without a language or with `no_run`.
+/// Returns whether a doc comment contains a Rust code block: one marked `rust` or `no_run`, or
+/// without a language.
 fn has_example(text: &str) -> bool {
     let mut is_in_block = false;
     text.lines().any(|line| {
@@ -59,7 +60,7 @@ fn has_example(text: &str) -> bool {
     })
 }
 
-/// Only the first line of a comment opens it.
+/// Checks the first word of each paragraph in doc comments.
 fn of_doc_comments(file: &File, findings: &mut Vec<Finding>) {
     let mut is_open = false;
     for (number, line) in file.text.lines().enumerate() {

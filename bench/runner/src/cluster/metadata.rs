@@ -1,7 +1,9 @@
-//! M4: more partitions than one request may create, of one replica each. First on three nodes with their disks, then in the
-//! metadata of one node alone, whose other brokers have none.
+//! M4: more partitions than one request may create, with one replica each. They are first created
+//! on three real nodes, and then only in the metadata of a single node, assigned to simulated
+//! brokers.
 //!
-//! Each is measured beside Ottla with a fifth of the partitions, to show what grows faster than they do.
+//! Each case is compared with Ottla at a fifth of the partitions, to reveal costs that grow faster
+//! than linearly.
 
 use super::{Trio, settings};
 use crate::server::{Home, Ports, Process, Side};
@@ -13,7 +15,7 @@ use tooling::{CLUSTER_ID, free_port};
 
 const TOPICS: u64 = 5;
 
-/// Share of the partitions that a side has.
+/// The fraction of the partitions that a side has.
 #[derive(Clone, Copy)]
 enum Size {
     Whole = 1,
@@ -29,7 +31,7 @@ impl fmt::Display for Size {
     }
 }
 
-/// M4.
+/// Runs benchmark M4.
 pub fn partitions(suite: &mut Suite) -> Result<()> {
     let sizes = [Size::Whole, Size::Fifth];
     let (of_topic, in_all) = (suite.scaled(9_000), suite.scaled(1_000_000));

@@ -1,4 +1,5 @@
-//! K2: a table of MariaDB and its changes, by Ottla's worker beside Debezium in Apache's, before the same node.
+//! K2: captures a MariaDB table and its changes, comparing Ottla's worker with Debezium on Kafka
+//! Connect. Both use the same node.
 
 use std::fs;
 use std::process::Command;
@@ -16,9 +17,10 @@ use crate::suite::{Figures, Suite};
 use crate::tools::Tools;
 
 const LOOK_AGAIN: Duration = Duration::from_millis(500);
-/// Rows that a transaction changes: it updates six, deletes two, and inserts these again.
+/// Row changes per transaction: six updates, two deletes, and two inserts that restore the deleted
+/// rows.
 const CHANGED: u64 = 10;
-/// Records of a transaction: a tombstone follows each deletion.
+/// Records per transaction, including a tombstone after each delete.
 const RECORDS: u64 = 12;
 
 const TABLE: &str = "CREATE DATABASE shop CHARACTER SET utf8mb4;
@@ -28,7 +30,7 @@ const TABLE: &str = "CREATE DATABASE shop CHARACTER SET utf8mb4;
         state VARCHAR(16) NOT NULL, quantity INT NOT NULL, price DECIMAL(10, 2) NOT NULL, placed DATETIME NOT NULL,
         note VARCHAR(200))";
 
-/// K2.
+/// Runs benchmark K2.
 pub fn table(suite: &mut Suite) -> Result<()> {
     let (rows, changes) = (suite.scaled(1_000_000), suite.scaled(100_000));
     let mut home = Home::prepare(&suite.tools, Side::Ottla)?;
@@ -42,7 +44,7 @@ pub fn table(suite: &mut Suite) -> Result<()> {
     stage.node.stop()
 }
 
-/// Values of the row with this key, in SQL.
+/// Returns the SQL values of the row with this key.
 fn row(id: &str) -> String {
     format!(
         "{id}, ({id}) % 50000, CONCAT('customer', ({id}) % 50000, '@example.com'), 'placed', 1 + ({id}) % 9, \
@@ -51,7 +53,8 @@ fn row(id: &str) -> String {
     )
 }
 
-/// Statement that changes so many rows, and leaves the table with the keys that it had.
+/// Returns a statement that makes `changes` row changes and leaves the table's set of keys
+/// unchanged.
 fn transactions(changes: u64) -> String {
     let (last, first, second) = (changes / CHANGED - 1, row("n * 10 + 7"), row("n * 10 + 8"));
     format!(
@@ -72,7 +75,8 @@ struct Stage {
 }
 
 impl Stage {
-    /// Has a new worker copy the table, and then follow changes while they are made. Its start does not count.
+    /// Measures a new worker as it takes the initial snapshot and then streams live changes.
+    /// Startup time is excluded.
     fn measure(&self, tools: &Tools, side: Side, rows: u64, changes: u64) -> Result<Figures> {
         let name = format!("orders{}", now_ns());
         let topic = format!("{name}.shop.orders");

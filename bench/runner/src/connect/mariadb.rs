@@ -1,4 +1,4 @@
-//! The machine's MariaDB, as a server of this run with a binary log of rows.
+//! Runs the locally installed MariaDB as a temporary server with a row-based binary log.
 
 use std::fs;
 use std::path::PathBuf;
@@ -14,12 +14,12 @@ use crate::server::Process;
 use crate::streams::output;
 use crate::tools::Tools;
 
-/// Options of a server that has its table in memory, and does not wait for the disk.
+/// Options that keep the table in memory and avoid waiting for the disk.
 const OPTIONS: &str = "--no-defaults --user=root --skip-name-resolve --innodb-buffer-pool-size=1G \
     --innodb-log-file-size=256M --innodb-flush-log-at-trx-commit=0 --innodb-doublewrite=0 --innodb-use-native-aio=0";
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
 
-/// A server that ends with this value.
+/// A server that is killed on drop.
 pub struct MariaDb {
     pub port: u16,
     socket: PathBuf,
@@ -27,14 +27,14 @@ pub struct MariaDb {
 }
 
 impl MariaDb {
-    /// Starts an empty server, and waits until it answers.
+    /// Starts an empty server and waits until it responds.
     pub fn start(tools: &Tools) -> Result<MariaDb> {
         let (folder, port) = (tools.folder.join("mariadb"), free_port()?);
         fs::create_dir_all(&folder)?;
         let socket = folder.join("socket");
         let program = |name: &str| {
             let mut command = Command::new(name);
-            // Debian has the server where only root looks.
+            // Debian installs the server in a directory that is only on root's `PATH`.
             command.env("PATH", std::env::var("PATH").unwrap_or_default() + ":/usr/sbin");
             command.args(OPTIONS.split(' ')).arg(format!("--datadir={}/data", folder.display()));
             command
@@ -59,7 +59,8 @@ impl MariaDb {
     /// Runs statements as root.
     pub fn run(&self, statements: &str) -> Result<()> {
         let mut client = Command::new("mariadb");
-        // The server gets all of it at once, so a loop may have several statements.
+        // The custom delimiter sends everything to the server at once, so a loop can contain
+        // several statements.
         client.args(["--no-defaults", "--user=root", "--delimiter=$$", "--execute", statements]);
         output(client.arg("--socket").arg(&self.socket)).map(drop)
     }

@@ -1,4 +1,4 @@
-//! A standalone worker of either side.
+//! Starts a standalone Connect worker, either Ottla's or Kafka's.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -15,7 +15,7 @@ use super::{LOOK_AGAIN, PATIENCE};
 use crate::server::{Process, Side};
 use crate::tools::Tools;
 
-/// Longest wait for the answer to a request.
+/// Request timeout.
 const ANSWER_PATIENCE: Duration = Duration::from_secs(90);
 
 /// Starts a worker that keeps its files in `folder`, and waits until it is healthy.

@@ -1,8 +1,8 @@
-//! Records that compaction may have removed: Kafka's exceptions to "everything is kept".
+//! Decides which records compaction is allowed to remove, following Kafka's rules.
 //!
-//! A record may be missing when the cleaner came past it and a later record of its key, when it is
-//! a tombstone that was there for `delete.retention.ms`, or when its transaction was aborted. A
-//! batch without records may be missing, or be there for the sake of its producer.
+//! A record may be missing if the cleaner has processed both it and a later record with the same
+//! key, if it is a tombstone that was retained for `delete.retention.ms`, or if its transaction was
+//! aborted. An empty batch may be removed, or kept to preserve its producer's state.
 use std::collections::BTreeMap;
 
 use crate::batches::{Batch, Record};
@@ -10,19 +10,19 @@ use crate::history::{Cleaning, History, Range, Sent};
 
 /// Facts about the compactions of a log.
 pub struct Evidence<'a> {
-    /// Furthest end of a compaction.
+    /// The highest offset up to which the log has been compacted.
     pub cleaned_to: i64,
-    /// The end of the segments that it ever looked at.
+    /// The end offset of all segments that the cleaner has read.
     pub seen_to: i64,
     cleanings: &'a [Cleaning],
     aborted: Vec<Range>,
-    /// The last record of each key that the cleaner can have seen.
+    /// For each key, the offset of the latest record that the cleaner may have seen.
     last_by_key: BTreeMap<&'a [u8], i64>,
     delete_retention_ms: i64,
 }
 
 impl<'a> Evidence<'a> {
-    /// Collects them from the history of a log.
+    /// Collects the evidence from a log's history.
     pub fn new(history: &'a History, delete_retention_ms: i64) -> Evidence<'a> {
         let cleaned_to = history.cleaned_to();
         let aborted = history.aborted();
@@ -38,12 +38,12 @@ impl<'a> Evidence<'a> {
         Evidence { cleaned_to, seen_to, cleanings, aborted, last_by_key, delete_retention_ms }
     }
 
-    /// Holds what is left of a batch, if anything is, against what was sent.
+    /// Compares what remains of a batch, if anything, with the batch that was sent.
     pub fn check_batch(&self, sent: &Sent, found: Option<&Batch>) -> Result<(), String> {
         let Sent { batch, gone, .. } = sent;
         let left: &[Record] = found.map_or(&[], |found| &found.records);
         if let Some(found) = found {
-            // The content of a marker is gone with its record.
+            // A marker's type is lost when its record is removed.
             let commits = if left.is_empty() { found.commits } else { batch.commits };
             let as_sent = Batch { records: found.records.clone(), commits, ..batch.clone() };
             if *found != as_sent {
@@ -80,7 +80,7 @@ impl<'a> Evidence<'a> {
         if record.offset >= self.cleaned_to {
             return false;
         }
-        // A record without a key has no place in a compacted log.
+        // The cleaner removes records without a key.
         if record.key.is_none() {
             return true;
         }
@@ -89,8 +89,9 @@ impl<'a> Evidence<'a> {
         is_superseded || (record.value.is_none() && self.horizon_has_passed(record.offset))
     }
 
-    /// Two runs, the second `delete.retention.ms` after the first one, which looked at whole segments
-    /// and so further than it cleaned.
+    /// Returns whether a tombstone's delete horizon has passed, which takes a second cleaner run
+    /// `delete.retention.ms` after the first. The first run reads whole segments, so it can set the
+    /// horizon beyond the offset that it cleaned to.
     fn horizon_has_passed(&self, offset: i64) -> bool {
         let Some((first, later)) = self.cleanings.split_first() else { return false };
         let horizon = first.now_ms.saturating_add(self.delete_retention_ms);
@@ -98,7 +99,7 @@ impl<'a> Evidence<'a> {
     }
 }
 
-/// True when the batch belongs to an aborted transaction.
+/// Returns whether the batch belongs to an aborted transaction.
 pub fn is_void(batch: &Batch, aborted: &[Range]) -> bool {
     let Some(producer) = batch.producer.filter(|_| batch.is_transactional) else { return false };
     aborted.iter().any(|range| {
@@ -107,8 +108,8 @@ pub fn is_void(batch: &Batch, aborted: &[Range]) -> bool {
     })
 }
 
-/// After a run of the cleaner: before `cleaned_to` every key is there once, as far as nothing was deleted
-/// that a crash has brought back.
+/// Checks that each key appears at most once before `cleaned_to` after a cleaner run. Deleted
+/// records that a crash has restored are ignored.
 pub fn last_write_per_key(
     history: &History,
     found: &[Batch],

@@ -1,4 +1,4 @@
-//! Finding by offset, by time and by leader epoch gives what a walk over all batches gives.
+//! Checks that lookups by offset, timestamp and leader epoch match a linear scan of the batches.
 use ottla_log::{Isolation, Log, ReadOptions};
 use ottla_sim::Dice;
 
@@ -7,7 +7,7 @@ use crate::history::History;
 
 const PROBES: usize = 4;
 
-/// Asks the log for a few places, and walks to them.
+/// Compares a few random lookups with a scan of `found`.
 pub fn check(log: &Log, history: &History, found: &[Batch], dice: &Dice) -> Result<(), String> {
     check_offsets(log, found, dice)?;
     check_times(log, found, dice)?;

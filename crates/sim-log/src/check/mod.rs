@@ -1,8 +1,10 @@
-//! Comparison of a log with its history.
+//! Compares a log with its history.
 //!
 //! # Layout
-//! - `survivors`: records, order and offsets; `compacted`: records that compaction may remove
-//! - `producers`: sequences and transactions; `indexes`: finding by offset, time and epoch
+//! - `survivors`: records, their order and their offsets
+//! - `compacted`: records that compaction may remove
+//! - `producers`: sequence numbers and transactions
+//! - `indexes`: lookups by offset, timestamp and epoch
 mod compacted;
 mod indexes;
 mod producers;
@@ -16,21 +18,21 @@ use crate::history::History;
 
 pub use compacted::{Evidence, last_write_per_key};
 
-/// Records that have to be there.
+/// The guarantees that a log must meet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Promise {
-    /// End of the records that have to be there.
+    /// The offset up to which all records must be present.
     pub end: i64,
-    /// True while the node runs: the log has exactly the history then.
+    /// Whether the node has stayed up, in which case the log must match the history exactly.
     pub is_alive: bool,
-    /// Names survive in the order they were made in.
+    /// Whether directory operations become durable in the order in which they were made.
     pub names_in_order: bool,
     /// Current time.
     pub now_ms: i64,
 }
 
-/// Compares a log with its history, which from then on is what the log holds; returns that, or what
-/// is wrong.
+/// Compares a log with its history, and updates the history to match the log. Returns the log's
+/// batches, or a description of the violation.
 pub fn check(
     log: &Log,
     history: &mut History,

@@ -1,4 +1,5 @@
-//! Comparison of the log's producer state with its batches, and of committed reads with committed transactions.
+//! Checks the log's producer state against its batches, and `read_committed` reads against the
+//! committed transactions.
 use std::collections::BTreeSet;
 
 use ottla_log::{Isolation, Log, ReadOptions};
@@ -7,15 +8,15 @@ use super::compacted::is_void;
 use crate::batches::{Batch, decode_all};
 use crate::history::{Client, History, Range};
 
-/// Holds the log's producers against the history, and reads as a consumer does.
+/// Checks the log's producer state and committed reads against the history.
 pub fn check(log: &Log, history: &History, found: &[Batch], now_ms: i64) -> Result<(), String> {
     check_sequences(log, history, now_ms)?;
     check_committed(log, history, found)
 }
 
 fn check_sequences(log: &Log, history: &History, now_ms: i64) -> Result<(), String> {
-    // What began before was forgotten with its records, as in Kafka, though a crash may have brought
-    // those back.
+    // As in Kafka, state from before this offset was dropped with its records, even if a crash has
+    // restored the records.
     let start = history.log_start_furthest;
     let (all, recent) = (history.clients(0), history.clients(start));
     let active = log.active_producers();
@@ -23,7 +24,7 @@ fn check_sequences(log: &Log, history: &History, now_ms: i64) -> Result<(), Stri
         let known = all.get(&producer.producer_id);
         let known = known.ok_or_else(|| format!("nobody is {producer:?}"))?;
         let last_sequence = if known.last.is_some() { known.next_sequence - 1 } else { -1 };
-        // What was deleted or compacted away need not be remembered.
+        // The log need not remember batches that were deleted or compacted away.
         let is_recent = known.last.is_some_and(|last| last >= start);
         if producer.producer_epoch != known.epoch
             || (producer.last_sequence != last_sequence && is_recent)
@@ -71,7 +72,7 @@ fn check_committed(log: &Log, history: &History, found: &[Batch]) -> Result<(), 
     let expected: BTreeSet<i64> = found
         .iter()
         .filter(|batch| batch.commits.is_none() && !is_void(batch, &aborted) && is_known(batch))
-        // An old high watermark may lie within a batch, which has to wait then.
+        // A stale high watermark may point into a batch, which is then not readable yet.
         .filter(|batch| batch.last_offset < bound)
         .flat_map(|batch| batch.records.iter().map(|record| record.offset))
         .collect();

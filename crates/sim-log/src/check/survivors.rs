@@ -1,12 +1,13 @@
-//! Records, their order and their offsets.
+//! Checks the surviving records, their order and their offsets.
 use ottla_log::Log;
 
 use super::{Evidence, Promise};
 use crate::batches::Batch;
 use crate::history::{History, Sent};
 
-/// Compares the batches found with those sent. Returns missing batches that have a successor: as in Kafka, a
-/// compacted log can't tell the holes of a crash from its own. They were not promised to be kept.
+/// Compares the batches in the log with the batches that were sent. Returns the base offsets of
+/// batches that are missing from the middle of the log but were not guaranteed to be durable. As in
+/// Kafka, a compacted log cannot distinguish gaps left by a crash from gaps left by compaction.
 pub fn check(
     log: &Log,
     history: &History,
@@ -67,7 +68,8 @@ fn check_bounds(history: &History, start: i64, end: i64, promise: Promise) -> Re
     if start < history.log_start_kept {
         return Err(format!("the log starts at {start}, before {}", history.log_start_kept));
     }
-    // Without their order a crash may take the name of the first segment and leave the second's.
+    // If directory operations are unordered, a crash can lose the first segment's directory entry
+    // and keep the second's.
     let may_start_late = !promise.names_in_order && promised <= start;
     if start > history.log_start && !may_start_late {
         return Err(format!("the log starts at {start}, after {}", history.log_start));

@@ -1,11 +1,12 @@
-//! Commits of the journal.
+//! Commits of the write-ahead log (WAL).
 use crate::simulation::{Interruption, Partition, Simulation};
 
-/// A full journal goes on once every log that holds it up is flushed: commits and flushes that it takes.
+/// Maximum rounds of commits and flushes. A full WAL can continue once every log that blocks it is
+/// flushed.
 const TRIES_MAX: usize = 8;
 
 impl Simulation {
-    /// Commits all that has gathered, if there is a journal.
+    /// Commits all pending entries, if there is a WAL.
     pub(super) fn commit(&mut self) -> Result<(), Interruption> {
         for _ in 0..TRIES_MAX {
             if self.commit_once()? {
@@ -19,8 +20,8 @@ impl Simulation {
         Err(Interruption::Wrong("the journal stays full though every log is flushed".to_owned()))
     }
 
-    /// Commits the waiting entries that have room and notifies the logs, as the broker's thread does. Logs that
-    /// keep a full journal from continuing are flushed. True when nothing is left.
+    /// Commits the pending entries that fit and notifies the logs, as the broker's thread does.
+    /// Flushes the logs that block a full WAL. Returns true if nothing is left to commit.
     fn commit_once(&mut self) -> Result<bool, Interruption> {
         let Some(directory) = &self.directory else { return Err(Interruption::Fault) };
         let Some(journal) = directory.journal() else { return Ok(true) };

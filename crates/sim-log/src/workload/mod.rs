@@ -1,8 +1,10 @@
-//! Workload of a running node: random steps.
+//! The random workload of a running node.
 //!
 //! # Layout
-//! - `step`: choice of a step; `produce`: appends of clients and followers; `journal`: commits; `upkeep`:
-//!   everything else
+//! - `step`: chooses a step
+//! - `produce`: appends by clients and followers
+//! - `journal`: write-ahead log commits
+//! - `upkeep`: all other steps
 mod journal;
 mod produce;
 mod step;

@@ -1,4 +1,4 @@
-//! Clients and followers append.
+//! Appends by clients and followers.
 use bytes::{Bytes, BytesMut};
 use ottla_log::{
     AppendError, AppendOrigin, Appended, LeaderAppend, Log, TimestampType, Verification,
@@ -9,7 +9,7 @@ use crate::batches::{Batch, Producer, Record};
 use crate::history::Client;
 use crate::simulation::{Interruption, Partition, Simulation};
 
-/// Clients from here on write transactions.
+/// Producers with this ID or higher are transactional.
 const TRANSACTIONAL_FROM: i64 = 10;
 const CODECS: [CompressionType; 5] = [
     CompressionType::None,
@@ -20,7 +20,7 @@ const CODECS: [CompressionType; 5] = [
 ];
 
 impl Simulation {
-    /// A client sends a batch.
+    /// Appends a batch from a client.
     pub(super) fn produce(&mut self, index: usize) -> Result<(), Interruption> {
         let id = self.dice.pick(&[-1, -1, 1, 2, TRANSACTIONAL_FROM, TRANSACTIONAL_FROM + 1]);
         let mut batch = self.batch(index);
@@ -28,7 +28,8 @@ impl Simulation {
             let Partition { history, config, .. } = &self.partitions[index];
             let mut client = history.clients(0).get(&id).copied().unwrap_or(Client::UNKNOWN);
             let has_expired = client.has_expired(self.now_ms, config.producer_id_expiration_ms);
-            // Who is remembered by a marker alone, since its records are deleted, has to begin anew.
+            // A producer whose records were deleted is known at most from a marker, and must start
+            // a new epoch.
             let is_forgotten =
                 has_expired || client.last.is_none_or(|last| last < history.log_start_furthest);
             if client.open.is_none() && (is_forgotten || self.dice.one_in(12)) {
@@ -42,7 +43,7 @@ impl Simulation {
         self.send(index, batch, bytes, AppendOrigin::Client)
     }
 
-    /// A coordinator ends a transaction, as it has decided.
+    /// Appends the marker for the coordinator's decision on an open transaction.
     pub(super) fn end_transaction(&mut self, index: usize) -> Result<(), Interruption> {
         let now_ms = self.now_ms;
         let history = &mut self.partitions[index].history;
@@ -54,7 +55,7 @@ impl Simulation {
         let commits = self.dice.one_in(2);
         let is_commit = *history.decided.entry((id, first_offset)).or_insert(commits);
         let marker = EndTransactionMarker { is_commit, coordinator_epoch: 3 };
-        // KIP-890: a marker may bring the producer's next epoch.
+        // KIP-890: a marker may bump the producer's epoch.
         let epoch = client.epoch + i16::from(self.dice.one_in(2));
         let bytes = marker.batch(id, epoch, now_ms).unwrap_or_else(|_| BytesMut::new()).freeze();
         let offset = history.end;
@@ -75,7 +76,8 @@ impl Simulation {
         self.send(index, batch, bytes, AppendOrigin::Coordinator)
     }
 
-    /// A client that has not heard of one of its last batches sends it again: it is known, and not appended.
+    /// Retries one of a producer's recent batches. The log must recognize the duplicate and not
+    /// append it.
     pub(super) fn send_again(&mut self, index: usize) -> Result<(), Interruption> {
         let Some(last) = self.last_of_a_client(index) else { return Ok(()) };
         let batch = self.one_of_five(index, last);
@@ -85,13 +87,13 @@ impl Simulation {
             Ok(appended) if appended.duplicate && appended.base_offset == batch.base_offset => {
                 Ok(())
             }
-            // Segments have become smaller since.
+            // The segment size has been reduced since the batch was first sent.
             Err(refused) if refused.contains("exceeds the maximum") => Ok(()),
             other => Err(Interruption::Wrong(format!("sent again, {batch:?} gives {other:?}"))),
         }
     }
 
-    /// A batch is missing before this one: it is refused.
+    /// Sends a batch with a sequence gap, which the log must reject.
     pub(super) fn skip_a_sequence(&mut self, index: usize) -> Result<(), Interruption> {
         let Some(last) = self.last_of_a_client(index) else { return Ok(()) };
         let mut batch = self.batch(index);
@@ -109,7 +111,7 @@ impl Simulation {
         }
     }
 
-    /// The last batch of a client that the log must remember.
+    /// Returns the last batch of a random producer that the log must still remember.
     fn last_of_a_client(&self, index: usize) -> Option<Batch> {
         let Partition { history, config, .. } = &self.partitions[index];
         let clients = history.clients(0);
@@ -127,20 +129,22 @@ impl Simulation {
         self.may_be_sent(index, &batch).then_some(batch)
     }
 
-    /// A topic that is compacted takes no records without a key.
+    /// Returns whether the topic accepts the batch. A compacted topic rejects records without a
+    /// key.
     fn may_be_sent(&self, index: usize, batch: &Batch) -> bool {
         let compacts = self.partitions[index].config.cleanup_policy.compact;
         !compacts || batch.records.iter().all(|record| record.key.is_some())
     }
 
-    /// One of the last five batches of a client, any of which it may repeat.
+    /// Returns one of a producer's last five batches, any of which it may retry.
     fn one_of_five(&self, index: usize, last: Batch) -> Batch {
         const UNANSWERED_MAX: usize = 5;
         let Partition { history, config, .. } = &self.partitions[index];
-        // The cleaner may have taken what was before the last one.
+        // The cleaner may have removed the batches before the last one.
         let is_whole = history.cleanings.is_empty() && !history.has_holes;
         let Some(producer) = last.producer.filter(|_| is_whole) else { return last };
-        // A start forgets a producer as of its snapshot, though a transaction that it has begun since keeps it.
+        // A restart expires a producer based on the snapshot and drops its older batches, even if a
+        // later transaction keeps the producer alive.
         let expired_ms = self.now_ms - config.producer_id_expiration_ms + 10;
         let is_old =
             |batch: &Batch| batch.records.iter().any(|record| record.timestamp <= expired_ms);
@@ -158,7 +162,7 @@ impl Simulation {
         chosen.map_or(last, |batch| Batch::clone(batch))
     }
 
-    /// A follower appends what its leader has, in which compaction has left gaps.
+    /// Appends batches as a follower, with offset gaps as compaction would leave them.
     pub(super) fn replicate(&mut self, index: usize) -> Result<(), Interruption> {
         let mut bytes = BytesMut::new();
         let mut batches: Vec<Batch> = Vec::new();
@@ -204,11 +208,11 @@ impl Simulation {
             Err(stop) => {
                 let Partition { log, history, .. } = &mut self.partitions[index];
                 if log.as_ref().is_some_and(Log::is_out_of_room) {
-                    // The log has taken it back.
+                    // The log has rolled the append back.
                     history.failed.push(batch);
                     self.report.rejections += 1;
                 } else {
-                    // It may be there or not.
+                    // The batch may or may not be in the log.
                     history.push(batch, false);
                 }
                 return Err(stop);
@@ -225,7 +229,8 @@ impl Simulation {
         }
     }
 
-    /// The inner result is the log's verdict.
+    /// Appends as the leader. The inner result tells whether the log accepted or rejected the
+    /// batch.
     fn append(
         &mut self,
         index: usize,
@@ -247,7 +252,7 @@ impl Simulation {
         }
     }
 
-    /// The high watermark follows, now or later.
+    /// Usually advances the high watermark, but sometimes leaves it for later.
     fn replicated(&mut self, index: usize) -> Result<(), Interruption> {
         if self.dice.one_in(4) {
             return Ok(());
@@ -258,7 +263,7 @@ impl Simulation {
         moved.map_err(|error| self.fault("moving the high watermark", &error))
     }
 
-    /// The batch as a reader will find it.
+    /// Returns the batch as a reader will see it.
     fn as_stored(&self, index: usize, mut batch: Batch) -> Batch {
         if self.partitions[index].config.timestamp_type == TimestampType::LogAppendTime {
             batch.records.iter_mut().for_each(|record| record.timestamp = self.now_ms);
@@ -270,7 +275,7 @@ impl Simulation {
         Compression::of(self.dice.pick(&CODECS))
     }
 
-    /// A batch of a few records that comes next.
+    /// Generates the next batch, with a few records.
     fn batch(&mut self, index: usize) -> Batch {
         let (dice, now_ms) = (&self.dice, self.now_ms);
         let partition = &mut self.partitions[index];

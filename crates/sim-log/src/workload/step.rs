@@ -1,4 +1,4 @@
-//! Choice of a random step.
+//! Chooses a random workload step.
 use ottla_log::{Durability, Log};
 
 use crate::check::{self, Promise};
@@ -6,7 +6,7 @@ use crate::history::History;
 use crate::simulation::{Interruption, Partition, Simulation};
 
 impl Simulation {
-    /// Does something with a partition.
+    /// Performs a random operation on a partition.
     pub(crate) fn step(&mut self, index: usize) -> Result<(), Interruption> {
         if self.scenario.durability == Durability::Fsync && self.dice.one_in(4) {
             return self.commit();
@@ -49,13 +49,13 @@ impl Simulation {
         }
     }
 
-    /// The log of a partition that is up, and its history.
+    /// Returns the log and history of an online partition.
     pub(super) fn open(&mut self, index: usize) -> Result<(&mut Log, &mut History), Interruption> {
         let Partition { log, history, .. } = &mut self.partitions[index];
         Ok((log.as_mut().ok_or(Interruption::Fault)?, history))
     }
 
-    /// Checks that a running log has exactly the batches sent.
+    /// Checks that an open log contains exactly the batches that were sent.
     pub(super) fn look(&mut self, index: usize) -> Result<(), Interruption> {
         let now_ms = self.now_ms;
         let checked = self.undisturbed(|simulation| {

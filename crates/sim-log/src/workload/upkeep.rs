@@ -10,7 +10,7 @@ use crate::history::Cleaning;
 use crate::simulation::{Interruption, Partition, Simulation};
 
 impl Simulation {
-    /// Syncs a log, while others go on.
+    /// Flushes a log, sometimes with another operation interleaved.
     pub(super) fn flush(&mut self, index: usize) -> Result<(), Interruption> {
         let now_ms = self.now_ms;
         let (log, _) = self.open(index)?;
@@ -39,7 +39,7 @@ impl Simulation {
         }
     }
 
-    /// Syncs a log without other steps in between.
+    /// Flushes a log without interleaved operations.
     pub(super) fn flush_alone(&mut self, index: usize) -> Result<(), Interruption> {
         let now_ms = self.now_ms;
         let (log, history) = self.open(index)?;
@@ -52,7 +52,7 @@ impl Simulation {
         }
     }
 
-    /// `flush.messages` and `flush.ms`.
+    /// Flushes a log if `flush.messages` or `flush.ms` requires it.
     pub(super) fn flush_if_due(&mut self, index: usize) -> Result<(), Interruption> {
         let now_ms = self.now_ms;
         let (log, _) = self.open(index)?;
@@ -65,7 +65,7 @@ impl Simulation {
         self.flush_alone(index)
     }
 
-    /// Has a log that found the disk full look for room, which there may be by now.
+    /// Tries to resume a log that ran out of disk space, sometimes after freeing space.
     pub(super) fn resume(&mut self, index: usize) -> Result<(), Interruption> {
         if self.dice.one_in(3) {
             self.free_disk();
@@ -91,7 +91,7 @@ impl Simulation {
         log.roll(now_ms).map_err(|error| self.fault("rolling", &error))
     }
 
-    /// A follower gives up what its leader does not have, or everything.
+    /// Truncates the log as a follower would, either partially or fully.
     pub(super) fn truncate(&mut self, index: usize) -> Result<(), Interruption> {
         let now_ms = self.now_ms;
         let starts_over = self.scenario.names_in_order && self.dice.one_in(12);
@@ -121,8 +121,9 @@ impl Simulation {
         Ok(())
     }
 
-    /// A cut counts once it is done and the journal knows of it, which is before anything is acknowledged
-    /// that was written in its place. Until then it may come undone.
+    /// Makes a truncation durable. A crash can undo a truncation until it is complete and recorded
+    /// in the write-ahead log, which happens before any record that replaces the truncated ones is
+    /// acknowledged.
     fn cut_is_kept(
         &mut self,
         index: usize,
@@ -135,7 +136,7 @@ impl Simulation {
         kept
     }
 
-    /// On a full disk a truncation is synced once there is room.
+    /// Frees space if the disk is full, because a truncation is only synced once there is space.
     fn sync_truncation(&mut self, index: usize) -> Result<(), Interruption> {
         let (log, _) = self.open(index)?;
         if !log.is_out_of_room() {
@@ -155,7 +156,7 @@ impl Simulation {
         }
     }
 
-    /// DeleteRecords.
+    /// Advances the log start offset, as DeleteRecords does.
     pub(super) fn delete_records(&mut self, index: usize) -> Result<(), Interruption> {
         let Some(log) = &self.partitions[index].log else { return Err(Interruption::Fault) };
         if !self.scenario.names_in_order {
@@ -171,13 +172,14 @@ impl Simulation {
         }
     }
 
-    /// Retention, and the files of what it deleted before.
+    /// Applies retention, and removes the files of previously deleted segments.
     pub(super) fn retain(&mut self, index: usize) -> Result<(), Interruption> {
         let now_ms = self.now_ms;
         let (log, history) = self.open(index)?;
         let policy = log.config().cleanup_policy;
         let before = history.log_start;
-        // It may get no further than this before the machine stops.
+        // If the node crashes during retention, it may have deleted anything up to the high
+        // watermark.
         history.delete_before(log.high_watermark());
         let outcome = log.delete_old_segments(now_ms);
         if outcome.is_ok() {
@@ -193,7 +195,7 @@ impl Simulation {
         Ok(())
     }
 
-    /// Plans, compacts and installs, while others go on.
+    /// Plans, runs and installs a compaction, sometimes with another operation interleaved.
     pub(super) fn compact(&mut self, index: usize) -> Result<(), Interruption> {
         let now_ms = self.now_ms;
         let name = self.partitions[index].name.clone();
@@ -209,10 +211,10 @@ impl Simulation {
             Ok(None) => return Ok(()),
             Err(error) => return Err(self.fault("planning a compaction", &error)),
         };
-        // Only what is known to be on disk may have holes that the cleaner made.
+        // The cleaner may only leave gaps in data that is known to be on disk.
         self.checkpoint_recovery_points()?;
         let (log, history) = self.open(index)?;
-        // What it has finished before the machine stops takes effect.
+        // Any work that the cleaner completes before a crash takes effect.
         let seen_to = log.recovery_point();
         history.cleanings.push(Cleaning { to: seen_to, seen_to, now_ms });
         let cleaned = match plan.run(&memory, now_ms, &FullSpeed) {
@@ -261,7 +263,7 @@ impl Simulation {
         if self.dice.one_in(2) { self.look(index) } else { Ok(()) }
     }
 
-    /// A new leader epoch.
+    /// Starts a new leader epoch.
     pub(super) fn lead(&mut self, index: usize) -> Result<(), Interruption> {
         let more = self.dice.between(1, 4) as i32;
         let (log, history) = self.open(index)?;
@@ -297,7 +299,7 @@ impl Simulation {
                 });
                 let written = directory.checkpoint_log_start_offsets(&starts);
                 for partition in &mut self.partitions {
-                    // The base offset of the first segment is as durable as the names of the files.
+                    // The first segment's base offset is only as durable as the directory entries.
                     let kept = starts.get(&partition.name).copied().unwrap_or(0);
                     let known = partition.history.log_start_kept;
                     partition.history.log_start_kept =
@@ -309,7 +311,7 @@ impl Simulation {
         written.map_err(|error| self.fault("a checkpoint", &error))
     }
 
-    /// Producers that were silent for long are forgotten.
+    /// Expires producers that have been inactive for too long.
     pub(super) fn expire(&mut self, index: usize) -> Result<(), Interruption> {
         let now_ms = self.now_ms;
         let (log, _) = self.open(index)?;
@@ -317,7 +319,7 @@ impl Simulation {
         Ok(())
     }
 
-    /// Settings change while the log is open.
+    /// Changes settings while the log is open.
     pub(super) fn reconfigure(&mut self, index: usize) -> Result<(), Interruption> {
         let Partition { config, history, name, .. } = &self.partitions[index];
         // The policy does not change between a compaction and its checkpoint.

@@ -1,6 +1,8 @@
-//! Seeded mutations of valid inputs: no parser panics, overflows its stack, or allocates by a length that it was told.
+//! Seeded mutations of valid inputs. No parser may panic, overflow its stack, or size an allocation
+//! from an untrusted length.
 //!
-//! `OTTLA_TEST_ROUNDS` asks for more seeds. `OTTLA_TEST_CORPUS=fuzz/corpus` (an absolute path) writes the samples for libFuzzer.
+//! Set `OTTLA_TEST_ROUNDS` to run more seeds. Set `OTTLA_TEST_CORPUS` to the absolute path of
+//! `fuzz/corpus` to write the samples for libFuzzer.
 
 mod memory;
 mod mutator;
@@ -46,7 +48,7 @@ fn run(name: &str, target: fn(&[u8]) -> bool, samples: &[Vec<u8>], usual_seeds: 
         }
     }
     let seeds = seeds(usual_seeds);
-    // A stack overflow or a failed allocation aborts the process, and captured output is lost then.
+    // A stack overflow or a failed allocation aborts the process, which loses any captured output.
     writeln!(std::io::stderr(), "{name}: seeds {seeds:?}").expect("written");
     let mut accepted = 0;
     for seed in seeds.clone() {

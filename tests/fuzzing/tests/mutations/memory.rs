@@ -1,4 +1,4 @@
-//! An allocator that measures the memory of one thread, so that tests can run side by side.
+//! An allocator that tracks memory per thread, so that tests can run in parallel.
 #![allow(unsafe_code)] // A counting allocator cannot be written without it.
 
 use std::alloc::{GlobalAlloc, Layout, System};
@@ -28,7 +28,7 @@ unsafe impl GlobalAlloc for Counting {
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
 
-/// Runs `work`. Returns its result, and the most bytes that it held at once.
+/// Runs `work`, and returns its result and its peak memory usage in bytes.
 pub fn peak<T>(work: impl FnOnce() -> T) -> (T, usize) {
     LIVE.set(0);
     PEAK.set(0);

@@ -29,7 +29,7 @@ const EXTREMES: [&[u8]; 18] = [
     "é𝄞".as_bytes(),
 ];
 
-/// One of the samples after one to three changes.
+/// Returns one of the samples with one to three mutations.
 pub fn mutated(samples: &[Vec<u8>], dice: &Dice) -> Vec<u8> {
     let sample = || &samples[below(dice, samples.len())];
     let mut bytes = sample().clone();
@@ -61,7 +61,7 @@ pub fn mutated(samples: &[Vec<u8>], dice: &Dice) -> Vec<u8> {
     bytes
 }
 
-/// A short range within `length` bytes.
+/// Returns a short range within `length` bytes.
 fn span(dice: &Dice, length: usize) -> Range<usize> {
     let start = below(dice, length.max(1));
     start..length.min(start + 1 + below(dice, 12))

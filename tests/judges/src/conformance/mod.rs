@@ -1,8 +1,8 @@
-//! `cargo xtask conformance`: real clients against a fresh server.
+//! `cargo xtask conformance`: tests a fresh server with real clients.
 //!
-//! Each suite under `tests/conformance` judges the cluster that `OTTLA_BOOTSTRAP` names. This module
-//! starts one for each suite, sets the clients up in a cache, runs the suites and counts. Running them
-//! against Apache Kafka proves that the suites judge rightly.
+//! Each suite under `tests/conformance` tests the cluster at `OTTLA_BOOTSTRAP`. This module starts
+//! a server for each suite, installs the clients in a cache, runs the suites and counts the
+//! results. Running the suites against Apache Kafka validates the suites themselves.
 
 mod server;
 mod suites;
@@ -25,11 +25,11 @@ pub struct Options {
     /// Server under test: `ottla`, `kafka`, or the host:port of a running cluster
     #[arg(long, default_value = "ottla")]
     against: Against,
-    /// Promise of an acknowledgement: Ottla's `ottla.durability`, and
-    /// `flush.messages=1` for Apache Kafka
+    /// Durability of acknowledged writes: sets `ottla.durability` for Ottla, or `flush.messages=1`
+    /// for Apache Kafka
     #[arg(long, default_value = "os")]
     durability: Durability,
-    /// Run only the tests whose name holds this
+    /// Run only the tests whose name contains this text
     #[arg(long, value_name = "TEXT")]
     only: Option<String>,
     /// Fail when a client cannot be set up, instead of skipping its suite
@@ -41,22 +41,22 @@ pub struct Options {
     /// Repeat the events of `change-data` until its tests have run this long in total
     #[arg(long)]
     minutes: Option<f64>,
-    /// The suites to run; all of them but `kafka-tests`, `kafka-requests` and `change-data` when none is named
+    /// The suites to run; by default, all except `kafka-tests`, `kafka-requests` and `change-data`
     suites: Vec<Suite>,
 }
 
-/// Tests of a suite by the time they take.
+/// A subset of a suite's tests, by duration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Part {
     Short,
     Long,
 }
 
-/// Tests of a suite that are asked for.
+/// The selected tests of a suite.
 #[derive(Clone, Copy, Debug)]
 pub enum Choice<'a> {
     All,
-    /// Tests whose name holds this.
+    /// Tests whose name contains this string.
     Named(&'a str),
     Part(Part),
 }
@@ -70,17 +70,17 @@ impl<'a> Choice<'a> {
     }
 }
 
-/// Promise of an acknowledgement.
+/// The durability of acknowledged writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Durability {
-    /// The page cache has it
+    /// Written to the page cache
     Os,
-    /// The disk has it
+    /// Flushed to disk
     Fsync,
 }
 
 impl Durability {
-    /// The line of configuration that asks for it.
+    /// Returns the configuration line that selects this durability.
     fn setting(self, against: &Against) -> &'static str {
         match (self, against) {
             (Durability::Os, _) => "",
@@ -90,7 +90,7 @@ impl Durability {
     }
 }
 
-/// Runs the suites, each against a fresh server, and fails if one of them did.
+/// Runs each suite against a fresh server, and returns an error if any suite fails.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
     let suites = match &options.suites[..] {
         [] => &Suite::UNLESS_NAMED,
@@ -114,13 +114,13 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
     report.close(options.strict, begun.elapsed())
 }
 
-/// Runs one suite against a server of its own.
+/// Runs one suite against a dedicated server.
 fn judge(clients: &Clients, options: &Options, suite: Suite, choice: Choice<'_>) -> Result<Entry> {
     let begun = Instant::now();
     let against = &options.against;
     let mut settings = options.durability.setting(against).to_owned();
     if suite == Suite::Java && *against == Against::Ottla {
-        // Its clients look for their own metrics there.
+        // The suite's clients look for their own metrics on this listener.
         settings.push_str(&format!("ottla.http.listener=127.0.0.1:{}\n", free_port()?));
     }
     let server = Server::start(against, clients, &settings)?;

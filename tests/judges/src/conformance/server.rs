@@ -1,4 +1,4 @@
-//! A fresh server on free loopback ports, in a folder of its own, stopped by its process id.
+//! Runs a fresh server on free loopback ports in a separate directory, and stops it by process ID.
 
 use anyhow::{Context, Result, bail};
 use std::cell::RefCell;
@@ -14,7 +14,7 @@ use tooling::{CLUSTER_ID, Clients, free_port, last_lines, ottla_binary, single_k
 
 const START_SECONDS: u64 = 180;
 const STOP_SECONDS: u64 = 30;
-/// Lines of the log that an error shows.
+/// Number of log lines to include in an error.
 const LOG_LINES: usize = 60;
 
 /// Server under test.
@@ -24,7 +24,7 @@ pub enum Against {
     Ottla,
     /// Apache Kafka from its published artifacts.
     Kafka,
-    /// A cluster that runs already.
+    /// A cluster that is already running.
     Running(String),
 }
 
@@ -51,7 +51,7 @@ impl fmt::Display for Against {
     }
 }
 
-/// A running server. Dropping it ends it.
+/// A running server, which is killed on drop.
 pub struct Server {
     bootstrap: String,
     controller: String,
@@ -66,7 +66,7 @@ struct Process {
 }
 
 impl Server {
-    /// Starts a server with a few `more` settings and waits until it accepts connections.
+    /// Starts a server with the extra settings in `more`, and waits until it accepts connections.
     pub fn start(against: &Against, clients: &Clients, more: &str) -> Result<Server> {
         if let Against::Running(address) = against {
             return Ok(Server {
@@ -87,7 +87,8 @@ impl Server {
         Server::spawn(command, place)
     }
 
-    /// Apache Kafka and an Ottla with the same settings and a few `more`, started side by side.
+    /// Starts Apache Kafka and Ottla in parallel with identical settings, including those in
+    /// `more`.
     pub fn pair(clients: &Clients, binary: &Path, more: &str) -> Result<(Server, Server)> {
         let place = Place::new()?;
         let settings = format!("{}{more}", place.settings());
@@ -123,7 +124,7 @@ impl Server {
         Ok(())
     }
 
-    /// Ends the server in good order and starts it again, with the address and the files that it had.
+    /// Shuts the server down cleanly and restarts it with the same address and data.
     pub fn restart(&mut self) -> Result<()> {
         self.end()?;
         if let Some(process) = self.process.take() {
@@ -132,33 +133,34 @@ impl Server {
         self.await_start()
     }
 
-    /// host:port of the server's listener.
+    /// Returns the host:port of the server's listener.
     pub fn bootstrap(&self) -> &str {
         &self.bootstrap
     }
 
-    /// host:port of the controller's listener, where there is one.
+    /// Returns the host:port of the controller listener, if there is one.
     pub fn controller(&self) -> &str {
         &self.controller
     }
 
-    /// Folder of the server's files.
+    /// Returns the server's directory.
     pub fn folder(&self) -> &Path {
         &self.folder
     }
 
-    /// Whether the process still runs; a cluster that runs already counts as alive.
+    /// Returns whether the process is still running. An external cluster is always considered
+    /// alive.
     pub fn alive(&self) -> bool {
         let runs = |process: &Process| matches!(process.child.borrow_mut().try_wait(), Ok(None));
         self.process.as_ref().is_none_or(runs)
     }
 
-    /// The last lines that the server printed.
+    /// Returns the last lines of the server's output.
     pub fn log(&self) -> String {
         last_lines(&self.folder.join("server.log"), LOG_LINES)
     }
 
-    /// Asks the server to end as a service manager would, and removes its folder.
+    /// Shuts the server down cleanly and removes its directory.
     pub fn stop(self) -> Result<()> {
         if self.process.is_some() {
             self.end()?;
@@ -193,14 +195,14 @@ impl Drop for Server {
     fn drop(&mut self) {
         if let Some(process) = &self.process {
             let mut child = process.child.borrow_mut();
-            // Both fail only when the process has ended already, which is what is wanted.
+            // Both calls fail only if the process has already exited.
             let _ = child.kill();
             let _ = child.wait();
         }
     }
 }
 
-/// Address and folder of a server.
+/// The ports and directory of a server.
 struct Place {
     folder: PathBuf,
     port: u16,
@@ -216,7 +218,7 @@ impl Place {
         Ok(Place { folder, port, controller_port })
     }
 
-    /// All that Ottla needs to be told.
+    /// Returns the minimal settings that Ottla needs.
     fn few_settings(&self) -> String {
         format!(
             "listeners=PLAINTEXT://127.0.0.1:{}\nlog.dirs={}\n\
@@ -226,7 +228,7 @@ impl Place {
         )
     }
 
-    /// Settings with which Apache Kafka serves clients as a single node.
+    /// Returns the settings for a single-node Apache Kafka cluster.
     fn settings(&self) -> String {
         let kafka = single_kafka(&self.folder, self.port, self.controller_port);
         kafka + "group.initial.rebalance.delay.ms=0\n"

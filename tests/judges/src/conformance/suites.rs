@@ -1,4 +1,4 @@
-//! The suites: how each is run, and how its counts are read from what it prints.
+//! Runs each conformance suite and parses the test counts from its output.
 
 use super::{Against, Choice, Part, QUICK_JVM};
 use anyhow::{Context, Result, bail};
@@ -32,22 +32,24 @@ pub enum Suite {
     RegistryJs,
     /// Registry client and serializers of confluent-kafka-go, against `ottla registry`
     RegistryGo,
-    /// Apache Kafka's own integration tests, each on a node of its own
+    /// Apache Kafka's own integration tests, each on a separate node
     KafkaTests,
-    /// Apache Kafka's own tests of the requests of share groups and streams groups
+    /// Apache Kafka's own request tests for share groups and streams groups
     KafkaRequests,
-    /// Members of different clients in one group, which changes its protocol while it lives
+    /// Different clients in one group, which migrates between protocols while running
     Groups,
-    /// Apache Kafka and Ottla in turns on one directory, and side by side on two
+    /// Apache Kafka and Ottla alternating on one log directory, and side by side on two
     Exchange,
-    /// An Ottla broker in a cluster of Apache Kafka, whose nodes end in turn. `--only controller` has an Ottla
-    /// controller there as well, `--only quorum` three of them, and with `--only voters` one joins a quorum of Kafka's
+    /// An Ottla broker in an Apache Kafka cluster whose nodes are stopped in turn.
+    /// `--only controller` adds an Ottla controller, `--only quorum` three of them, and with
+    /// `--only voters` an Ottla controller joins a Kafka quorum
     Cluster,
     /// A share group and a streams group, while leaders move between a broker of Apache Kafka and one of Ottla
     MovingGroups,
     /// Workers of Apache Kafka Connect and of Ottla in one group
     Connect,
-    /// Logins, certificates, rights and quotas of clients and tools, on a node with all of them
+    /// Authentication, certificates, ACLs and quotas, with clients and tools on a fully secured
+    /// node
     Security,
     /// The programs of `docs/languages.md`, on a plain node and on the secured cluster of `docs/security.md`
     Manual,
@@ -55,7 +57,8 @@ pub enum Suite {
     Console,
     /// Iceberg tables in MinIO, read by pyiceberg and DuckDB
     Iceberg,
-    /// Changes of PostgreSQL, MySQL and MariaDB, through each converter, into a JDBC sink, SQL and Iceberg tables
+    /// Change data capture from PostgreSQL, MySQL and MariaDB, through each converter, into a JDBC
+    /// sink, SQL and Iceberg tables
     ChangeData,
 }
 
@@ -126,7 +129,8 @@ impl Suite {
         match finish(command, clients, &suite, bootstrap) {
             Ok((log, success)) => {
                 let (passed, mut failed) = counts(&log);
-                // A suite that ran nothing or died has failed, whatever it counted.
+                // A suite that ran no tests or exited with an error has failed, even if it reported
+                // no failures.
                 if failed == 0 && (!success || passed == 0) {
                     failed = 1;
                 }
@@ -219,7 +223,7 @@ impl Suite {
     }
 }
 
-/// They start their own servers.
+/// This suite starts its own servers.
 fn kafka_tests(
     clients: &Clients,
     against: &Against,
@@ -237,7 +241,7 @@ fn kafka_tests(
     Ok(command)
 }
 
-/// It starts its own server, with certificates that it makes.
+/// This suite generates certificates and starts its own server.
 fn security(clients: &Clients, against: &Against, choice: Choice<'_>) -> Result<Command> {
     if let Against::Running(address) = against {
         bail!("it needs a node with its certificates, not {address}");
@@ -252,7 +256,7 @@ fn security(clients: &Clients, against: &Against, choice: Choice<'_>) -> Result<
     Ok(command)
 }
 
-/// It starts its own nodes, as the manual does.
+/// This suite starts its own nodes, following the manual.
 fn manual(clients: &Clients, against: &Against, choice: Choice<'_>) -> Result<Command> {
     if *against != Against::Ottla {
         bail!("it judges Ottla alone");
@@ -266,7 +270,7 @@ fn manual(clients: &Clients, against: &Against, choice: Choice<'_>) -> Result<Co
     Ok(command)
 }
 
-/// It starts its own nodes, and their store.
+/// This suite starts its own nodes and object storage.
 fn iceberg(clients: &Clients, against: &Against, choice: Choice<'_>) -> Result<Command> {
     if *against != Against::Ottla {
         bail!("it judges Ottla alone");
@@ -301,7 +305,7 @@ fn change_data(
     Ok(command)
 }
 
-/// It starts its own servers, of both kinds.
+/// This suite starts its own Kafka and Ottla servers.
 fn exchange(clients: &Clients, against: &Against, choice: Choice<'_>) -> Result<Command> {
     if let Against::Running(address) = against {
         bail!("it needs the directory of a server, not {address}");
@@ -324,7 +328,7 @@ fn exchange(clients: &Clients, against: &Against, choice: Choice<'_>) -> Result<
     Ok(command)
 }
 
-/// It starts its own servers, of both kinds. Its tests build on each other.
+/// This suite starts its own Kafka and Ottla servers. Its tests depend on each other.
 fn cluster(
     clients: &Clients,
     against: &Against,
@@ -344,7 +348,7 @@ fn cluster(
     Ok(command)
 }
 
-/// Runs a file of tests with node.
+/// Returns a command that runs a test file with Node.js.
 fn node_test(folder: &Path, file: &str, choice: Choice<'_>) -> Command {
     let mut command = Command::new("node");
     command.args(["--test", "--test-concurrency=1", "--test-reporter=tap"]);
@@ -359,7 +363,8 @@ fn pytest(clients: &Clients, file: &str, choice: Choice<'_>) -> Result<Command> 
     Ok(command)
 }
 
-/// Runs a file of tests with the Python that has the clients; without a name all files of the folder.
+/// Returns a command that runs a test file with pytest in the clients' Python environment. An empty
+/// name selects all files in the directory.
 fn pytest_of(python: &Path, file: &str, choice: Choice<'_>) -> Command {
     let mut command = Command::new(python);
     command.args(["-m", "pytest", "--quiet", "--durations=5"]);
@@ -374,7 +379,7 @@ fn pytest_of(python: &Path, file: &str, choice: Choice<'_>) -> Command {
     command
 }
 
-/// Runs the command to its end, and keeps what it printed in a file too.
+/// Runs the command to completion, and also saves its output to a file.
 fn finish(
     mut command: Command,
     clients: &Clients,
@@ -394,9 +399,9 @@ fn finish(
     Ok((log, done.status.success()))
 }
 
-/// Passed and failed, as the last line that counts says: `3 failed, 4 passed in 2s` of pytest,
-/// `4 passed, 3 failed` of the Java runner, or `# pass 4` and `# fail 3` of node. Go has no such line and
-/// tells of each test.
+/// Parses the passed and failed counts from the last summary line: `3 failed, 4 passed in 2s` for
+/// pytest, `4 passed, 3 failed` for the Java runner, or `# pass 4` and `# fail 3` for Node.js. Go
+/// prints no summary, so its per-test lines are counted.
 fn counts(log: &str) -> (u32, u32) {
     let (mut passed, mut failed) = (0, 0);
     for line in log.lines() {

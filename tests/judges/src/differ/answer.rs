@@ -15,14 +15,14 @@ pub enum Answer {
     Body(Tree),
     /// The connection was closed.
     Closed,
-    /// Nothing, and the connection stayed open.
+    /// No response arrived, and the connection stayed open.
     Silent,
-    /// Bytes that are no response to the request.
+    /// Bytes that are not a valid response to the request.
     Unreadable(String),
 }
 
 impl Answer {
-    /// Reads what a socket gave for a request.
+    /// Decodes what the socket received for a request.
     pub fn read(received: Received, api: ApiKey, version: i16, correlation_id: i32) -> Answer {
         match received {
             Received::Closed => Answer::Closed,
@@ -34,7 +34,7 @@ impl Answer {
         }
     }
 
-    /// A tree in any case, so that two answers can always be compared.
+    /// Converts any outcome to a tree, so that two outcomes can always be compared.
     pub fn into_tree(self) -> Tree {
         match self {
             Answer::Body(tree) => tree,
@@ -45,7 +45,7 @@ impl Answer {
     }
 }
 
-/// The correlation id of a response.
+/// Returns the correlation ID of a response.
 pub fn correlation_id(frame: &Bytes) -> Option<i32> {
     frame.first_chunk::<4>().map(|bytes| i32::from_be_bytes(*bytes))
 }
@@ -67,7 +67,7 @@ fn body(frame: &Bytes, api: ApiKey, version: i16, sent: i32) -> Result<Tree, Str
     Ok(batches::unfold(response.tree(version)))
 }
 
-/// KIP-511: the answer to an unknown version of ApiVersions has the oldest shape.
+/// KIP-511: the response to an unsupported ApiVersions version is encoded in version 0.
 fn is_unsupported(body: &[u8]) -> bool {
     let code = body.first_chunk::<2>().map(|bytes| i16::from_be_bytes(*bytes));
     code == Some(ErrorCode::UnsupportedVersion.code())

@@ -1,7 +1,8 @@
-//! Record batches inside an answer, as trees: compressed bytes differ, their records must not.
+//! Expands the record batches in a response into trees. Compressed bytes may differ between
+//! servers, but the records must not.
 //!
-//! Records of coordinators are opened one by one: some of their fields differ by nature, and how many records
-//! share a batch is a matter of time.
+//! Coordinator records are decoded individually, because some of their fields inherently differ,
+//! and because batch boundaries depend on timing.
 
 use bytes::Bytes;
 use ottla_wire::codec::{DecodeError, Tree};
@@ -12,13 +13,13 @@ use ottla_wire::records::{Batches, CompressionType, Record};
 
 const RECORDS_BYTES_MAX: usize = 16 << 20;
 
-/// The records of a coordinator's topic; they meet by their keys.
+/// Field name for the records of a coordinator's topic, which are matched by key.
 pub const WRITTEN: &str = "written";
 
 /// Key and value of a record.
 type Opened = (Tree, Tree);
 
-/// Replaces every field of records by a tree of its batches.
+/// Replaces every records field with a tree of its batches.
 pub fn unfold(tree: Tree) -> Tree {
     unfold_field("", "", tree)
 }
@@ -113,13 +114,15 @@ fn batches(bytes: Bytes) -> Tree {
         found.push(Tree::Struct(fields));
     }
     if !batches.rest().is_empty() {
-        // A batch that the limit has cut: its start holds times and a checksum over them.
+        // The fetch limit truncated this batch. Only its length is compared, because its header
+        // contains timestamps and a checksum over them.
         found.push(Tree::Struct(vec![("cut", Tree::from(batches.rest().len() as i64))]));
     }
     Tree::List(found)
 }
 
-/// Key and value of a record as its topic has them; bytes where nothing is known of them.
+/// Decodes a record's key and value in its topic's format, or leaves them as bytes if the format is
+/// unknown.
 fn opened(topic: &str, is_control: bool, record: &Record) -> Opened {
     let found = match topic {
         _ if is_control => None,

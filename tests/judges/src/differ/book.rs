@@ -1,4 +1,4 @@
-//! The words in which cases are written: a case is a list of steps, a step is a request.
+//! The builder API for test cases. A case is a list of steps, and a step is a request.
 
 use super::known::Known;
 use bytes::{BufMut, Bytes, BytesMut};
@@ -13,29 +13,32 @@ use ottla_wire::{ApiKey, Uuid};
 /// The client id of every request, unless a step has its own.
 pub const CLIENT_ID: &str = "differ";
 
-/// Writes the frame of a request, without its length, from what a side has told.
+/// Encodes a request frame without its length prefix, using values from that server's earlier
+/// responses.
 type Frame = Box<dyn Fn(&Known, i32) -> Result<Bytes, EncodeError>>;
 
 /// Requests that build on each other, in order.
 pub struct Case {
     pub name: String,
-    /// Lines of `server.properties` that both servers start with; cases with the same ones are neighbours.
+    /// Extra `server.properties` lines for both servers. Cases with the same settings are listed
+    /// consecutively.
     pub settings: &'static str,
     pub steps: Vec<Step>,
 }
 
-/// Use of the connection by a step.
+/// How a step uses its connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
-    /// Sends and waits for the answer.
+    /// Sends the request and waits for the response.
     Ask,
-    /// Sends; a later [`Mode::Finish`] waits.
+    /// Sends the request. A later [`Mode::Finish`] waits for the response.
     Begin,
-    /// Sends, and finds out that there is no answer by a second request behind it.
+    /// Sends the request followed by a second request, to detect whether the first gets no
+    /// response.
     Probe,
-    /// Waits for the answer to what was sent by [`Mode::Begin`].
+    /// Waits for the response to a request sent with [`Mode::Begin`].
     Finish,
-    /// Asks nothing: the servers end and start again.
+    /// Restarts the servers instead of sending a request.
     Restart,
 }
 
@@ -47,36 +50,36 @@ pub struct Step {
     pub connection: String,
     pub mode: Mode,
     pub frame: Frame,
-    /// Names for values of the answer, by their path.
+    /// Response values to remember, as name and path.
     pub learn: Vec<(String, String)>,
-    /// Whether the request may go out in a version that the other side does not know.
+    /// Whether the request may be sent in a version that the other side does not support.
     pub any_version: bool,
-    /// Whether the step is left out when its version can't carry the request.
+    /// Whether the step is skipped if the request cannot be encoded in its version.
     pub may_not_fit: bool,
-    /// The correlation id, when the frame has one of its own.
+    /// The correlation ID, if the frame has a fixed one.
     pub correlation_id: Option<i32>,
-    /// A field and the value that it has at last; the step is asked again until then.
+    /// A field and its expected value. The step is retried until the field has that value.
     pub until: Option<(String, String)>,
-    /// Whether the step is asked again as long as a coordinator is still at work.
+    /// Whether the step is retried while a coordinator is busy.
     pub patient: bool,
-    /// Whether the step prepares what the case is about.
+    /// Whether the step is only setup for the case.
     pub is_setup: bool,
-    /// Whether the case goes on without what the step should have told.
+    /// Whether the case continues if the response lacks the values in `learn`.
     pub may_learn_nothing: bool,
 }
 
 impl Case {
-    /// A case without steps.
+    /// Creates a case without steps.
     pub fn new(name: &str) -> Case {
         Case::under("", name)
     }
 
-    /// A case for servers with settings of its own.
+    /// Creates a case that needs custom server settings.
     pub fn under(settings: &'static str, name: &str) -> Case {
         Case { name: name.to_owned(), settings, steps: Vec::new() }
     }
 
-    /// A request in one version.
+    /// Adds a request in one version.
     pub fn ask<R: Request>(
         &mut self,
         version: i16,
@@ -86,7 +89,7 @@ impl Case {
         self.ask_as(CLIENT_ID, version, name, request)
     }
 
-    /// A request over another connection.
+    /// Adds a request with a custom client ID.
     pub fn ask_as<R: Request>(
         &mut self,
         client_id: &'static str,
@@ -103,7 +106,7 @@ impl Case {
         self.step(R::API_KEY, version, name, Box::new(frame))
     }
 
-    /// A request in every version that can carry it.
+    /// Adds a request in every version that can encode it.
     pub fn versions<R: Request>(
         &mut self,
         name: &str,
@@ -115,7 +118,7 @@ impl Case {
         }
     }
 
-    /// A frame as it is: a lying one, for example. `bytes` follow the header.
+    /// Adds a request with a raw, possibly malformed body. `bytes` follows the header.
     pub fn raw(&mut self, api: ApiKey, version: i16, name: &str, bytes: Vec<u8>) -> &mut Step {
         let frame = move |_: &Known, correlation_id: i32| {
             let mut writer = Writer::contiguous(256);
@@ -129,7 +132,7 @@ impl Case {
         step
     }
 
-    /// A frame whose header is made up too, with 1 as its correlation id.
+    /// Adds a raw frame, including its header. Its correlation ID must be 1.
     pub fn frame(&mut self, api: ApiKey, version: i16, name: &str, bytes: Vec<u8>) -> &mut Step {
         let bytes = Bytes::from(bytes);
         let step = self.step(api, version, name, Box::new(move |_, _| Ok(bytes.clone())));
@@ -138,7 +141,7 @@ impl Case {
         step
     }
 
-    /// Waits for what was begun on a connection.
+    /// Waits for the pending response on a connection.
     pub fn finish(&mut self, api: ApiKey, version: i16, connection: &str) -> &mut Step {
         let name = format!("the answer on {connection}");
         let step = self.step(api, version, &name, Box::new(|_, _| Ok(Bytes::new())));
@@ -146,14 +149,15 @@ impl Case {
         step.on(connection)
     }
 
-    /// Both servers end and start again with what they have on their disks.
+    /// Restarts both servers with their existing data.
     pub fn restart(&mut self) {
         let frame = |_: &Known, _| Ok(Bytes::new());
         self.step(ApiKey::ApiVersions, 0, "the servers start again", Box::new(frame)).mode =
             Mode::Restart;
     }
 
-    /// A topic that both sides have and serve. Its id has the topic's name.
+    /// Creates a topic on both sides and waits until it is available. Its ID is remembered under
+    /// the topic's name.
     pub fn topic(&mut self, name: &'static str, partitions: i32, configs: &[(&str, &str)]) {
         let configs: Vec<CreatableTopicConfig> = configs
             .iter()
@@ -194,13 +198,14 @@ impl Case {
         served.is_setup = true;
     }
 
-    /// The same case for a user, on servers where clients log in. Topics are set up by the super user.
+    /// Converts the case to run as `user` on servers that require authentication. The super user
+    /// still creates the topics.
     pub fn by(mut self, user: &str, settings: &'static str) -> Case {
         self.name = format!("{}, by {user}", self.name);
         self.settings = settings;
         for step in self.steps.iter_mut().filter(|step| !step.is_setup) {
             step.connection = format!("{user}@{}", step.connection);
-            // What is refused has nothing to tell, and nothing comes of it later.
+            // A denied request returns no values to remember, and has no effect to wait for.
             step.may_learn_nothing = true;
             step.until = None;
             step.patient = false;
@@ -230,37 +235,37 @@ impl Case {
 }
 
 impl Step {
-    /// On a connection of its own.
+    /// Sends the request on the named connection.
     pub fn on(&mut self, connection: &str) -> &mut Step {
         connection.clone_into(&mut self.connection);
         self
     }
 
-    /// Does not wait for the answer.
+    /// Does not wait for the response.
     pub fn begin(&mut self) -> &mut Step {
         self.mode = Mode::Begin;
         self
     }
 
-    /// Expects that there may be no answer.
+    /// Allows the request to get no response.
     pub fn probe(&mut self) -> &mut Step {
         self.mode = Mode::Probe;
         self
     }
 
-    /// Is asked again until a text, number or boolean of the answer reads so.
+    /// Retries until the string, number or boolean at `path` equals `text`.
     pub fn until(&mut self, path: &str, text: &str) -> &mut Step {
         self.until = Some((path.to_owned(), text.to_owned()));
         self
     }
 
-    /// Is asked again as long as a coordinator is still at work: it loads, or it ends a transaction.
+    /// Retries while a coordinator is loading or completing a transaction.
     pub fn patient(&mut self) -> &mut Step {
         self.patient = true;
         self
     }
 
-    /// Gives a value of the answer a name.
+    /// Remembers the response value at `path` under `name`.
     pub fn learn(&mut self, name: &str, path: &str) -> &mut Step {
         self.learn.push((name.to_owned(), path.to_owned()));
         self
@@ -277,7 +282,7 @@ fn start(
     encode_request_header(writer, api, version, correlation_id, Some(client_id))
 }
 
-/// An id that nothing has.
+/// Returns an ID that belongs to no resource.
 pub fn unknown_id() -> Uuid {
     Uuid::from_bytes([7; 16])
 }

@@ -1,4 +1,5 @@
-//! Two trees, field by field. Elements of lists meet by what names them, not by their place.
+//! Compares two trees field by field. List elements are matched by their identifying fields, not by
+//! position.
 
 use super::batches::WRITTEN;
 use ottla_wire::codec::Tree;
@@ -6,7 +7,7 @@ use ottla_wire::{ApiKey, ErrorCode};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// Fields that name an element of a list; an element may have several.
+/// Fields that identify a list element. An element may have several.
 const NAMING: [&str; 33] = [
     "index",
     "name",
@@ -43,7 +44,7 @@ const NAMING: [&str; 33] = [
     "tokenId",
 ];
 
-/// Lists that Kafka fills from a hash table: their order says nothing.
+/// Lists that Kafka fills from a hash table, so their order is not significant.
 const UNORDERED: [(ApiKey, &str); 51] = [
     (ApiKey::Fetch, WRITTEN),
     (ApiKey::Produce, "partitionResponses"),
@@ -103,7 +104,7 @@ type Fields = [(&'static str, Tree)];
 /// A field that differs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
-    /// `topics[a].partitions[0].errorCode`; empty for the whole answer.
+    /// A path such as `topics[a].partitions[0].errorCode`, or empty for the whole response.
     pub path: String,
     pub kafka: String,
     pub ottla: String,
@@ -116,7 +117,7 @@ impl fmt::Display for Difference {
     }
 }
 
-/// Every difference between two answers.
+/// Returns all differences between two responses.
 pub fn differences(api: ApiKey, kafka: &Tree, ottla: &Tree) -> Vec<Difference> {
     let mut found = Vec::new();
     walk("", "", kafka, ottla, &mut found);
@@ -130,7 +131,7 @@ pub fn differences(api: ApiKey, kafka: &Tree, ottla: &Tree) -> Vec<Difference> {
 
 const ORDER: &str = " order";
 
-/// The field that a path ends with.
+/// Returns the last field name in a path.
 fn last_name(path: &str) -> &str {
     path.rsplit(['.', ']']).next().unwrap_or(path)
 }
@@ -148,7 +149,7 @@ fn walk(path: &str, name: &str, kafka: &Tree, ottla: &Tree, found: &mut Vec<Diff
     }
 }
 
-/// A tagged field may be on one side alone.
+/// Compares two structs. A tagged field may be present on only one side.
 fn structures(path: &str, kafka: &Fields, ottla: &Fields, found: &mut Vec<Difference>) {
     let separator = if path.is_empty() { "" } else { "." };
     for (name, left) in kafka {
@@ -216,7 +217,7 @@ fn lists(path: &str, name: &str, kafka: &[Tree], ottla: &[Tree], found: &mut Vec
     }
 }
 
-/// The elements of a list with the names they meet by; a name that comes again is counted.
+/// Returns a list's elements with the names by which they are matched. Repeated names are numbered.
 fn named<'t>(list: &str, elements: &'t [Tree]) -> Vec<(String, &'t Tree)> {
     let mut seen: BTreeMap<String, usize> = BTreeMap::new();
     elements
@@ -234,12 +235,12 @@ fn named<'t>(list: &str, elements: &'t [Tree]) -> Vec<(String, &'t Tree)> {
 
 fn naming(list: &str, element: &Tree) -> Option<String> {
     let fields = match element {
-        // Batches and records meet by their place.
+        // Batches and records are matched by position.
         _ if list == "records" => return None,
         Tree::Struct(fields) if list == WRITTEN => {
             return field_of(fields, "key").map(|key| shown("", key));
         }
-        // Quotas are told apart by all parts of their entity.
+        // A quota is identified by all components of its entity.
         Tree::Struct(fields) => {
             if let Some(Tree::List(parts)) = field_of(fields, "entity") {
                 let mut parts: Vec<String> = parts.iter().map(|part| shown("", part)).collect();
@@ -270,7 +271,7 @@ fn has_name(fields: &[(&'static str, Tree)]) -> bool {
     })
 }
 
-/// A value for a person: error codes by their names, structures in one line.
+/// Formats a value for display, with error codes as names and structs on one line.
 pub fn shown(name: &str, tree: &Tree) -> String {
     match tree {
         Tree::Null => "null".to_owned(),

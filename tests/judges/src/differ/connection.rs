@@ -1,4 +1,4 @@
-//! A socket to one side: frames out, frames in.
+//! Sends and receives frames on a connection to one server.
 
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
@@ -13,22 +13,22 @@ use std::time::Duration;
 const ANSWER_SECONDS: u64 = 15;
 const FRAME_BYTES_MAX: usize = 64 << 20;
 
-/// Bytes from a socket, or its end.
+/// The result of reading from a socket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Received {
     /// A frame without its length.
     Frame(Bytes),
     /// The other end has closed the connection.
     Closed,
-    /// Nothing came in time.
+    /// The read timed out.
     Nothing,
 }
 
-/// A connection that is opened again when the other end has closed it.
+/// A connection that reconnects after the server closes it.
 #[derive(Debug)]
 pub struct Connection {
     address: String,
-    /// User to log in as, with its name for a password.
+    /// The user to authenticate as. The password is the user name.
     user: Option<String>,
     stream: Option<TcpStream>,
 }
@@ -56,14 +56,14 @@ impl Connection {
         let mut bytes = Vec::with_capacity(frame.len() + 4);
         bytes.extend_from_slice(&u32::try_from(frame.len())?.to_be_bytes());
         bytes.extend_from_slice(frame);
-        // A connection that ends while a frame goes out is seen when its answer is read.
+        // If the connection closes during the write, reading the response will detect it.
         match stream.write_all(&bytes) {
             Err(error) if !is_end(error.kind()) => Err(error.into()),
             _ => Ok(()),
         }
     }
 
-    /// The next frame.
+    /// Reads the next frame.
     pub fn receive(&mut self) -> Result<Received> {
         let Some(stream) = &mut self.stream else { bail!("nothing was sent") };
         let mut length = [0; 4];
@@ -87,7 +87,7 @@ impl Connection {
     }
 }
 
-/// Logs in by PLAIN.
+/// Authenticates with SASL/PLAIN.
 fn log_in(stream: &mut TcpStream, user: &str) -> Result<()> {
     let mechanism = "PLAIN".to_owned();
     exchange(stream, &SaslHandshakeRequest { mechanism }, 1)?;
@@ -95,7 +95,7 @@ fn log_in(stream: &mut TcpStream, user: &str) -> Result<()> {
     exchange(stream, &SaslAuthenticateRequest { auth_bytes, ..Default::default() }, 0)
 }
 
-/// Sends a request, whose answer begins with correlation id and error code.
+/// Sends a request whose response starts with the correlation ID and an error code.
 fn exchange<R: Request>(stream: &mut TcpStream, request: &R, version: i16) -> Result<()> {
     let mut writer = Writer::contiguous(64);
     write_request(&mut writer, request, version, 0, Some("differ"))?;

@@ -1,4 +1,4 @@
-//! The differences that stay on purpose, each with its row of `docs/compatibility.md`.
+//! The intentional differences from Kafka, each linked to a row in `docs/compatibility.md`.
 
 use super::book::{Case, Step};
 use super::compare::Difference;
@@ -6,8 +6,8 @@ use anyhow::{Context, Result, bail};
 use std::fmt;
 use std::path::Path;
 
-/// API, pattern of the case, pattern of the difference as it is printed, and the name of the
-/// row that says why. A `*` in a pattern stands for any text.
+/// The API, a pattern for the case, a pattern for the printed difference, and the name of the row
+/// that explains it. `*` matches any string.
 const EXPECTED: &[(&str, &str, &str, &str)] = &[
     ("ApiVersions", "*", "finalizedFeatures[*]: kafka * | ottla absent", FEATURES),
     (
@@ -69,7 +69,7 @@ const EXPECTED: &[(&str, &str, &str, &str)] = &[
     ),
 ];
 
-/// The same for cases that are asked when they are named.
+/// Like `EXPECTED`, for the cases that run only when selected by name.
 const EXPECTED_WHEN_NAMED: &[(&str, &str, &str, &str)] = &[
     ("Fetch", "* / what was written", "*.metadataHash: kafka * | ottla absent", UNASSIGNED),
     ("Fetch", "* / what was written", "*.value.data.leader: kafka * | ottla null", LEADERLESS),
@@ -116,18 +116,18 @@ pub struct Expected {
     case: &'static str,
     difference: &'static str,
     row: &'static str,
-    /// Whether it has explained something in this run.
+    /// Whether the entry has matched a difference in this run.
     pub used: bool,
 }
 
-/// The list, once every row it names was found.
+/// Returns the expected differences, after checking that each referenced row exists.
 pub fn read(root: &Path) -> Result<Vec<Expected>> {
     let page = root.join("docs/compatibility.md");
     let text = std::fs::read_to_string(&page).with_context(|| page.display().to_string())?;
     let rows = rows(&text);
     let mut list = Vec::new();
     let always = EXPECTED.iter().map(|each| (each, false));
-    // What is not asked explains nothing, and is no finding.
+    // Entries for cases that may not run are not reported as unused.
     let when_named = EXPECTED_WHEN_NAMED.iter().map(|each| (each, true));
     for ((api, case, difference, row), used) in always.chain(when_named) {
         if !rows.contains(row) {
@@ -139,7 +139,7 @@ pub fn read(root: &Path) -> Result<Vec<Expected>> {
 }
 
 impl Expected {
-    /// Whether this is the reason of a difference.
+    /// Returns whether this entry explains the difference.
     pub fn explains(&self, case: &Case, step: &Step, difference: &Difference) -> bool {
         matches(self.api, step.api.name())
             && matches(self.case, &format!("{} / {}", case.name, step.name))
@@ -153,7 +153,7 @@ impl fmt::Display for Expected {
     }
 }
 
-/// Names of the page's rows: the first cells of its tables.
+/// Returns the page's row names, which are the first cells of its tables.
 fn rows(page: &str) -> Vec<&str> {
     page.lines()
         .filter_map(|line| line.strip_prefix("| "))
@@ -161,7 +161,7 @@ fn rows(page: &str) -> Vec<&str> {
         .collect()
 }
 
-/// Whether a text is what a pattern says, where `*` is any text.
+/// Returns whether `text` matches `pattern`, in which `*` matches any string.
 fn matches(pattern: &str, text: &str) -> bool {
     match pattern.split_once('*') {
         None => pattern == text,

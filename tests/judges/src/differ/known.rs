@@ -6,8 +6,8 @@ use ottla_wire::codec::Tree;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-/// Values out of earlier answers of one side. A name that was never learned is noted: the case or
-/// an answer is wrong then.
+/// Values from one side's earlier responses. Lookups of unknown names are recorded, because they
+/// indicate a bug in the case or a wrong response.
 #[derive(Debug, Default)]
 pub struct Known {
     values: BTreeMap<String, Learned>,
@@ -26,7 +26,7 @@ impl Known {
         self.values.insert(name.to_owned(), Learned { field: field.to_owned(), value });
     }
 
-    /// A text; empty when it is not known.
+    /// Returns a string, or an empty string if the name is unknown.
     pub fn text(&self, name: &str) -> String {
         match self.value(name) {
             Some(Tree::Text(text)) => text.clone(),
@@ -34,7 +34,7 @@ impl Known {
         }
     }
 
-    /// A number of any width; 0 when it is not known or does not fit.
+    /// Returns a number of any width, or 0 if the name is unknown or the value does not fit.
     pub fn number<N: TryFrom<i64> + Default>(&self, name: &str) -> N {
         match self.value(name) {
             Some(Tree::Integer(number)) => N::try_from(*number).unwrap_or_default(),
@@ -42,7 +42,7 @@ impl Known {
         }
     }
 
-    /// Bytes; none when they are not known.
+    /// Returns bytes, which are empty if the name is unknown.
     pub fn bytes(&self, name: &str) -> Bytes {
         match self.value(name) {
             Some(Tree::Bytes(bytes)) => bytes.clone(),
@@ -50,7 +50,7 @@ impl Known {
         }
     }
 
-    /// An id, of a topic for example; zero when it is not known.
+    /// Returns a UUID such as a topic ID, or zero if the name is unknown.
     pub fn id(&self, name: &str) -> Uuid {
         match self.value(name) {
             Some(Tree::Uuid(id)) => *id,
@@ -61,13 +61,13 @@ impl Known {
         }
     }
 
-    /// The name of a field's value, if it has one.
+    /// Returns the name under which a field's value is remembered, if any.
     pub fn name_of(&self, field: &str, value: &Tree) -> Option<&str> {
         let is_it = |known: &Learned| known.field == field && known.value == *value;
         self.values.iter().find(|(_, known)| is_it(known)).map(|(name, _)| name.as_str())
     }
 
-    /// Names that were asked for and not known, since the last call.
+    /// Returns the unknown names that were looked up since the last call.
     pub fn take_missing(&self) -> Vec<String> {
         std::mem::take(&mut self.missing.borrow_mut())
     }

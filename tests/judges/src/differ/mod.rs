@@ -1,15 +1,16 @@
-//! `cargo xtask differ`: the same requests to Apache Kafka and to Ottla, answer against answer.
+//! `cargo xtask differ`: sends the same requests to Apache Kafka and Ottla, and compares the
+//! responses.
 //!
-//! Both start fresh and with the same settings; a case that needs others comes with the servers that
-//! have them. What differs by nature (ids, ports, times) becomes a symbol, everything else is compared
-//! field by field. A difference that stays on purpose is an entry of `expected`, which names its row of
-//! `docs/compatibility.md`.
+//! Both servers start fresh with identical settings. Cases that need other settings run on a
+//! separate pair of servers. Values that inherently differ (IDs, ports and timestamps) are replaced
+//! with symbols, and everything else is compared field by field. Each intentional difference has an
+//! entry in `expected` that refers to a row in `docs/compatibility.md`.
 //!
 //! # Layout
-//! - `book`, `known`: the words in which a case is written; `cases`: the cases
-//! - `side`, `connection`, `play`: a case is asked on both sides
-//! - `answer`, `batches`: what comes back, as a tree; `symbols`: what differs by nature
-//! - `compare`, `expected`: what is different, and what may be
+//! - `book`, `known`: the API for writing cases; `cases`: the cases
+//! - `side`, `connection`, `play`: running a case on both servers
+//! - `answer`, `batches`: responses as trees; `symbols`: values that inherently differ
+//! - `compare`, `expected`: actual and allowed differences
 
 mod answer;
 mod batches;
@@ -29,13 +30,13 @@ use std::path::{Path, PathBuf};
 /// Options of `cargo xtask differ`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
-    /// Ask only the cases whose name holds this, or one of these
+    /// Run only the cases whose name contains this text; may be repeated
     #[arg(long, value_name = "TEXT")]
     only: Vec<String>,
     /// Leave out the cases that need further servers with special settings
     #[arg(long, conflicts_with = "only")]
     short: bool,
-    /// The binary that is compared; the release build when not given
+    /// The binary to test; defaults to the release build
     #[arg(long, value_name = "PATH")]
     binary: Option<PathBuf>,
     /// Print every exchange, and the differences that are expected
@@ -43,7 +44,7 @@ pub struct Options {
     verbose: bool,
 }
 
-/// Asks every case and fails if something is different without a reason.
+/// Runs the cases and returns an error if there is an unexplained difference.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
     let mut play = play::Play::new(expected::read(root)?, options.verbose);
     let mut cases = if options.short { cases::short() } else { cases::all() };
@@ -59,7 +60,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         let open: Result<Vec<_>> = alike.iter().map(|case| play.case(&mut pair, case)).collect();
         let mut open = open?;
         pair.stop()?;
-        // A case sees the topics and groups of those before it, so they are asked again too.
+        // A case sees the topics and groups of earlier cases, so those are rerun too.
         if let Some(last) = open.iter().rposition(|steps| !steps.is_empty()) {
             let mut pair = start()?;
             for (case, open) in alike[..=last].iter().zip(&mut open) {

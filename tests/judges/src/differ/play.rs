@@ -1,4 +1,4 @@
-//! Asks cases of both sides and counts.
+//! Runs cases on both servers and counts the results.
 
 use super::book::{Case, Mode, Step};
 use super::compare::{Difference, differences};
@@ -12,25 +12,27 @@ use std::thread;
 use std::time::{Duration, Instant};
 use tooling::Outcome;
 
-/// Kafka's broker learns of a change a moment after its controller has answered. A request that
-/// only reads is asked again until both sides agree, for this long.
+/// How long a read-only request is retried until both sides agree. Kafka's broker learns about a
+/// change shortly after the controller has responded.
 const SETTLE: Duration = Duration::from_secs(10);
 const SETTLE_PAUSE: Duration = Duration::from_millis(20);
-/// Attempts before that time counts: a busy machine may spend it on one.
+/// Minimum number of attempts, because a single attempt can use up `SETTLE` on a busy machine.
 const SETTLE_ATTEMPTS_MIN: u32 = 50;
 
-/// Longest wait of a step.
+/// Timeout for a step that waits for a condition.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Longest wait for a coordinator to load, which is never the answer that a case is about.
+/// Timeout for a coordinator to load. No case tests the loading error itself.
 const LOADING_PATIENCE: Duration = Duration::from_secs(60);
 
-/// COORDINATOR_LOAD_IN_PROGRESS. Any request may meet it, for Kafka names a coordinator before that has loaded.
+/// COORDINATOR_LOAD_IN_PROGRESS. Any request can get it, because Kafka advertises a coordinator
+/// before it has loaded.
 const LOADING: i16 = 14;
-/// The codes of coordinators at work: that one, CONCURRENT_TRANSACTIONS, COORDINATOR_NOT_AVAILABLE and NOT_COORDINATOR.
+/// The errors of a busy coordinator: `LOADING`, CONCURRENT_TRANSACTIONS, COORDINATOR_NOT_AVAILABLE
+/// and NOT_COORDINATOR.
 const AT_WORK: [i16; 4] = [LOADING, 51, 15, 16];
 
-/// Requests that change nothing.
+/// Read-only requests.
 const READING: [ApiKey; 22] = [
     ApiKey::ListOffsets,
     ApiKey::Metadata,
@@ -53,18 +55,19 @@ const READING: [ApiKey; 22] = [
     ApiKey::DescribeUserScramCredentials,
     ApiKey::DescribeClientQuotas,
     ApiKey::DescribeDelegationToken,
-    // It renews a session, and may find out only now that a member has joined.
+    // A heartbeat only renews a session, and may need a retry to notice that another member has
+    // joined.
     ApiKey::Heartbeat,
 ];
 
-/// The answers to one step.
+/// Both responses to one step.
 struct Exchange {
     kafka: Tree,
     ottla: Tree,
     differences: Vec<Difference>,
 }
 
-/// A step whose answers differ without an explanation.
+/// A step whose responses have an unexplained difference.
 pub struct Disagreement {
     /// Position among the steps of its case.
     step: usize,
@@ -76,7 +79,8 @@ pub struct Disagreement {
 pub struct Play {
     expected: Vec<Expected>,
     verbose: bool,
-    /// Exchanges without an unexplained difference; those with one, and explanations that explain nothing.
+    /// Exchanges without an unexplained difference pass. Other exchanges and unused expected
+    /// differences fail.
     outcome: Outcome,
 }
 
@@ -85,7 +89,8 @@ impl Play {
         Play { expected, verbose, outcome: Outcome::default() }
     }
 
-    /// Asks every step of a case, also after one that differs. Those that differ are not counted yet.
+    /// Runs every step of a case, even after a mismatch. Returns the mismatches, which are not
+    /// counted yet.
     pub fn case(&mut self, pair: &mut Pair, case: &Case) -> Result<Vec<Disagreement>> {
         let mut open = Vec::new();
         for (position, exchange) in self.exchanges(pair, case)? {
@@ -100,8 +105,8 @@ impl Play {
         Ok(open)
     }
 
-    /// Asks a case again, and settles the steps to which Kafka now answers as Ottla did the first time: on a busy machine
-    /// Kafka differs from itself. Ottla gets no second try.
+    /// Reruns a case, and resolves the steps where Kafka's new response matches Ottla's first
+    /// response. Kafka is not deterministic on a busy machine. Ottla gets no second try.
     pub fn ask_kafka_again(
         &mut self,
         pair: &mut Pair,
@@ -125,7 +130,7 @@ impl Play {
         Ok(())
     }
 
-    /// Prints steps that differ, and counts them.
+    /// Prints the mismatched steps and counts them as failures.
     pub fn fail(&mut self, case: &Case, open: &[Disagreement]) {
         for Disagreement { step, differences, .. } in open {
             self.outcome.failed += 1;
@@ -134,7 +139,7 @@ impl Play {
         }
     }
 
-    /// The answers to a case, by the position of their step.
+    /// Runs a case and returns the responses by step index.
     fn exchanges(&self, pair: &mut Pair, case: &Case) -> Result<BTreeMap<usize, Exchange>> {
         for side in [&mut pair.kafka, &mut pair.ottla] {
             side.symbols.forget();
@@ -155,7 +160,7 @@ impl Play {
         Ok(exchanges)
     }
 
-    /// Counts explanations that explained nothing, if every case was asked.
+    /// Returns the outcome. If all cases ran, unused expected differences count as failures.
     pub fn close(mut self, everything: bool) -> Outcome {
         for expected in self.expected.iter().filter(|expected| everything && !expected.used) {
             println!("UNUSED {expected}: nothing differs like this any more");
@@ -164,7 +169,7 @@ impl Play {
         self.outcome
     }
 
-    /// The answers to one step; `None` when it was not asked or not answered yet.
+    /// Runs one step. Returns `None` if it was skipped or has no response yet.
     fn step(&self, pair: &mut Pair, case: &Case, step: &Step) -> Result<Option<Exchange>> {
         if step.mode == Mode::Restart {
             pair.restart()?;
@@ -241,7 +246,7 @@ impl Play {
         })
     }
 
-    /// The differences that nothing explains; marks the explanations that did.
+    /// Returns the unexplained differences, and marks the matching expected differences as used.
     fn judge(&mut self, case: &Case, step: &Step, found: &[Difference]) -> Vec<Difference> {
         let mut unexplained = Vec::new();
         for difference in found {
@@ -265,12 +270,12 @@ fn place(case: &Case, step: &Step) -> String {
     format!("{} / {} ({} v{})", case.name, step.name, step.api, step.version)
 }
 
-/// Path of a difference that says that a side has not told what its case needs.
+/// Returns the path used to report that a response lacked a value that the case needs.
 fn mistake_on(side: &str) -> String {
     format!("the case on {side}")
 }
 
-/// A side's answer; when the step waits for something, the one that has it.
+/// Returns a side's response, retrying until the step's wait condition is met.
 fn at_last(side: &mut Side, step: &Step) -> Result<Tree> {
     let begun = Instant::now();
     loop {
@@ -284,7 +289,7 @@ fn at_last(side: &mut Side, step: &Step) -> Result<Tree> {
     }
 }
 
-/// Whether an answer comes before what the step waits for.
+/// Returns whether the response does not yet meet the step's wait condition.
 fn is_early(step: &Step, tree: &Tree) -> bool {
     let leaves = tree.leaves();
     let awaited: &[i16] = match (step.patient, step.mode) {
@@ -304,7 +309,7 @@ fn has_code(tree: &Tree, codes: &[i16]) -> bool {
     })
 }
 
-/// Whether a value is the one that a case names by its text.
+/// Returns whether a value, formatted as a string, equals `text`.
 fn reads(value: &Tree, text: &str) -> bool {
     match value {
         Tree::Bool(value) => value.to_string() == text,

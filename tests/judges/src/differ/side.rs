@@ -1,4 +1,4 @@
-//! The two servers under comparison, each with its connections and what it has told.
+//! The two servers under comparison, each with its connections and remembered response values.
 
 use super::answer::{Answer, correlation_id};
 use super::book::{Mode, Step};
@@ -16,12 +16,13 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use tooling::{Clients, cache_folder, ottla_binary};
 
-/// Records of the cases are years old, and none may go before it was compared.
+/// The test records have old timestamps, and retention must not delete them before they are
+/// compared.
 const SETTINGS: &str = "log.retention.ms=-1\n";
 
-/// The user of connections that name none, where clients log in.
+/// The default user on servers that require authentication.
 const SUPER_USER: &str = "main";
-/// The user that never logs in.
+/// The user that never authenticates.
 const STRANGER: &str = "stranger";
 
 /// Apache Kafka and Ottla.
@@ -34,19 +35,19 @@ pub struct Pair {
 pub struct Side {
     server: Server,
     connections: BTreeMap<String, Connection>,
-    /// Correlation ids of what was begun on a connection and not finished.
+    /// Correlation IDs of the pending requests on each connection.
     begun: BTreeMap<String, VecDeque<i32>>,
     correlation_id: i32,
-    /// Whether each client logs in.
+    /// Whether clients must authenticate.
     asks_for_login: bool,
     pub known: Known,
     pub symbols: Symbols,
-    /// The versions that the server lists.
+    /// The API versions that the server advertises.
     pub versions: BTreeMap<i16, RangeInclusive<i16>>,
 }
 
 impl Pair {
-    /// Starts both with the same settings, these among them.
+    /// Starts both servers with identical settings, including those in `more`.
     pub fn start(root: &Path, binary: Option<&Path>, more: &str) -> Result<Pair> {
         let clients = Clients { root: root.to_owned(), cache: cache_folder()? };
         let built = ottla_binary(root);
@@ -104,7 +105,7 @@ impl Side {
         Ok(side)
     }
 
-    /// Sends a step's request. `None` when its version can't carry it.
+    /// Sends a step's request. Returns `None` if it cannot be encoded in the step's version.
     pub fn send(&mut self, step: &Step) -> Result<Option<()>> {
         if step.mode == Mode::Finish {
             return Ok(Some(()));
@@ -126,7 +127,7 @@ impl Side {
         Ok(Some(()))
     }
 
-    /// Waits for a step's answer.
+    /// Waits for a step's response.
     pub fn receive(&mut self, step: &Step) -> Result<Answer> {
         let begun = self.begun.entry(step.connection.clone()).or_default();
         let id = begun.pop_front().context("nothing was begun on this connection")?;
@@ -150,8 +151,8 @@ impl Side {
         Ok(answer)
     }
 
-    /// Remembers what the step wants to be remembered, the ids of topics by their names, and those of
-    /// producers by their transactional ids.
+    /// Remembers the values that the step asks for, topic IDs by topic name, and producer IDs by
+    /// transactional ID.
     pub fn learn(&mut self, step: &Step, tree: &Tree) -> Result<(), String> {
         let leaves = tree.leaves();
         for (name, path) in &step.learn {
@@ -159,7 +160,7 @@ impl Side {
                 return Err(format!("there is no {path} to learn {name} from"));
             };
             let field = path.rsplit('.').next().unwrap_or(path);
-            // A topic that is there already has told its id before.
+            // If the topic already exists, its ID was remembered earlier.
             if !matches!(value, Tree::Uuid(id) if id.is_zero()) {
                 self.known.learn(name, field, (*value).clone());
             }
@@ -185,17 +186,18 @@ impl Side {
         Ok(())
     }
 
-    /// Whether the process still runs.
+    /// Returns whether the process is still running.
     pub fn alive(&self) -> bool {
         self.server.alive()
     }
 
-    /// The end of what the server logged.
+    /// Returns the last lines of the server's log.
     pub fn log(&self) -> String {
         self.server.log()
     }
 
-    /// A connection by its name. A user may stand before it, as in `bob@main`; [`STRANGER`] does not log in.
+    /// Returns the named connection. The name may be prefixed with a user, as in `bob@main`.
+    /// [`STRANGER`] does not authenticate.
     fn connection(&mut self, name: &str) -> &mut Connection {
         let address = self.server.bootstrap();
         let user = name.split_once('@').map_or(SUPER_USER, |(user, _)| user);
@@ -203,7 +205,7 @@ impl Side {
         self.connections.entry(name.to_owned()).or_insert_with(|| Connection::new(address, user))
     }
 
-    /// A request of the harness itself.
+    /// Sends a request on behalf of the harness, outside any case.
     fn plain<M: Message>(&mut self, api: ApiKey, version: i16, body: &[u8]) -> Result<M> {
         self.correlation_id += 1;
         let frame = request(api, version, self.correlation_id, body)?;
@@ -218,7 +220,8 @@ impl Side {
     }
 }
 
-/// Takes the hash of the client's instance id out of a subscription id: a side may have drawn that id at random.
+/// Removes the hash of the client instance ID from a subscription ID, because the server may have
+/// generated the instance ID randomly.
 fn without_instance_hash(fields: &mut [(&'static str, Tree)]) {
     if let [
         _,

@@ -1,4 +1,5 @@
-//! Symbols for values that differ by nature: the same value has the same symbol, on both sides.
+//! Replaces values that inherently differ between the servers with symbols. Corresponding values
+//! get the same symbol on both sides.
 
 use super::known::Known;
 use ottla_wire::Uuid;
@@ -7,10 +8,10 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Times that lie this close to the clock are taken for the clock's.
+/// Timestamps this close to the current time are assumed to come from the clock.
 const NOW_TOLERANCE_MS: u64 = 2 * 60 * 60 * 1_000;
 
-/// Fields whose numbers each side chooses as it likes, from the value on that means something.
+/// Fields whose values each server chooses freely, with the lowest value that is not a sentinel.
 const CHOSEN: [(&str, i64); 5] = [
     ("producerId", 0),
     ("sessionId", 1),
@@ -19,15 +20,15 @@ const CHOSEN: [(&str, i64); 5] = [
     ("brokerEpoch", 0),
 ];
 
-/// Times at which a delegation token ends.
+/// The expiration timestamps of a delegation token.
 const EXPIRING: [&str; 4] =
     ["expiryTimestamp", "expiryTimestampMs", "maxTimestamp", "maxTimestampMs"];
 const HOUR_MS: i64 = 60 * 60 * 1_000;
 
-/// The symbols that one side's values have got.
+/// The symbols assigned to one side's values.
 #[derive(Clone, Debug, Default)]
 pub struct Symbols {
-    /// Texts that stand for where the side lives: its address, its directory, its cluster's id.
+    /// Server-specific strings and their symbols: the address, the directory and the cluster ID.
     places: Vec<(String, &'static str)>,
     port: i64,
     given: BTreeMap<(&'static str, String), usize>,
@@ -35,18 +36,18 @@ pub struct Symbols {
 }
 
 impl Symbols {
-    /// The symbols of a side that lives at a port, whose texts mean these places.
+    /// Creates the symbol table for a server with this port and these server-specific strings.
     pub fn new(port: u16, places: Vec<(String, &'static str)>) -> Symbols {
         Symbols { places, port: i64::from(port), ..Symbols::default() }
     }
 
-    /// Starts to count again.
+    /// Resets the symbol numbering.
     pub fn forget(&mut self) {
         self.given.clear();
         self.counts.clear();
     }
 
-    /// The tree with symbols in it.
+    /// Returns the tree with symbols substituted.
     pub fn apply(&mut self, known: &Known, tree: &Tree) -> Tree {
         self.field(known, "", tree)
     }
@@ -88,11 +89,11 @@ impl Symbols {
         if name == "port" && number == self.port {
             return Tree::Text("<port>".to_owned());
         }
-        // The offset of the metadata log, which each side fills in its own way.
+        // This is a metadata log offset, and the servers write different metadata records.
         if name == "finalizedFeaturesEpoch" && number >= 0 {
             return Tree::Text("<epoch>".to_owned());
         }
-        // Hashes go over the ids of topics.
+        // The hash includes topic IDs.
         if name == "metadataHash" && number != 0 {
             return self.symbol(name, number.to_string());
         }
@@ -146,7 +147,7 @@ impl Symbols {
     }
 }
 
-/// The random ids of the consumer protocol's members that a message names.
+/// Returns the random consumer protocol member IDs in a message.
 fn random_members(message: &str) -> Vec<String> {
     let is_message = message.contains(' ');
     let words =
@@ -155,14 +156,14 @@ fn random_members(message: &str) -> Vec<String> {
     words.filter(is_id).map(str::to_owned).collect()
 }
 
-/// Whether a number is a time of this run, or as far from one as numbers go.
+/// Returns whether a number is a timestamp from this run, directly or when offset by `i64::MAX`.
 fn is_now(number: i64) -> bool {
     [number, number.wrapping_add(i64::MAX)]
         .iter()
         .any(|time| (time.wrapping_sub(now_ms())).unsigned_abs() <= NOW_TOLERANCE_MS)
 }
 
-/// The text with `<now>` for every time of this run.
+/// Replaces every timestamp from this run with `<now>`.
 fn without_times(text: &str) -> String {
     let mut found = String::new();
     let mut digits = String::new();
@@ -186,7 +187,7 @@ fn without_times(text: &str) -> String {
 
 const GUID_BYTES: usize = 36;
 
-/// Positions of `8-4-4-4-12` hexadecimal digits in a text.
+/// Returns the position of the first UUID in `8-4-4-4-12` hexadecimal form.
 fn find_guid(text: &str) -> Option<usize> {
     let is_guid = |window: &[u8]| {
         window.iter().enumerate().all(|(at, byte)| match at {

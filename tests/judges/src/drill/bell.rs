@@ -1,4 +1,4 @@
-//! Waiting for whichever process ends first.
+//! Waits for any of several processes to exit.
 
 use std::process::Child;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -8,7 +8,7 @@ use std::time::Instant;
 use rustix::io::Errno;
 use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 
-/// Rings when a process ends that is watched.
+/// Signals when a watched process exits.
 pub struct Bell {
     ringer: Sender<()>,
     rung: Receiver<()>,
@@ -20,22 +20,22 @@ impl Bell {
         Bell { ringer, rung }
     }
 
-    /// Rings when this process has ended. Its status is left for the caller that started it.
+    /// Watches a process without reaping it, so its owner can still read the exit status.
     pub fn watch(&self, child: &Child) {
         let (process, ringer) = (Pid::from_child(child), self.ringer.clone());
         thread::spawn(move || {
             let ends = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
-            // Any other failure means that its status was taken: it has ended.
+            // Any other error means that the process has already exited and been reaped.
             while waitid(WaitId::Pid(process), ends).err() == Some(Errno::INTR) {}
-            // The receiver is gone when the drill is over.
+            // The receiver is dropped when the crash test ends.
             let _ = ringer.send(());
         });
     }
 
-    /// Returns when a process has ended, at the latest at the deadline.
+    /// Waits until a process exits or the deadline passes.
     pub fn wait(&self, deadline: Instant) {
         let left = deadline.saturating_duration_since(Instant::now());
-        // Either way the caller looks at what it waits for.
+        // The caller rechecks its condition either way.
         let _ = self.rung.recv_timeout(left);
     }
 }

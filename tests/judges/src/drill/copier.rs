@@ -1,4 +1,4 @@
-//! The programs that copy, and one of them at work: started again whenever it ends.
+//! The copier programs, and a worker that restarts a copier whenever it exits.
 
 use anyhow::Result;
 use std::path::PathBuf;
@@ -7,19 +7,19 @@ use tooling::{last_lines, spawn_logged};
 
 use super::round::{GROUP, Ground, INPUT, OUTPUT};
 
-/// Time that the coordinator lets a transaction be open.
+/// The copiers' transaction timeout.
 const TRANSACTION_TIMEOUT_MS: &str = "15000";
-/// Lines of a log that an error shows.
+/// Number of log lines to include in an error.
 pub const LOG_LINES: usize = 15;
 
-/// Programs that copy.
+/// A program that copies a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Copier {
     /// Apache Kafka's TransactionalMessageCopier, two in a group, with random aborts
     Java,
     /// Consume, transform, produce on confluent-kafka, two in a group
     ConfluentKafka,
-    /// Consume, transform, produce on aiokafka, one a partition
+    /// Consume, transform, produce on aiokafka, one per partition
     Aiokafka,
     /// Consume, transform, produce on ottla-client, two in a group
     Ottla,
@@ -29,7 +29,7 @@ impl Copier {
     pub const ALL: [Copier; 4] =
         [Copier::Java, Copier::ConfluentKafka, Copier::Aiokafka, Copier::Ottla];
 
-    /// The value as the program writes it.
+    /// Returns the output value that the program writes for an input value.
     pub fn transformed(self, value: &str) -> String {
         match self {
             Copier::Java => value.to_owned(),
@@ -37,7 +37,8 @@ impl Copier {
         }
     }
 
-    /// The command of the copier with this number, which is also its partition where it has one.
+    /// Returns the command for copier `number`, which is also its partition if it uses manual
+    /// assignment.
     fn command(self, ground: &Ground, bootstrap: &str, number: usize) -> Command {
         let id = format!("copier-{number}");
         let partition = number.to_string();
@@ -65,15 +66,15 @@ impl Copier {
     }
 }
 
-/// One copier: a process, and the next one when it ends.
+/// A copier process that is restarted when it exits.
 pub struct Worker {
     copier: Copier,
     number: usize,
     log: PathBuf,
     child: Child,
-    /// Processes that ended with an error.
+    /// Number of processes that exited with an error.
     pub failures: u64,
-    /// Processes that ended well.
+    /// Number of processes that exited successfully.
     pub ends: u64,
 }
 
@@ -90,7 +91,7 @@ impl Worker {
         Ok(Worker { copier, number, log, child, failures: 0, ends: 0 })
     }
 
-    /// Counts an end, and starts the next process.
+    /// If the process has exited, counts the exit and restarts it.
     pub fn tend(&mut self, ground: &Ground, bootstrap: &str) -> Result<()> {
         let Some(status) = self.ended()? else { return Ok(()) };
         if status.success() {
@@ -101,7 +102,7 @@ impl Worker {
         self.restart(ground, bootstrap)
     }
 
-    /// `kill -9`, and the next process.
+    /// Kills the process with SIGKILL and restarts it.
     pub fn kill_and_start(&mut self, ground: &Ground, bootstrap: &str) -> Result<()> {
         self.child.kill()?;
         self.child.wait()?;
@@ -123,7 +124,7 @@ impl Worker {
         self.number
     }
 
-    /// Last lines of its output.
+    /// Returns the last lines of the copier's output.
     pub fn tail(&self) -> String {
         last_lines(&self.log, LOG_LINES)
     }
@@ -131,7 +132,7 @@ impl Worker {
 
 impl Drop for Worker {
     fn drop(&mut self) {
-        // Both fail only when the process has ended already, which is what is wanted.
+        // Both calls fail only if the process has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

@@ -1,6 +1,6 @@
-//! Numbers from a seed.
+//! Seeded random numbers.
 
-/// A xorshift generator: the same seed, the same numbers.
+/// A deterministic xorshift generator.
 pub struct Draw(u64);
 
 impl Draw {
@@ -8,7 +8,7 @@ impl Draw {
         Draw(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1)
     }
 
-    /// A number from `low` to `high`, both possible.
+    /// Returns a number in `low..=high`.
     pub fn between(&mut self, low: u64, high: u64) -> u64 {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
@@ -16,7 +16,7 @@ impl Draw {
         low + self.0 % (high - low + 1)
     }
 
-    /// True once in so many times.
+    /// Returns true with probability `1 / times`.
     pub fn once_in(&mut self, times: u64) -> bool {
         self.between(1, times) == 1
     }

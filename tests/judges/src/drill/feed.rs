@@ -1,4 +1,5 @@
-//! The input: Apache's VerifiableProducer, idempotent, and its acknowledged records.
+//! Generates the input with Kafka's VerifiableProducer in idempotent mode, and collects the
+//! acknowledged records.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
@@ -11,13 +12,13 @@ use std::time::{Duration, Instant};
 use super::bell::Bell;
 use super::round::{Ground, INPUT};
 
-/// Time to send the buffered records in: the delivery time-out.
+/// Time allowed for flushing buffered records, which covers the delivery timeout.
 const END_PATIENCE: Duration = Duration::from_secs(130);
 
 /// Position of a record: partition and offset.
 pub type Place = (i32, i64);
 
-/// A producer at work. Dropping it kills it.
+/// A running producer, which is killed on drop.
 pub struct Feed {
     child: Child,
     told: PathBuf,
@@ -26,7 +27,7 @@ pub struct Feed {
 impl Feed {
     pub fn start(ground: &Ground, bootstrap: &str, rate: u64) -> Result<Feed> {
         let settings = ground.folder.join("feed.properties");
-        // The tool itself asks for no retries, with which nothing would be idempotent.
+        // The tool disables retries by default, which would also disable idempotence.
         let lines = "enable.idempotence=true\nretries=2147483647\ndelivery.timeout.ms=120000\n\
                      reconnect.backoff.max.ms=200\n";
         fs::write(&settings, lines)?;
@@ -46,7 +47,7 @@ impl Feed {
         Ok(Feed { child, told })
     }
 
-    /// Ends it with SIGTERM; what was acknowledged, and where it was said to lie.
+    /// Stops the producer with SIGTERM. Returns the acknowledged values by partition and offset.
     pub fn end(mut self, bell: &Bell) -> Result<HashMap<Place, String>> {
         let pid = self.child.id().to_string();
         ensure!(Command::new("kill").arg(pid).status()?.success(), "cannot end the producer");
@@ -64,13 +65,13 @@ impl Feed {
 
 impl Drop for Feed {
     fn drop(&mut self) {
-        // Both fail only when the process has ended already, which is what is wanted.
+        // Both calls fail only if the process has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// One line of the tool that tells of an acknowledgement.
+/// Parses an output line that reports an acknowledgment.
 fn acknowledged(line: &str) -> Option<(Place, String)> {
     let told: Value = serde_json::from_str(line).ok()?;
     if told["name"] != "producer_send_success" {

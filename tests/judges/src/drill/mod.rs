@@ -1,8 +1,9 @@
-//! `cargo xtask drill`: exactly once, by programs on four clients, while the node is killed.
+//! `cargo xtask drill`: a crash test of exactly-once processing with four client libraries.
 //!
-//! A program copies a topic in transactions, offsets and records together, while `kill -9` ends the
-//! node every few seconds and it is started again at once. Afterwards input and `read_committed`
-//! output are equal, record for record, and nothing that was acknowledged is missing from the input.
+//! A program copies a topic, committing offsets and records in the same transaction, while the node
+//! is killed with `kill -9` every few seconds and restarted immediately. Afterward, the
+//! `read_committed` output must match the input record for record, and the input must contain every
+//! acknowledged record.
 
 mod bell;
 mod copier;
@@ -22,13 +23,13 @@ use round::{Ground, Plan};
 
 /// The levels of `transaction.version` that a cluster can have.
 const TRANSACTION_VERSIONS: [u8; 3] = [0, 1, 2];
-/// Records a second that come in.
+/// Input records per second.
 const RATE: u64 = 400;
 
 /// Options of `cargo xtask drill`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
-    /// Time that each program copies while the node is killed
+    /// Minutes that each program runs while the node is repeatedly killed
     #[arg(long, default_value_t = 10.0)]
     minutes: f64,
     /// Only these programs
@@ -37,21 +38,21 @@ pub struct Options {
     /// Only these levels of transaction.version
     #[arg(long, value_delimiter = ',', value_parser = clap::value_parser!(u8).range(0..=2))]
     versions: Vec<u8>,
-    /// Records a second that come in
+    /// Input records per second
     #[arg(long, default_value_t = RATE)]
     rate: u64,
-    /// Draws the moments at which the node is killed
+    /// Seed for the times at which the node is killed
     #[arg(long, env = "OTTLA_TEST_SEED", default_value_t = 1)]
     seed: u64,
-    /// Drill this binary instead of target/release/ottla
+    /// Test this binary instead of target/release/ottla
     #[arg(long, value_name = "PATH")]
     binary: Option<PathBuf>,
-    /// Leave directories and logs where they are
+    /// Keep the directories and logs
     #[arg(long)]
     keep: bool,
 }
 
-/// Runs the drills that were asked for, and fails if one of them did.
+/// Runs the selected crash tests, and returns an error if any of them fails.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
     let clients = Clients { root: root.to_owned(), cache: cache_folder()? };
     let copiers = if options.only.is_empty() { &Copier::ALL[..] } else { &options.only };
@@ -68,7 +69,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         })
     });
     let outcome = carry_out(&ground, plans);
-    // Counts come last, after the folder that is kept.
+    // Print the counts last, after the path of a kept directory.
     drop(ground);
     outcome.close("drills failed")
 }

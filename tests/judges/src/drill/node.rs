@@ -1,4 +1,4 @@
-//! A node that is killed and started again on the same directory and address.
+//! A node that is killed and restarted with the same directory and address.
 
 use anyhow::{Context, Result, bail, ensure};
 use std::fs;
@@ -13,10 +13,10 @@ use super::copier::LOG_LINES;
 use super::round::Ground;
 
 const START_PATIENCE: Duration = Duration::from_secs(60);
-/// Nothing tells when another process listens: it is asked again and again, unless it ends.
+/// Polling interval while waiting for the node to listen, since there is no event for that.
 const CONNECT_AGAIN: Duration = Duration::from_millis(10);
 
-/// A directory with a server on it. Dropping it kills the server.
+/// A running server and its directory. The server is killed on drop.
 pub struct Node {
     binary: PathBuf,
     folder: PathBuf,
@@ -58,12 +58,12 @@ impl Node {
         Ok(node)
     }
 
-    /// host:port.
+    /// Returns the node's host:port.
     pub fn address(&self) -> &str {
         &self.address
     }
 
-    /// `kill -9`, and started again at once.
+    /// Kills the node with SIGKILL and restarts it immediately.
     pub fn kill_and_start(&mut self, bell: &Bell) -> Result<()> {
         if let Some(status) = self.child.try_wait()? {
             bail!("the node had ended by itself, {status}:\n{}", self.log());
@@ -75,7 +75,7 @@ impl Node {
         Ok(())
     }
 
-    /// Whether it runs, as it should.
+    /// Returns an error if the node has exited.
     pub fn check(&mut self) -> Result<()> {
         match self.child.try_wait()? {
             None => Ok(()),
@@ -83,7 +83,7 @@ impl Node {
         }
     }
 
-    /// Waits until it listens.
+    /// Waits until the node accepts connections.
     pub fn wait(&mut self, bell: &Bell) -> Result<()> {
         let deadline = Instant::now() + START_PATIENCE;
         while TcpStream::connect(&self.address).is_err() {
@@ -101,7 +101,7 @@ impl Node {
 
 impl Drop for Node {
     fn drop(&mut self) {
-        // Both fail only when the process has ended already, which is what is wanted.
+        // Both calls fail only if the process has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -113,7 +113,8 @@ fn spawn(binary: &Path, folder: &Path) -> Result<Child> {
     spawn_logged(&mut command, &folder.join("node.log"))
 }
 
-/// A loopback address of this run's own: its port stays free while the node is down.
+/// Returns a loopback address unique to this run, so that the port stays free while the node is
+/// down.
 fn address() -> String {
     let [_, _, high, low] = std::process::id().to_be_bytes();
     format!("127.{}.{low}.253:9092", high.max(1))

@@ -1,4 +1,5 @@
-//! One drill: a node, what comes in, and two copiers, until the time is up and all is copied.
+//! One crash test: a node, an input producer and two copiers run until the time is up and
+//! everything is copied.
 
 use anyhow::{Context, Result, ensure};
 use std::fmt;
@@ -18,13 +19,13 @@ use super::verdict::{self, Verdict};
 pub const INPUT: &str = "input";
 pub const OUTPUT: &str = "output";
 pub const GROUP: &str = "copiers";
-/// Numbers of copiers and of partitions.
+/// The number of copiers, which is also the number of partitions.
 pub const COPIERS: usize = 2;
-/// Between two kills of the node.
+/// Range of the interval between kills of the node.
 const KILL_MS: (u64, u64) = (1_500, 6_000);
-/// Of so many kills of the node, one takes a copier along.
+/// On average, one in this many node kills also kills a copier.
 const COPIER_ONCE_IN: u64 = 5;
-/// Time to copy the rest in, once the kills are over.
+/// Timeout for copying the remaining records after the last kill.
 const FINISH_PATIENCE: Duration = Duration::from_secs(240);
 
 /// Paths and addresses of the run.
@@ -36,13 +37,13 @@ pub struct Ground {
     pub programs: PathBuf,
     /// The copier in Rust.
     pub rust_copier: PathBuf,
-    /// Rings when one of the drill's processes ends.
+    /// Signals when one of the test's processes exits.
     pub bell: Bell,
     jars: String,
     keep: bool,
 }
 
-/// Settings of one drill.
+/// The settings of one crash test.
 pub struct Plan {
     pub copier: Copier,
     pub transaction_version: u8,
@@ -59,7 +60,8 @@ impl fmt::Display for Plan {
 }
 
 impl Ground {
-    /// Sets the clients up and takes copies of our own programs, so that a build meanwhile changes nothing.
+    /// Installs the clients and copies Ottla's programs, so that a concurrent build cannot affect
+    /// the run.
     pub fn prepare(
         clients: &Clients,
         binary: Option<&Path>,
@@ -84,7 +86,7 @@ impl Ground {
         Ok(Ground { folder, binary, python, programs, rust_copier, bell, jars, keep })
     }
 
-    /// A small virtual machine with Apache Kafka's classes.
+    /// Returns a command that runs a Kafka class in a small JVM.
     pub fn java(&self, class: &str) -> Command {
         let mut command = Command::new("java");
         command.args(["-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]);
@@ -92,7 +94,7 @@ impl Ground {
         command
     }
 
-    /// One of our own tools.
+    /// Runs an Ottla command-line tool.
     fn tool(&self, arguments: &[&str]) -> Result<()> {
         let done = Command::new(&self.binary).args(arguments).output()?;
         let said = String::from_utf8_lossy(&done.stderr);
@@ -106,13 +108,13 @@ impl Drop for Ground {
         if self.keep {
             println!("kept: {}", self.folder.display());
         } else {
-            // Files that cannot be removed lie in a temporary folder.
+            // Errors are ignored because the files are in a temporary directory.
             let _ = fs::remove_dir_all(&self.folder);
         }
     }
 }
 
-/// Runs one drill and tells what was seen.
+/// Runs one crash test and returns its statistics.
 pub fn run(ground: &Ground, plan: &Plan) -> Result<Verdict> {
     for leftover in fs::read_dir(&ground.folder)?.flatten() {
         let path = leftover.path();
@@ -171,8 +173,8 @@ fn harass(ground: &Ground, plan: &Plan, node: &mut Node, workers: &mut [Worker])
     Ok(kills)
 }
 
-/// Nothing more comes in, nothing more is killed: waits until each copier has come to the end of the
-/// input in a process that was started after the last record.
+/// Waits, after the input and the kills have stopped, until each copier has reached the end of the
+/// input in a process that started after the last record.
 fn finish(ground: &Ground, node: &mut Node, workers: &mut [Worker]) -> Result<()> {
     let ends: Vec<u64> = workers.iter().map(|worker| worker.ends).collect();
     let deadline = Instant::now() + FINISH_PATIENCE;

@@ -1,4 +1,4 @@
-//! Input and output held against each other, as kcat reads them.
+//! Reads the input and the output with kcat, and compares them.
 
 use anyhow::{Context, Result, bail, ensure};
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -10,15 +10,16 @@ use super::copier::Copier;
 use super::feed::Place;
 use super::round::{Ground, INPUT, OUTPUT};
 
-/// Markers are written after a commit is answered, so the last of the output may be a moment late.
+/// Markers are written after the commit response, so the last output records may become visible
+/// slightly later.
 const LATE: Duration = Duration::from_secs(10);
 const SHOWN: usize = 8;
 
-/// A drill that went well.
+/// The statistics of a successful crash test.
 #[derive(Debug, Default)]
 pub struct Verdict {
     pub kills: u64,
-    /// Copiers that gave up.
+    /// Number of copier processes that exited with an error.
     pub failures: u64,
     records: usize,
     acked: usize,
@@ -46,7 +47,7 @@ struct Read {
 
 type Topic = BTreeMap<i32, Vec<Read>>;
 
-/// Fails where a record is missing, double, moved or changed.
+/// Returns an error if a record is missing, duplicated, reordered or changed.
 pub fn reach(
     ground: &Ground,
     address: &str,
@@ -68,7 +69,8 @@ pub fn reach(
     Ok(Verdict { records, acked: acked.len(), aborted, ..Verdict::default() })
 }
 
-/// Waits until so many records can be read from the output; what is still missing then shows afterwards.
+/// Waits until `records` records are readable in the output. The later comparison reports any that
+/// are still missing.
 fn await_records(ground: &Ground, address: &str, records: usize) -> Result<()> {
     let deadline = Instant::now() + LATE;
     let mut reader = Command::new("kcat")
@@ -82,7 +84,7 @@ fn await_records(ground: &Ground, address: &str, records: usize) -> Result<()> {
     while reader.try_wait()?.is_none() && Instant::now() < deadline {
         ground.bell.wait(deadline);
     }
-    // It fails only when the process has ended already, which is what is wanted.
+    // This fails only if the process has already exited.
     let _ = reader.kill();
     reader.wait()?;
     Ok(())
@@ -92,7 +94,7 @@ fn count(topic: &Topic) -> usize {
     topic.values().map(Vec::len).sum()
 }
 
-/// Checks that each acknowledged record lies at its offset, and no record lies there twice.
+/// Checks that each acknowledged record is at its offset, and that no record is duplicated.
 fn kept(input: &Topic, acked: &HashMap<Place, String>) -> Result<()> {
     let mut places: HashMap<Place, &str> = HashMap::new();
     let mut values = HashSet::new();
@@ -111,7 +113,7 @@ fn kept(input: &Topic, acked: &HashMap<Place, String>) -> Result<()> {
     Ok(())
 }
 
-/// The output of a partition is its input, in its order.
+/// Checks that a partition's output matches its input, in order.
 fn same(copier: Copier, partition: i32, input: &[Read], output: &[Read]) -> Result<()> {
     let wanted: Vec<(String, String)> = input
         .iter()

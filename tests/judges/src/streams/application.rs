@@ -1,4 +1,4 @@
-//! An application: its instances, processes that are killed and started again.
+//! Starts, kills and restarts the instances of a Streams application.
 
 use std::fs;
 use std::path::PathBuf;
@@ -12,11 +12,12 @@ use tooling::{last_lines, spawn_logged};
 use super::results::OUTPUTS;
 use super::stage::Stage;
 
-/// Time between two looks at an application.
+/// Interval between progress checks.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
-/// Time without any new record after which an application has done its work: many times its commit interval.
+/// An application is considered finished after this long without new output, which is many commit
+/// intervals.
 const QUIET: Duration = Duration::from_secs(3);
-/// Time for all of the input.
+/// Timeout for processing the whole input.
 const PATIENCE: Duration = Duration::from_secs(600);
 const STOP_PATIENCE: Duration = Duration::from_secs(90);
 const SETTINGS: [&str; 4] = [
@@ -35,7 +36,7 @@ pub enum Library {
     Ottla,
 }
 
-/// An application at work.
+/// A running application.
 pub struct Application<'a> {
     stage: &'a Stage,
     id: &'a str,
@@ -43,7 +44,8 @@ pub struct Application<'a> {
 }
 
 impl<'a> Application<'a> {
-    /// Creates the output topics, unless they are there, and starts instances with a few `more` settings.
+    /// Creates any missing output topics, and starts the instances with the extra settings in
+    /// `more`.
     pub fn start(
         stage: &'a Stage,
         library: Library,
@@ -66,8 +68,8 @@ impl<'a> Application<'a> {
         Ok(Application { stage, id, instances })
     }
 
-    /// Kills each instance with SIGKILL once, while the application works, and starts it again at once. Returns how much
-    /// of the input was done each time, in hundredths.
+    /// Kills each instance once with SIGKILL during processing, and restarts it immediately.
+    /// Returns the percentage of the input that was processed at each kill.
     pub fn kill_in_turn(&mut self) -> Result<Vec<i64>> {
         let deadline = Instant::now() + PATIENCE;
         let parts = i64::try_from(self.instances.len())? + 1;
@@ -95,8 +97,8 @@ impl<'a> Application<'a> {
         Ok(kills)
     }
 
-    /// Waits until the instances run, and the members of their streams group whose client ids begin with these words all
-    /// have active tasks.
+    /// Waits until the instances are running and every streams group member with one of these
+    /// client ID prefixes has active tasks.
     pub fn await_tasks(&mut self, clients: &[&str]) -> Result<()> {
         let deadline = Instant::now() + STOP_PATIENCE;
         loop {
@@ -118,7 +120,7 @@ impl<'a> Application<'a> {
         }
     }
 
-    /// Waits until all of the input is processed, and nothing comes out any more.
+    /// Waits until the whole input is processed and no more output appears.
     pub fn settle(&mut self) -> Result<()> {
         let deadline = Instant::now() + PATIENCE;
         let (mut ends, mut since) = (String::new(), Instant::now());
@@ -145,7 +147,8 @@ impl<'a> Application<'a> {
         }
     }
 
-    /// Ends all instances with SIGTERM. The group may still have them as members: those of the JVM do not leave it.
+    /// Stops all instances with SIGTERM. They may remain group members, because JVM instances do
+    /// not leave the group.
     pub fn stop(mut self) -> Result<()> {
         for instance in &self.instances {
             let pid = instance.child.id().to_string();
@@ -161,7 +164,7 @@ impl<'a> Application<'a> {
         Ok(())
     }
 
-    /// No instance may end by itself.
+    /// Returns an error if an instance has exited unexpectedly.
     fn check(&mut self) -> Result<()> {
         for instance in &mut self.instances {
             if let Some(status) = instance.child.try_wait()? {
@@ -177,7 +180,7 @@ impl<'a> Application<'a> {
     }
 }
 
-/// One instance: a process, and the next one when it is killed. Dropping it kills it.
+/// An instance whose process can be killed and restarted. The process is killed on drop.
 pub struct Instance {
     command: Command,
     log: PathBuf,
@@ -211,14 +214,14 @@ impl Instance {
         Ok(())
     }
 
-    /// True if the last state that it has printed is `RUNNING`.
+    /// Returns whether the last state that the instance printed is `RUNNING`.
     fn is_running(&self) -> bool {
         let log = fs::read_to_string(&self.log).unwrap_or_default();
         let states = ["REBALANCING", "RUNNING", "PENDING_ERROR", "PENDING_SHUTDOWN", "ERROR"];
         log.lines().rfind(|line| states.contains(line)) == Some("RUNNING")
     }
 
-    /// Waits for its end. None if it goes on for too long.
+    /// Waits for the instance to exit. Returns `None` on timeout.
     pub fn failure(mut self) -> Result<Option<String>> {
         let deadline = Instant::now() + STOP_PATIENCE;
         while Instant::now() < deadline {
@@ -238,7 +241,7 @@ impl Instance {
 
 impl Drop for Instance {
     fn drop(&mut self) {
-        // Both fail only when the process has ended already, which is what is wanted.
+        // Both calls fail only if the process has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

@@ -1,15 +1,17 @@
-//! `cargo xtask streams`: applications on `ottla-streams` beside the same ones on Apache Kafka Streams.
+//! `cargo xtask streams`: compares applications on `ottla-streams` with the same applications on
+//! Apache Kafka Streams.
 //!
-//! The Java program is in `tests/conformance/streams`, and the Rust program is the `streams-instance` example of
-//! `ottla-streams`. Both run on one cluster, over the same out-of-order records, while the Rust instances are killed and
-//! restarted. Then an application moves between the two with its state, and runs on both at once.
+//! The Java program is in `tests/conformance/streams`, and the Rust program is the
+//! `streams-instance` example of `ottla-streams`. Both run on one cluster, over the same
+//! out-of-order records, while the Rust instances are killed and restarted. Then an application
+//! migrates between the two libraries with its state, and runs on both at once.
 //!
 //! # Layout
-//! - `stage`: the cluster, and the programs
-//! - `application`: instances of an application
-//! - `results`: output topics, compared
-//! - `takeover`: an application that changes sides
-//! - `shared`: instances of both in one streams group
+//! - `stage`: the cluster and the programs
+//! - `application`: the instances of an application
+//! - `results`: comparison of output topics
+//! - `takeover`: migration between the libraries
+//! - `shared`: instances of both libraries in one streams group
 
 mod application;
 mod results;
@@ -30,22 +32,22 @@ use stage::Stage;
 /// Options of `cargo xtask streams`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
-    /// Records of the input
+    /// Number of input records
     #[arg(long, default_value_t = 200_000, value_parser = clap::value_parser!(u64).range(1_000..))]
     records: u64,
     /// Instances of each application
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=9))]
     instances: u8,
-    /// Cluster that both work on: `ottla` or `kafka`
+    /// The cluster to run on: `ottla` or `kafka`
     #[arg(long, default_value = "ottla")]
     against: Against,
     /// Only these parts
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<Part>,
-    /// Draws the records
+    /// Seed for the input records
     #[arg(long, env = "OTTLA_TEST_SEED", default_value_t = 1)]
     seed: u64,
-    /// Leave directories and logs where they are
+    /// Keep the directories and logs
     #[arg(long)]
     keep: bool,
 }
@@ -53,22 +55,22 @@ pub struct Options {
 /// Parts of the command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 enum Part {
-    /// Both libraries describe the topology with the same words
+    /// Both libraries print the same topology description
     Describe,
-    /// Both come to the same results, ours with instances that are killed
+    /// Both libraries produce the same results, while Ottla's instances are killed
     Results,
-    /// State moves from one to the other and back
+    /// State migrates from one library to the other and back
     Takeover,
-    /// A group that the brokers assign comes to the results of one that its members do
+    /// Broker-side and client-side assignment produce the same results
     Groups,
-    /// Instances of both share a group that the brokers assign, and hand tasks to each other
+    /// Instances of both libraries share a streams group and hand tasks over to each other
     Shared,
 }
 
-/// Runs a part, and tells what was seen.
+/// Runs a part and returns a summary.
 type Judge = fn(&Stage, &Options) -> Result<String>;
 
-/// Runs the parts and fails if one of them did.
+/// Runs the selected parts, and returns an error if any of them fails.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
     let mut counts = Outcome::default();
     let parts: [(Part, Judge); 5] = [
@@ -112,8 +114,9 @@ fn describe(stage: &Stage, _: &Options) -> Result<String> {
     Ok(format!("{} lines", ours.len()))
 }
 
-/// Two runs on the JVM, which must agree, and one of ours, whose instances are killed. Those of the JVM are left in peace:
-/// Kafka Streams 4.4 loses records then, on Apache's own brokers too, and two runs differ.
+/// Compares two JVM runs, which must agree, with an Ottla run whose instances are killed. The JVM
+/// instances are not killed, because Kafka Streams 4.4 then loses records, even on Apache Kafka
+/// brokers, and its runs differ.
 fn compare(stage: &Stage, options: &Options) -> Result<String> {
     stage.feed(options, 0, 1)?;
     let mut told = Vec::new();
@@ -145,7 +148,7 @@ fn compare(stage: &Stage, options: &Options) -> Result<String> {
     Ok(told.join(", "))
 }
 
-/// The JVM's application with both protocols.
+/// Runs the JVM application with both group protocols.
 fn groups(stage: &Stage, options: &Options) -> Result<String> {
     stage.feed(options, 0, 1)?;
     let run = |protocol: &str| {

@@ -1,4 +1,4 @@
-//! Output of an application, as kcat reads it, and how two outputs are compared.
+//! Reads an application's output with kcat, and compares two outputs.
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -12,13 +12,13 @@ const SHOWN: usize = 5;
 /// Part of an output topic that must be the same in each run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Compared {
-    /// The last value of each key: caches decide which updates come before it.
+    /// The last value of each key. Earlier updates depend on caching.
     Last,
     /// Every record, in any order.
     All,
 }
 
-/// Output topics, without the application's id before them.
+/// The output topics, without the application ID prefix.
 pub const OUTPUTS: [(&str, Compared); 7] = [
     ("words", Compared::Last),
     ("windows", Compared::Last),
@@ -39,7 +39,7 @@ pub fn read(stage: &Stage, id: &str) -> Result<Results> {
         let mut records = records(stage, &format!("{id}.{output}"))?;
         if compared == Compared::Last {
             let last: BTreeMap<String, String> = records.into_iter().collect();
-            // A row that was deleted is as good as none.
+            // A deleted row is equivalent to a missing row.
             records = last.into_iter().filter(|(_, value)| value != "NULL").collect();
         }
         records.sort();
@@ -49,7 +49,7 @@ pub fn read(stage: &Stage, id: &str) -> Result<Results> {
     Ok(results)
 }
 
-/// Records of a topic: those of one partition in their order.
+/// Reads a topic's records, preserving the order within each partition.
 pub fn records(stage: &Stage, topic: &str) -> Result<Vec<(String, String)>> {
     let mut kcat = Command::new("kcat");
     kcat.args(["-C", "-b", stage.bootstrap(), "-t", topic, "-o", "beginning", "-e", "-q", "-Z"]);
@@ -59,13 +59,13 @@ pub fn records(stage: &Stage, topic: &str) -> Result<Vec<(String, String)>> {
     Ok(pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect())
 }
 
-/// Number of records of each output.
+/// Formats the number of records in each output.
 pub fn sizes(results: &Results) -> String {
     let sizes = results.iter().map(|(output, records)| format!("{} {output}", records.len()));
     sizes.collect::<Vec<_>>().join(", ")
 }
 
-/// Fails where two outputs differ.
+/// Returns an error if the two outputs differ.
 pub fn same(expected: &Results, found: &Results) -> Result<()> {
     let mut told = Vec::new();
     for (output, expected) in expected {
@@ -85,7 +85,7 @@ pub fn same(expected: &Results, found: &Results) -> Result<()> {
     if told.is_empty() { Ok(()) } else { bail!("{}", told.join("\n")) }
 }
 
-/// Records of one sorted list that another lacks, each as often as it is missing.
+/// Returns the multiset difference of two sorted lists.
 fn without<'a>(
     one: &'a [(String, String)],
     other: &[(String, String)],

@@ -1,7 +1,7 @@
-//! An instance of Kafka Streams for the JVM and one of ours in one streams group (KIP-1071).
+//! Runs a JVM instance and an `ottla-streams` instance in one streams group (KIP-1071).
 //!
-//! The brokers refuse a member whose topology differs from the group's in any value or order, so a shared group also shows that
-//! ours describes an application as the JVM does.
+//! Brokers reject a member whose topology differs from the group's in any value or ordering, so
+//! this also shows that both libraries describe the topology identically.
 
 use anyhow::{Context, Result};
 
@@ -12,17 +12,19 @@ use super::{Options, takeover};
 const SHARED: &str = "shared";
 /// Without a cache, every update is a record.
 const SETTINGS: [&str; 2] = ["group.protocol=streams", "statestore.cache.max.bytes=0"];
-/// Settings that change what a member says of its topology.
+/// Settings that change the topology that a member reports.
 const OTHER_TOPICS: [&str; 4] = [
     "topology.optimization=all",
     "replication.factor=1",
     "topic.segment.bytes=10485760",
     "windowstore.changelog.additional.retention.ms=3600000",
 ];
-/// Each instance joins the one before it, takes tasks from it while both work, and then takes the rest.
+/// Each instance joins its predecessor, takes over some tasks while both are running, and then
+/// takes over the rest.
 const TURNS: [Library; 3] = [Library::Jvm, Library::Ottla, Library::Jvm];
 
-/// Fails if an instance is refused or gets no tasks, or if the results are not those of one instance that stays.
+/// Returns an error if an instance is rejected or gets no tasks, or if the results differ from
+/// those of one uninterrupted instance.
 pub fn judge(stage: &Stage, options: &Options) -> Result<String> {
     let parts = 2 * u32::try_from(TURNS.len())? - 1;
     let mut fed = 0;
@@ -37,7 +39,7 @@ pub fn judge(stage: &Stage, options: &Options) -> Result<String> {
         let mut application = start(stage, library, SHARED, &[])?;
         if let Some(earlier) = earlier.take() {
             application.await_tasks(&["Jvm", "Ottla"]).with_context(context)?;
-            // Both work on this part when the earlier one stops.
+            // Both instances are processing this part when the earlier instance stops.
             feed()?;
             earlier.stop().with_context(context)?;
         }
@@ -51,7 +53,7 @@ pub fn judge(stage: &Stage, options: &Options) -> Result<String> {
     Ok(told)
 }
 
-/// The JVM joins a group whose topology came from ours.
+/// Joins a JVM instance to a group whose topology came from `ottla-streams`.
 fn join_ours(stage: &Stage) -> Result<()> {
     let mut ours = start(stage, Library::Ottla, "optimised", &OTHER_TOPICS)?;
     ours.await_tasks(&["Ottla"])?;
@@ -61,7 +63,7 @@ fn join_ours(stage: &Stage) -> Result<()> {
     ours.stop()
 }
 
-/// One instance, with its library as its client id.
+/// Starts one instance, with the library's name as its client ID.
 fn start<'a>(
     stage: &'a Stage,
     library: Library,

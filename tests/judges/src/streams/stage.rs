@@ -1,4 +1,5 @@
-//! The cluster that applications work on, and the programs: instances of both libraries, the input, our own tools.
+//! The test cluster and the programs that use it: instances of both libraries, the input generator
+//! and Ottla's tools.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,20 +16,21 @@ use crate::conformance::Server;
 /// Topics that the application reads.
 pub const INPUTS: [&str; 6] = ["customers", "profiles", "orders", "lines", "clicks", "searches"];
 const PARTITIONS: &str = "4";
-/// Settings of the cluster: groups notice soon that a member was killed.
+/// Cluster settings that let groups detect a killed member quickly.
 const CLUSTER: &str = "group.min.session.timeout.ms=1000\noffsets.topic.num.partitions=5\n\
                        transaction.state.log.num.partitions=5\ntransaction.state.log.replication.factor=1\n\
                        transaction.state.log.min.isr=1\ngroup.streams.min.heartbeat.interval.ms=500\n\
                        group.streams.heartbeat.interval.ms=500\n";
 
-/// A cluster with the input topics, and a folder for everything else.
+/// A cluster with the input topics, and a working directory.
 pub struct Stage {
     pub folder: PathBuf,
     server: Server,
     binary: PathBuf,
     instance: PathBuf,
     classpath: String,
-    /// Time of the first record of a stream, in milliseconds. Records must be young enough for retention.
+    /// Timestamp of the first record of a stream, in milliseconds. It must be within the retention
+    /// period.
     base_ms: u128,
     keep: bool,
 }
@@ -64,7 +66,7 @@ impl Stage {
         self.tool(&["topics", "--create", "--topic", topic, "--partitions", PARTITIONS]).map(|_| ())
     }
 
-    /// Writes one part of the input, of so many.
+    /// Writes part number `part` of an input that is split into `parts`.
     pub fn feed(&self, options: &Options, part: u32, parts: u32) -> Result<()> {
         let settings = [
             format!("bootstrap.servers={}", self.bootstrap()),
@@ -77,7 +79,7 @@ impl Stage {
         run(Command::new(&self.instance).args(["feed", "judged"]).args(settings)).map(|_| ())
     }
 
-    /// The program of a library, which takes a topology and settings.
+    /// Returns the command for a library's program, which takes a topology and settings.
     pub fn program(&self, library: Library) -> Command {
         match library {
             Library::Ottla => Command::new(&self.instance),
@@ -91,15 +93,16 @@ impl Stage {
         }
     }
 
-    /// Topology as a library describes it.
+    /// Returns a library's description of the topology.
     pub fn description(&self, library: Library) -> Result<String> {
         let settings = ["application.id=judged", "bootstrap.servers=127.0.0.1:1"];
         run(self.program(library).args(["describe", "judged"]).args(settings))
     }
 
-    /// Number of records that a group has committed of the input, and how many there are.
+    /// Returns the number of input records that the group has committed, and the total number.
     pub fn progress(&self, group: &str) -> Result<(i64, i64)> {
-        // One of the tools knows the group, and before the first instance has joined none does.
+        // Only one of the tools finds the group, and neither does until the first instance has
+        // joined.
         let tools: [&[&str]; 2] = [&["consumer-groups"], &["streams-groups", "--verbose"]];
         let described = tools.map(|tool| {
             self.tool(&[tool, &["--describe", "--group", group]].concat()).unwrap_or_default()
@@ -123,14 +126,15 @@ impl Stage {
         Ok((committed, of_input.sum()))
     }
 
-    /// Members of a streams group with their tasks, one in each line.
+    /// Returns the members of a streams group with their tasks, one per line.
     pub fn members(&self, group: &str) -> String {
         // The tool fails until the first member has joined.
         self.tool(&["streams-groups", "--describe", "--members", "--group", group])
             .unwrap_or_default()
     }
 
-    /// True while a transaction is open, such as that of an instance that was killed: nobody reads what lies behind it.
+    /// Returns whether a transaction is open, for example from a killed instance. It hides all
+    /// later records from consumers.
     pub fn has_open_transactions(&self) -> Result<bool> {
         let mut command = Command::new(&self.binary);
         command.args(["transactions", "--bootstrap-server", self.bootstrap(), "list"]);
@@ -138,12 +142,12 @@ impl Stage {
         Ok(["Ongoing", "Prepare"].iter().any(|state| listed.contains(state)))
     }
 
-    /// Ends of all partitions: `topic:partition:offset` in each line.
+    /// Returns the end offsets of all partitions, as `topic:partition:offset` lines.
     pub fn ends(&self) -> Result<String> {
         self.tool(&["get-offsets", "--exclude-internal-topics"])
     }
 
-    /// Output of one of our own tools.
+    /// Runs an Ottla command-line tool and returns its output.
     fn tool(&self, arguments: &[&str]) -> Result<String> {
         let mut command = Command::new(&self.binary);
         command.args(arguments).args(["--bootstrap-server", self.bootstrap()]);
@@ -156,14 +160,14 @@ impl Drop for Stage {
         if self.keep {
             println!("kept: {}", self.folder.display());
         } else {
-            // Files that cannot be removed lie in a temporary folder.
+            // Errors are ignored because the files are in a temporary directory.
             let _ = fs::remove_dir_all(&self.folder);
             let _ = fs::remove_dir_all(self.server.folder());
         }
     }
 }
 
-/// Runs a program to its end and returns what it printed.
+/// Runs a program to completion and returns its output.
 pub fn run(command: &mut Command) -> Result<String> {
     let done = command.output().with_context(|| format!("cannot run {command:?}"))?;
     let (out, err) = (String::from_utf8_lossy(&done.stdout), String::from_utf8_lossy(&done.stderr));

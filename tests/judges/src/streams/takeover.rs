@@ -13,10 +13,11 @@ const MOVED: &str = "moved";
 const UNMOVED: &str = "unmoved";
 /// Without a cache, every update is a record.
 const SETTINGS: [&str; 1] = ["statestore.cache.max.bytes=0"];
-/// One of them after the other, each with its part of the input.
+/// The libraries run in this order, each on one part of the input.
 const TURNS: [Library; 4] = [Library::Jvm, Library::Ottla, Library::Jvm, Library::Ottla];
 
-/// Fails if the application's results are not those of one that stays, or if a count is left out or repeated.
+/// Returns an error if the results differ from those of an application that never migrates, or if a
+/// count is skipped or repeated.
 pub fn judge(stage: &Stage, options: &Options) -> Result<String> {
     let parts = u32::try_from(TURNS.len())?;
     for (part, library) in (0..parts).zip(TURNS) {
@@ -35,7 +36,8 @@ pub fn judge(stage: &Stage, options: &Options) -> Result<String> {
     check(stage, MOVED)
 }
 
-/// Compares the results of an application without caches with those of one instance on the JVM that has all the input.
+/// Compares the results of an application without caches with those of one JVM instance that
+/// processes the whole input.
 pub fn check(stage: &Stage, id: &str) -> Result<String> {
     let counts = gapless(&results::records(stage, &format!("{id}.words"))?)?;
     let mut application = Application::start(stage, Library::Jvm, UNMOVED, 1, &[])?;
@@ -45,7 +47,7 @@ pub fn check(stage: &Stage, id: &str) -> Result<String> {
     Ok(format!("{counts} counts without a gap"))
 }
 
-/// An instance of ours cannot join those of the JVM, and says why.
+/// Checks that an Ottla instance cannot join the JVM instances' group, and that it reports why.
 fn refused(stage: &Stage) -> Result<()> {
     let instance = Instance::start(stage, Library::Ottla, MOVED, "refused", &SETTINGS)?;
     let told = instance.failure()?.context("ours joined a group of the JVM")?;
@@ -53,7 +55,7 @@ fn refused(stage: &Stage) -> Result<()> {
     Ok(())
 }
 
-/// Each word is counted from 1 on, one by one. Returns the number of counts.
+/// Checks that each word's counts start at 1 and increase by one. Returns the number of counts.
 fn gapless(records: &[(String, String)]) -> Result<usize> {
     let mut last: BTreeMap<&str, u64> = BTreeMap::new();
     for (word, count) in records {

@@ -33,7 +33,8 @@ pub struct Model {
     pub deleted_topic_ids: BTreeSet<Uuid>,
     /// The targets of reassignments, by topic name and partition index.
     pub assignments: BTreeMap<(TopicName, i32), Vec<i32>>,
-    /// Every batch that was sent, also to topics that were deleted since. Records carry the index of their batch.
+    /// Every batch that was sent, including to topics that have since been deleted. Records carry
+    /// the index of their batch.
     pub batches: Vec<Batch>,
     pub transactions: Vec<Outcome>,
     /// The number of offset commits that were sent.

@@ -143,7 +143,7 @@ impl Nodes {
         self.folder(id).join(format!("data-{index}"))
     }
 
-    /// Starts processes, without waiting until they serve.
+    /// Starts processes without waiting until they are ready.
     pub fn start(&self, ids: &[i32], gap: Duration) {
         for (index, id) in ids.iter().enumerate() {
             if index > 0 {
@@ -213,7 +213,7 @@ impl Nodes {
         process.is_serving && !process.is_paused
     }
 
-    /// Waits until every running node serves.
+    /// Waits until every running node is ready.
     pub fn await_startup(&self) -> Attempt<()> {
         self.retry(PATIENCE, || {
             let mut starting = self.shape.node_ids();

@@ -52,7 +52,7 @@ pub enum Operation {
         broker: i32,
         directory: usize,
     },
-    /// Waits until every running node serves.
+    /// Waits until every running node is ready.
     AwaitStartup,
     /// Waits until the cluster has settled, and compares it with the model.
     Verify,

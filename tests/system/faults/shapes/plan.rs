@@ -14,7 +14,7 @@ use crate::harness::random::Random;
 /// The number of draws for a run. A draw adds one or several operations.
 const DRAWS: usize = 28;
 
-/// Runs use few names, so that names are reused and operations meet on the same partitions.
+/// Runs use few names, so that names are reused and operations hit the same partitions.
 const TOPICS: [TopicName; 3] = ["a", "a", "b"];
 const WIDE_TOPIC: TopicName = "wide";
 

@@ -48,7 +48,7 @@ const CORRECT: [(&str, &str); 4] = [
     ),
 ];
 
-/// Sink and statement of the queries whose internal topics the release partitions wrongly.
+/// Sink and statement of the queries whose internal topics the release partitions incorrectly.
 const MISPARTITIONED: [(&str, &str); 2] = [
     (
         "OWNERS",
@@ -121,7 +121,7 @@ pub fn continue_queries(depot: &mut Depot, expected_inventory: &str) {
         });
         depot.sql.run(&format!("DESCRIBE {sink};")).expect("the sink is known");
     }
-    // Results that come twice come before the end.
+    // Any duplicate results have been written by the time the server stops.
     depot.sql.process.stop();
     for (sink, expected) in ALL.results() {
         assert_eq!(results(depot, sink), expected, "{sink}");

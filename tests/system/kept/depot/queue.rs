@@ -14,7 +14,7 @@ const GROUP: &str = "workers";
 
 const POLL_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// The acknowledgements by offset. The member keeps the records without one.
+/// The acknowledgments by offset. The member keeps holding the records that have none.
 const ACKNOWLEDGEMENTS: [Option<AcknowledgeType>; 8] = [
     Some(AcknowledgeType::Accept),
     Some(AcknowledgeType::Accept),

@@ -52,7 +52,7 @@ pub fn continue_table(depot: &Depot) {
     assert_eq!(current_snapshot(&after)["parent-snapshot-id"], before["current-snapshot-id"]);
 }
 
-/// Waits until the current version of the table has so many rows, and returns its metadata.
+/// Waits until the current version of the table has `rows` rows, and returns its metadata.
 #[track_caller]
 fn table_with_rows(depot: &Depot, rows: usize) -> Value {
     let directory = folder(&depot.setup).join(format!("iceberg/topics/{TABLE_TOPIC}/metadata"));

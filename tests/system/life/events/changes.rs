@@ -1,4 +1,4 @@
-//! Changes that people make while everybody works.
+//! Changes that operators and developers make to the running system.
 
 use crate::harness::random::Random;
 use crate::harness::wait::{until, until_true};
@@ -6,19 +6,19 @@ use crate::life::company::Company;
 use crate::life::logins;
 use crate::life::writer::Writer;
 
-/// Orders get another column, which those who read them do not know.
+/// Adds a column to the orders that their consumers do not know.
 pub fn add_column(company: &mut Company) {
     company.change_input(Writer::add_column);
 }
 
-/// A topic appears that the application's pattern matches.
+/// Creates a topic that matches the application's subscription pattern.
 pub fn add_topic(company: &mut Company) {
     let name = company.new_name("visits");
     company.cluster.client(1).create_replicated(&name, (3, 3), &[]);
     company.change_input(|writer| writer.visited.push(name));
 }
 
-/// A topic grows that a group reads, or the application or a connector writes to.
+/// Adds partitions to a topic that a group reads, or that the application or a connector writes.
 pub fn add_partitions(company: &mut Company, random: &mut Random) {
     let topic = ["clicks", "named", "lines"][random.below(3)];
     let known = |partition| company.cluster.partition(topic, partition);
@@ -28,7 +28,7 @@ pub fn add_partitions(company: &mut Company, random: &mut Random) {
     until("the partition has a leader", || (known(new)?.leader_id > 0).then_some(()));
 }
 
-/// Nodes get new certificates while they run, and connections are made with them.
+/// Rotates the certificates of the running nodes, and checks that new connections use them.
 pub fn change_certificates(company: &mut Company) {
     company.certificate = match company.certificate {
         logins::FIRST_CERTIFICATE => logins::OTHER_CERTIFICATE,
@@ -47,7 +47,7 @@ pub fn change_certificates(company: &mut Company) {
     company.start_streams();
 }
 
-/// Each part logs in with its new password from its next start on.
+/// Rotates the passwords. Each service uses its new password after its next restart.
 pub fn change_passwords(company: &mut Company) {
     let password = company.new_name("password");
     let users = &mut company.users;

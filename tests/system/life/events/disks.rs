@@ -9,7 +9,7 @@ use crate::life::company::{Company, DISK_MEGABYTES, DISK_NODE};
 use crate::life::events::nodes;
 use crate::voters;
 
-/// The node leaves the in-sync sets until there is room again.
+/// Fills a node's disk. The node leaves the ISRs until space is freed.
 pub fn fill(company: &mut Company) {
     let ballast = company.disk.as_ref().expect("the event is possible").path("ballast");
     let written = fs::write(&ballast, vec![0; (DISK_MEGABYTES + 1) << 20]);
@@ -23,18 +23,18 @@ pub fn fill(company: &mut Company) {
     nodes::all_in_sync(company);
 }
 
-/// A node loses its disk, and copies everything from the others.
+/// Replaces a node's disk, so that the node replicates everything from the others.
 pub fn replace(company: &mut Company, random: &mut Random) {
     let id = nodes::any(random);
     company.cluster.kill(id);
     come_back_empty(company, id);
 }
 
-/// A node leaves the cluster, and comes back with an empty disk.
+/// Unregisters a node, which then rejoins with an empty disk.
 pub fn unregister(company: &mut Company, random: &mut Random) {
     let id = nodes::any(random);
     company.cluster.stop(id);
-    // Refused until the controller has missed it.
+    // This is rejected until the controller has noticed that the node is down.
     company.cluster.tool_in_time(id, "cluster", &["unregister", "--id", &id.to_string()]);
     come_back_empty(company, id);
 }
@@ -53,7 +53,7 @@ fn come_back_empty(company: &mut Company, id: i32) {
         _ => company.cluster.wipe(id),
     }
     company.cluster.restart(id);
-    // Its former vote was on the lost disk.
+    // The node's previous voter state was on the lost disk.
     voters::remove(&company.cluster, id);
     voters::add(&company.cluster, id);
     nodes::all_in_sync(company);

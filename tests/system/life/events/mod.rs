@@ -1,4 +1,5 @@
-//! Events in the life of the company. An event ends when everything runs again.
+//! The failures and changes that are injected into the company. An event is over when everything is
+//! running again.
 
 mod changes;
 mod disks;
@@ -12,7 +13,7 @@ use std::path::Path;
 use crate::harness::random::Random;
 use crate::life::company::Company;
 
-/// Something that happens.
+/// A failure or an operational change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Event {
     NodeKilled,
@@ -85,7 +86,7 @@ const ALL: [Event; 32] = [
 ];
 
 impl Event {
-    /// Whether this system has the means for it.
+    /// Returns whether this system can inject the event.
     fn is_possible(self, company: &Company) -> bool {
         match self {
             Self::NodeCutOff
@@ -99,7 +100,7 @@ impl Event {
         }
     }
 
-    /// Lets it happen.
+    /// Injects the event.
     #[track_caller]
     pub fn happen(self, company: &mut Company, random: &mut Random) {
         match self {
@@ -139,7 +140,8 @@ impl Event {
     }
 }
 
-/// Moves to another release: node by node, then each server. There is one for SQL, so it stops as a whole.
+/// Upgrades to another release: first the nodes one by one, then each server. There is only one SQL
+/// server, so SQL is briefly unavailable.
 pub fn upgrade(company: &mut Company, program: &Path) {
     for id in 1..=3 {
         company.cluster.restart_as(id, program);
@@ -155,8 +157,8 @@ pub fn upgrade(company: &mut Company, program: &Path) {
     company.start_connect();
 }
 
-/// All events for which this system has the means, or those whose names begin with one of some texts, in an order that the
-/// seed decides.
+/// Returns the events that this system can inject, in a seeded order. `only` restricts them to the
+/// given name prefixes.
 pub fn shuffled(company: &Company, random: &mut Random, only: Option<&str>) -> Vec<Event> {
     let is_wanted = |event: &Event| {
         let name = format!("{event:?}");

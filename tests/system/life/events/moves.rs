@@ -1,4 +1,4 @@
-//! Parts that go on elsewhere: at another address, and with nothing on their disk.
+//! Services that move to another machine, with a new address and an empty disk.
 
 use std::net::SocketAddrV4;
 
@@ -26,7 +26,7 @@ pub fn connect(company: &mut Company) {
     company.start_connect();
 }
 
-/// Its clients know both addresses.
+/// Moves the registry. Its clients are configured with both addresses.
 pub fn registry(company: &mut Company) {
     company.registry.process.stop();
     company.registry.process.folder = company.new_folder();

@@ -1,9 +1,9 @@
-//! Nodes that end and come back.
+//! Node crashes and restarts.
 
 use crate::harness::random::Random;
 use crate::life::company::Company;
 
-/// Any of the three.
+/// Returns the ID of a random node.
 pub fn any(random: &mut Random) -> i32 {
     i32::try_from(1 + random.below(3)).expect("a small number")
 }
@@ -22,7 +22,7 @@ pub fn restart(company: &mut Company, random: &mut Random) {
     all_in_sync(company);
 }
 
-/// Waits until the next node may end.
+/// Waits until all replicas are in sync, so that another node can go down.
 #[track_caller]
 pub fn all_in_sync(company: &Company) {
     let described = || {

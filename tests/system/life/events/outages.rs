@@ -1,4 +1,5 @@
-//! Parts that do not reach the brokers or the registry for a while, and go on by themselves.
+//! Services that cannot reach the brokers or the registry for a while, and must recover on their
+//! own.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -8,9 +9,9 @@ use crate::life::company::{CONNECT, Company, REGISTRY, SQL, STREAMS};
 use crate::life::events::nodes;
 use crate::life::writer::Writer;
 
-/// Longer than `delivery.timeout.ms` of all parts, and than the sessions of their groups.
+/// Longer than every service's `delivery.timeout.ms` and group session timeout.
 const OUTAGE: Duration = Duration::from_secs(9);
-/// Time in which some records come.
+/// Long enough for a few records to arrive.
 const MOMENT: Duration = Duration::from_secs(2);
 
 pub fn cut_off_streams(company: &mut Company) {
@@ -25,12 +26,12 @@ pub fn cut_off_connect(company: &mut Company) {
     cut_off(company, CONNECT);
 }
 
-/// Schemas that it has are served meanwhile.
+/// Cuts the registry off from the brokers. It keeps serving the schemas that it has.
 pub fn cut_off_registry(company: &mut Company) {
     cut_off(company, REGISTRY);
 }
 
-/// The other nodes can't reach one. Clients can.
+/// Partitions one node from the other nodes. Clients can still reach it.
 pub fn cut_off_node(company: &mut Company, random: &mut Random) {
     let network = company.network.as_ref().expect("the event is possible");
     network.cut_off(nodes::any(random), &company.cluster.addresses());
@@ -46,14 +47,14 @@ fn cut_off(company: &mut Company, part: i32) {
     network.mend();
 }
 
-/// No broker runs.
+/// Takes all brokers down for the length of an outage.
 pub fn stop_all_nodes(company: &mut Company) {
     (1..=3).for_each(|id| company.cluster.kill(id));
     pass(OUTAGE);
     company.cluster.start_together(&[1, 2, 3]);
 }
 
-/// Orders come with a schema that nobody has read yet, while the registry can't be asked for it.
+/// Writes orders with a new schema while the consumers cannot reach the registry.
 pub fn add_column_without_registry(company: &mut Company) {
     let registry = company.registry_addresses.map(SocketAddr::from);
     let network = company.network.as_ref().expect("the event is possible");
@@ -63,7 +64,7 @@ pub fn add_column_without_registry(company: &mut Company) {
     company.network.as_ref().expect("as before").mend();
 }
 
-/// The statements of SQL name schemas, and are read while there is no registry.
+/// Restarts the SQL server while the registry is down, although its statements refer to schemas.
 pub fn restart_sql_without_registry(company: &mut Company) {
     company.sql.process.stop();
     company.registry.process.stop();
@@ -72,7 +73,7 @@ pub fn restart_sql_without_registry(company: &mut Company) {
     company.start_registry();
 }
 
-/// Lets time pass: what is tried here is its length.
+/// Sleeps. These events test the duration itself, so there is no condition to wait for.
 fn pass(time: Duration) {
     let end = Instant::now() + time;
     while let Some(left) = end.checked_duration_since(Instant::now()) {

@@ -1,4 +1,4 @@
-//! Servers and programs that are killed, or restarted in order.
+//! Crashes and clean restarts of the services.
 
 use crate::life::company::Company;
 use crate::life::readers::Reader;

@@ -19,7 +19,7 @@ pub struct Case {
     pub sources: Vec<Source>,
     /// `joins[i]` adds `sources[i + 1]`.
     pub joins: Vec<Join>,
-    /// True to keep only rows in which `v` of the last source is no multiple of 3.
+    /// True to keep only rows in which `v` of the last source is not a multiple of 3.
     pub has_filter: bool,
     pub output: Output,
     /// True if all records are written before the query starts. Otherwise it processes each step before the next is written.

@@ -1,4 +1,4 @@
-//! Compares the rows that a query has given with the expected ones.
+//! Compares a query's rows with the expected rows.
 
 use std::collections::BTreeMap;
 

@@ -156,8 +156,8 @@ fn is_nullable(case: &Case, source: usize) -> bool {
 
 /// Terms of the key type over the sources that are joined so far.
 ///
-/// ksqlDB takes an operand of a join for the key of its result, even in a row in which an outer join has made it null. Such
-/// operands are left out, because SQL would give another result.
+/// ksqlDB treats a join operand as the key of the result, even in a row in which an outer join has
+/// made it null. Such operands are omitted, because standard SQL would give a different result.
 fn key_terms(case: &Case) -> Vec<Term> {
     let is_operand =
         |term: &Term| case.joins.iter().any(|join| join.left == *term || join.right == *term);

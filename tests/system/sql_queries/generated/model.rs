@@ -18,7 +18,7 @@ struct Joined<'a> {
     parts: Vec<Option<&'a Record>>,
     key: Value,
     timestamp: i64,
-    /// The phase in which the row comes into being, whose tables it sees.
+    /// The phase in which the row is created. The row sees the tables as of that phase.
     phase: usize,
 }
 

@@ -1,4 +1,5 @@
-//! The Debian package in a scratch root, by real dpkg. No systemd runs there, so the service is started by hand.
+//! Installs the Debian package in a scratch root with the real dpkg. systemd does not run there, so
+//! the service is started directly.
 
 use std::fs;
 use std::path::Path;
@@ -14,7 +15,7 @@ use crate::package::CONSOLE;
 const SETTINGS: &str = "/etc/ottla/server.properties";
 const UNIT: &str = "usr/lib/systemd/system/ottla.service";
 
-/// Installed on a new machine.
+/// Tests a fresh installation.
 pub fn of_package(mut machine: Machine, debian: &Path) -> Result<()> {
     let told = install(&mut machine, debian)?;
     ensure!(told.contains("start the node by hand"), "no word on how to start it:\n{told}");
@@ -30,7 +31,8 @@ pub fn of_package(mut machine: Machine, debian: &Path) -> Result<()> {
     machine.console_shows("greetings")
 }
 
-/// Verified beside the units of this machine, with the program where the package was installed to.
+/// Verifies the systemd unit against this machine's units, with `ExecStart` pointing into the
+/// scratch root.
 pub fn of_unit(root: &Path) -> Result<()> {
     let unit = fs::read_to_string(root.join(UNIT))?;
     let program = format!("ExecStart={}/usr/bin/ottla", root.display());
@@ -45,7 +47,8 @@ pub fn of_unit(root: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Installed over an earlier package whose node runs, with records, a group, and settings changed in its file and at run time.
+/// Tests an upgrade over a running node that has records, a consumer group, an edited configuration
+/// file and dynamic settings.
 pub fn of_upgrade(mut machine: Machine, earlier: &Path, debian: &Path) -> Result<()> {
     install(&mut machine, earlier)?;
     let path = machine.inside(SETTINGS);
@@ -63,7 +66,8 @@ pub fn of_upgrade(mut machine: Machine, earlier: &Path, debian: &Path) -> Result
     ensure!(fs::read_to_string(&path)? == changed, "the upgrade has changed {SETTINGS}");
     machine.run(&format!("seq 501 1000 | kafka-console-producer {at}"))?;
     machine.stop()?;
-    // A file that was kept gets the console only by its owner's hand.
+    // The upgrade keeps an edited configuration file, so the operator has to enable the console
+    // manually.
     fs::write(&path, changed + &machine.adapt(CONSOLE))?;
     start_service(&mut machine)?;
 
@@ -99,7 +103,7 @@ fn install(machine: &mut Machine, debian: &Path) -> Result<String> {
     stdout_of(dpkg.arg(debian))
 }
 
-/// Starts the command of the unit, as the package's own user.
+/// Runs the unit's `ExecStart` command as the user that the package created.
 fn start_service(machine: &mut Machine) -> Result<()> {
     let users = fs::read_to_string(machine.inside("/etc/passwd"))?;
     let user = users.lines().find(|line| line.starts_with("ottla:")).context("no user ottla")?;

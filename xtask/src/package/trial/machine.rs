@@ -1,4 +1,4 @@
-//! A scratch root that stands for a machine. Its `localhost` is a loopback address that nothing else uses.
+//! A scratch root that simulates a machine. Its `localhost` is a dedicated loopback address.
 
 use std::fs;
 use std::os::unix::process::CommandExt as _;
@@ -16,21 +16,21 @@ const SCRIPT_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub struct Machine {
     pub root: PathBuf,
-    /// Folder of the package's commands.
+    /// Directory that contains the package's commands.
     pub programs: PathBuf,
     host: String,
     readme: String,
     node: Option<Process>,
 }
 
-/// A process that ends with the trial.
+/// A process that is killed on drop.
 struct Process {
     child: Child,
     output: PathBuf,
 }
 
 impl Machine {
-    /// An empty one below `scratch`, for the README of a work tree.
+    /// Creates an empty machine under `scratch` that follows the README in `tree`.
     pub fn new(scratch: &Path, number: u8, tree: &Path) -> Result<Machine> {
         let root = scratch.join(number.to_string());
         fs::create_dir_all(&root)?;
@@ -40,12 +40,12 @@ impl Machine {
         Ok(Machine { programs: root.clone(), root, host, readme, node: None })
     }
 
-    /// The place of one of its absolute paths.
+    /// Maps an absolute path into the scratch root.
     pub fn inside(&self, path: &str) -> PathBuf {
         self.root.join(path.trim_start_matches('/'))
     }
 
-    /// Settings or commands with its own address and its own folder for records.
+    /// Rewrites settings or commands to use this machine's address and log directory.
     pub fn adapt(&self, text: &str) -> String {
         text.replace("localhost", &self.host)
             .replace("0.0.0.0", &self.host)
@@ -57,9 +57,9 @@ impl Machine {
         Ok(fs::write(path, self.adapt(&fs::read_to_string(path)?))?)
     }
 
-    /// Starts the node, and waits until it serves.
+    /// Starts the node and waits until it is ready.
     pub fn start(&mut self, command: &mut Command) -> Result<()> {
-        // Its console would ask the worker of the real localhost.
+        // Otherwise the console would contact a Connect worker on the real localhost.
         command.args(["--override", "ottla.console.connect.url="]);
         let mut node = Process::spawn(command, self.root.join("node.log"))?;
         node.prints("  stop with ")?;
@@ -67,7 +67,8 @@ impl Machine {
         Ok(())
     }
 
-    /// The same as a user and group, in their folder. Words that are absolute paths are those of this machine.
+    /// Starts the node as the given user and group, in `home`. Absolute paths in `words` are mapped
+    /// into the scratch root.
     pub fn start_as<'w>(
         &mut self,
         (user, group): (u32, u32),
@@ -94,7 +95,7 @@ impl Machine {
         Ok(())
     }
 
-    /// Runs commands that succeed, and returns what they print.
+    /// Runs a shell script that must succeed, and returns its output.
     pub fn run(&self, script: &str) -> Result<String> {
         let seconds = SCRIPT_TIMEOUT.as_secs().to_string();
         stdout_of(self.command("timeout").args([&seconds, "sh", "-ec", &self.adapt(script)]))
@@ -108,7 +109,8 @@ impl Machine {
         command
     }
 
-    /// Runs the README's first commands. The last one shows `hello`, and goes on until it is ended.
+    /// Runs the README's first commands. The last command prints `hello` and keeps running until it
+    /// is killed.
     pub fn follow_readme(&self) -> Result<()> {
         let mut blocks = self.readme.split("```").skip(1).step_by(2);
         let block = blocks.find(|block| block.contains("greetings"));
@@ -122,7 +124,8 @@ impl Machine {
         Process::spawn(&mut reader, self.root.join("reader.log"))?.prints("hello")
     }
 
-    /// A command of the README with the names that this package has, and never without an address.
+    /// Adapts a README command to this package's command names, and adds `--bootstrap-server` if it
+    /// is missing.
     fn typed(&self, line: &str) -> String {
         let mut line = line.split(" #").next().unwrap_or_default().replace("bin/", "");
         if !self.programs.join("kafka-topics.sh").exists() {
@@ -145,12 +148,12 @@ impl Machine {
 impl Process {
     fn spawn(command: &mut Command, output: PathBuf) -> Result<Process> {
         fs::write(&output, "")?;
-        // A launcher would prefer that program to the one beside it.
+        // A launcher would prefer `OTTLA_BINARY` to the packaged binary.
         let child = spawn_logged(command.env_remove("OTTLA_BINARY"), &output)?;
         Ok(Process { child, output })
     }
 
-    /// Waits until it has printed a text.
+    /// Waits until the process has printed `text`.
     fn prints(&mut self, text: &str) -> Result<()> {
         let seen = wait_until(text, || {
             let has_ended = self.child.try_wait()?.is_some();
@@ -164,7 +167,7 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // Both fail only when the process has ended already.
+        // Both calls fail only if the process has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

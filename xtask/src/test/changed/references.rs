@@ -13,7 +13,7 @@ use super::workspace::{Workspace, normalize};
 
 const EXAMPLES: &str = "/examples/";
 
-/// A file or a folder that a source file names.
+/// A file or directory that a source file refers to.
 #[derive(Debug)]
 pub struct Reference {
     pub source: PathBuf,
@@ -35,8 +35,8 @@ pub fn read(
     Ok(references)
 }
 
-/// Finds the references in one file. The compiler resolves a path from the file's folder, and a running test from the
-/// package's folder, so both are recorded.
+/// Finds the references in one file. The compiler resolves a path relative to the file's directory,
+/// and a running test relative to the package's directory, so both are recorded.
 pub fn find(workspace: &Workspace, source: &Path, text: &str) -> Vec<Reference> {
     let literals: Vec<&str> = text.lines().flat_map(relative_paths).collect();
     if literals.is_empty() {
@@ -64,12 +64,12 @@ fn relative_paths(line: &str) -> impl Iterator<Item = &str> {
     let code = if line.starts_with("//") { "" } else { line };
     code.split('"').skip(1).step_by(2).filter_map(move |literal| {
         let literal = literal.trim_start_matches('/');
-        // A format string may name any file in the folder before its first placeholder.
+        // A format string may name any file in the directory before its first placeholder.
         let literal = match literal.split_once('{') {
             Some((prefix, _)) => prefix.rsplit_once('/')?.0,
             None => literal.strip_suffix("/mod.rs").unwrap_or(literal),
         };
-        // An example that is included as a module brings along the modules in its folder.
+        // An example that is included as a module also pulls in the modules in its directory.
         let literal = match literal.find(EXAMPLES) {
             Some(start) if is_module => &literal[..start + EXAMPLES.len()],
             _ => literal,

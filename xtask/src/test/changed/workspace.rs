@@ -92,7 +92,7 @@ impl Workspace {
         Ok(())
     }
 
-    /// Returns the package whose folder contains the file.
+    /// Returns the package whose directory contains the file.
     pub fn package_containing(&self, file: &Path) -> Option<&Package> {
         let packages = self.packages.iter().filter(|package| file.starts_with(&package.folder));
         packages.max_by_key(|package| package.folder.components().count())
@@ -108,7 +108,7 @@ impl Workspace {
         let owners = self.targets_where(|target| target.contains(file));
         let is_rust = file.extension().is_some_and(|extension| extension == "rs");
         if owners.is_empty() && is_rust {
-            // A file that is not a target itself may be a module of any target in its folder.
+            // A file that is not a target itself may be a module of any target in its directory.
             return self
                 .targets_where(|target| normalize(&target.source).parent() == file.parent());
         }

@@ -1,14 +1,14 @@
-//! Record batches for requests: good ones, and every way to spoil one.
+//! Valid and corrupted record batches for requests.
 
 use bytes::{Bytes, BytesMut};
 use ottla_wire::records::{BatchBuilder, BatchOptions, Compression, CompressionType, crc32c};
 
-/// The time of every record, unless a case says otherwise.
+/// The timestamp of every record, unless a case overrides it.
 pub const TIME: i64 = 1_700_000_000_000;
 const CRC_AT: usize = 17;
 const ATTRIBUTES_AT: usize = 21;
 
-/// An idempotent producer's place.
+/// An idempotent producer's ID, epoch and sequence number.
 #[derive(Clone, Copy, Debug)]
 pub struct Producer {
     pub id: i64,
@@ -16,7 +16,7 @@ pub struct Producer {
     pub sequence: i32,
 }
 
-/// A batch of records `k0=v0`, `k1=v1` and so on, one millisecond apart.
+/// Returns a batch of records `k0=v0`, `k1=v1` and so on, one millisecond apart.
 pub fn batch(count: i64, options: BatchOptions) -> Bytes {
     let mut builder = BatchBuilder::new(options);
     for index in 0..count {
@@ -28,17 +28,17 @@ pub fn batch(count: i64, options: BatchOptions) -> Bytes {
     builder.build().expect("every codec is there").freeze()
 }
 
-/// A plain batch.
+/// Returns an uncompressed batch.
 pub fn plain(count: i64) -> Bytes {
     batch(count, BatchOptions::default())
 }
 
-/// A batch in a codec.
+/// Returns a compressed batch.
 pub fn compressed(kind: CompressionType, count: i64) -> Bytes {
     batch(count, BatchOptions { compression: Compression::of(kind), ..Default::default() })
 }
 
-/// A batch of an idempotent producer.
+/// Returns a batch from an idempotent producer.
 pub fn sequenced(count: i64, producer: Producer) -> Bytes {
     batch(
         count,
@@ -51,7 +51,7 @@ pub fn sequenced(count: i64, producer: Producer) -> Bytes {
     )
 }
 
-/// A batch of a transaction.
+/// Returns a transactional batch.
 pub fn transactional(count: i64, producer: Producer) -> Bytes {
     batch(
         count,
@@ -65,40 +65,40 @@ pub fn transactional(count: i64, producer: Producer) -> Bytes {
     )
 }
 
-/// A batch of one record.
+/// Returns a batch with one record.
 pub fn single(key: &Bytes, value: &Bytes) -> Bytes {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.append(TIME, Some(key), Some(value), &[]).expect("one record");
     builder.build().expect("nothing to compress").freeze()
 }
 
-/// A batch whose records have this time.
+/// Returns a batch with this timestamp.
 pub fn timed(time: i64) -> Bytes {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.append(time, Some(b"k"), Some(b"v"), &[]).expect("one small record");
     builder.build().expect("nothing to compress").freeze()
 }
 
-/// The batch with other bytes at a place.
+/// Returns a copy of the batch with `bytes` written at position `at`.
 pub fn spoiled(batch: &Bytes, at: usize, bytes: &[u8]) -> Bytes {
     let mut spoiled = BytesMut::from(&batch[..]);
     spoiled[at..at + bytes.len()].copy_from_slice(bytes);
     spoiled.freeze()
 }
 
-/// The batch with other bytes at a place, and a checksum that holds.
+/// Like `spoiled`, but recomputes the checksum.
 pub fn changed(batch: &Bytes, at: usize, bytes: &[u8]) -> Bytes {
     let changed = spoiled(batch, at, bytes);
     let crc = crc32c(&changed[ATTRIBUTES_AT..]);
     spoiled(&changed, CRC_AT, &crc.to_be_bytes())
 }
 
-/// Two pieces behind each other.
+/// Concatenates two buffers.
 pub fn joined(first: &Bytes, second: &Bytes) -> Bytes {
     Bytes::from([&first[..], &second[..]].concat())
 }
 
-/// A message of the formats 0 and 1, with a checksum of zero.
+/// Returns a message in format 0 or 1, with a checksum of zero.
 pub fn old_message(magic: u8) -> Bytes {
     let mut message = vec![0; 8];
     let body: usize = if magic == 0 { 14 } else { 22 };

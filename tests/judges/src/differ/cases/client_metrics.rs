@@ -1,6 +1,7 @@
 //! GetTelemetrySubscriptions and PushTelemetry, on servers that have an exporter.
 //!
-//! No interval passes during a case, so each instance has one request of each kind that is not too early.
+//! No push interval elapses during a case, so each client instance can send one request of each
+//! kind without being throttled.
 
 use bytes::Bytes;
 use ottla_wire::messages::{
@@ -13,14 +14,14 @@ use super::configs::terms::{CLIENT_METRICS, Change, DELETE, SET, alter};
 use super::terms::text;
 use crate::differ::book::{Case, Step};
 
-/// Each server takes the exporter that it knows. The class is in `tests/conformance/reporter`.
+/// Each server uses the exporter that it supports. The class is in `tests/conformance/reporter`.
 const SETTINGS: &str =
     "metric.reporters=ReadingReporter\nottla.http.listener=127.0.0.1:0\ntelemetry.max.bytes=1000\n";
 
 /// `MetricsData` with a gauge `a` of the value 0.
 const GAUGE: &[u8] = b"\x0a\x14\x12\x12\x12\x10\x0a\x01a\x2a\x0b\x0a\x09\x21\0\0\0\0\0\0\0\0";
 
-/// The instance by which a case finds out that a change of the subscriptions has arrived.
+/// The client instance used to detect that a subscription change has reached the broker.
 const WATCHER: u64 = 1;
 
 pub fn cases() -> Vec<Case> {
@@ -131,7 +132,7 @@ fn order_of_errors() -> Case {
 
 fn payloads() -> Case {
     let mut case = Case::under(SETTINGS, "client metrics in every codec");
-    // An unknown field fills a push up to the limit, and beyond it.
+    // An unknown field pads the payload up to the limit, and beyond it.
     let filled =
         |bytes: u8| [&[0x7a, bytes, 0x07][..], &vec![0; usize::from(bytes & 0x7f) + 896]].concat();
     let payloads = [
@@ -172,12 +173,12 @@ fn ask<'a>(case: &'a mut Case, name: &str, number: u64) -> &'a mut Step {
     case.ask(0, name, move |_| asking(instance(number)))
 }
 
-/// Asks, and remembers the subscription id for pushes.
+/// Requests the subscriptions, and remembers the subscription ID for later pushes.
 fn subscribe<'a>(case: &'a mut Case, name: &str, number: u64) -> &'a mut Step {
     ask(case, name, number).learn(&format!("subscription {number}"), "subscriptionId")
 }
 
-/// A valid push, after `alter` has had it.
+/// Sends a valid push request as modified by `alter`.
 fn push(
     case: &mut Case,
     name: &str,
@@ -196,12 +197,12 @@ fn push(
     });
 }
 
-/// Has the watcher throttled until the next change.
+/// Gets the watcher throttled until the next subscription change.
 fn watch(case: &mut Case) {
     ask(case, "the watcher waits", WATCHER).on("watcher").until("errorCode", "89");
 }
 
-/// Changes a subscription, and waits until the broker knows.
+/// Changes a subscription and waits until the broker has applied the change.
 fn change(case: &mut Case, name: &'static str, changes: &[Change]) {
     let (step, changes) = (format!("{changes:?} of {name}"), changes.to_vec());
     case.ask(1, &step, move |_| alter(CLIENT_METRICS, name, &changes, false));

@@ -30,7 +30,7 @@ fn request(topics: Vec<CreatableTopic>, validate_only: bool) -> CreateTopicsRequ
     CreateTopicsRequest { topics, timeout_ms: 10_000, validate_only, ..Default::default() }
 }
 
-/// A name that is new for every version.
+/// Returns a distinct name for each version.
 fn versioned(name: &str, version: i16) -> String {
     format!("{name}-v{version}")
 }

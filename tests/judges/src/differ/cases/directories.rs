@@ -12,7 +12,7 @@ use ottla_wire::messages::{
     AlterReplicaLogDirsRequest, DescribeLogDirsRequest, IncrementalAlterConfigsRequest,
 };
 
-/// Symbol of the server's log directory, whose path differs from side to side.
+/// Symbol for the server's log directory, whose path differs between the sides.
 const HERE: &str = "here";
 
 pub fn cases() -> Vec<Case> {
@@ -92,7 +92,7 @@ fn cordon(case: &mut Case, name: &str, value: &'static str) {
     });
 }
 
-/// Waits for both brokers: each hears of its own configuration a moment after the answer.
+/// Waits for both brokers, which apply a configuration change shortly after the response.
 fn heard(case: &mut Case, cordoned: &str) {
     case.ask(5, "the brokers have heard", |_| DescribeLogDirsRequest {
         topics: Some(Vec::new()),

@@ -1,4 +1,4 @@
-//! Requests that name one thing more than once.
+//! Requests with duplicate entries.
 
 use super::terms::{some, text};
 use crate::differ::book::{Case, unknown_id};

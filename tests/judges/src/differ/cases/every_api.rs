@@ -1,11 +1,11 @@
-//! Cases of every API: empty requests, versions that do not exist, bodies cut short.
+//! Cases for every API: empty requests, unsupported versions and truncated bodies.
 
 use crate::differ::book::Case;
 use ottla_wire::ApiKey;
 use ottla_wire::api::Request;
 use ottla_wire::messages::*;
 
-/// Calls a function for each API that is served, with its request.
+/// Calls a function with the request type of each supported API.
 macro_rules! each_api {
     ($function:ident($case:expr): $($request:ident)*) => {$($function::<$request>($case);)*};
 }
@@ -57,7 +57,7 @@ fn ask_empty<R: Request>(case: &mut Case) {
     case.versions(R::API_KEY.name(), |_, _| R::default());
 }
 
-/// One below the first version, one above every version, and the ends of the number's range.
+/// Sends the versions just outside the supported range, and the extreme `i16` values.
 fn ask_wrong_versions<R: Request>(case: &mut Case) {
     let (first, last) = (*R::VERSIONS.start(), *R::VERSIONS.end());
     for version in [first - 1, last + 1, i16::MAX, i16::MIN] {

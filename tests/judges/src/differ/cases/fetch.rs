@@ -12,14 +12,14 @@ use ottla_wire::messages::{FetchRequest, ProduceRequest};
 use ottla_wire::records::CompressionType;
 use ottla_wire::{Records, Uuid};
 
-/// The newest version with topics by name.
+/// The latest version that identifies topics by name.
 const BY_NAME: i16 = 12;
 
 pub fn cases() -> Vec<Case> {
     vec![good(), every_codec(), positions(), limits(), wrong_places(), sessions(), session_faults()]
 }
 
-/// Puts a batch into a partition, whatever the answer.
+/// Produces a batch to a partition, regardless of the response.
 fn fill(case: &mut Case, topic: &'static str, index: i32, batch: Bytes) {
     case.ask(BY_NAME, "set up records", move |_| ProduceRequest {
         acks: -1,
@@ -45,7 +45,7 @@ fn named(topic: &str, partitions: Vec<FetchPartition>) -> FetchTopic {
     FetchTopic { topic: topic.to_owned(), partitions, ..Default::default() }
 }
 
-/// A request outside of any session.
+/// Returns a sessionless fetch request.
 fn request(topics: Vec<FetchTopic>) -> FetchRequest {
     FetchRequest {
         replica_id: -1,
@@ -66,7 +66,7 @@ fn fetch<'a>(
     case.ask(BY_NAME, name, request)
 }
 
-/// Topics by their ids where the version wants them so.
+/// Switches to topic IDs in the versions that require them.
 fn fitted(known: &Known, version: i16, mut request: FetchRequest) -> FetchRequest {
     if version > BY_NAME {
         for topic in &mut request.topics {

@@ -1,4 +1,4 @@
-//! The cases, a file a subject.
+//! The differential test cases, with one module per subject.
 
 mod access;
 mod batches;
@@ -22,22 +22,22 @@ mod transactions;
 
 use super::book::Case;
 
-/// Of servers that speak unstable versions and look for late transactions all the time.
+/// Settings that enable unstable API versions and check for timed-out transactions frequently.
 const UNSTABLE: &str = "unstable.api.versions.enable=true\ntransaction.two.phase.commit.enable=true\n\
     transaction.abort.timed.out.transaction.cleanup.interval.ms=50\n";
-/// Of servers that look for old offsets all the time.
+/// Settings that check for expired offsets frequently.
 const FORGETFUL: &str = "offsets.retention.check.interval.ms=50\n";
-/// Of such servers whose coordinators of groups collect what they write.
+/// Like `FORGETFUL`, with a linger time for group coordinator writes.
 const LINGERING: &str =
     "offsets.retention.check.interval.ms=50\ngroup.coordinator.append.linger.ms=50\n";
 
-/// Cases that take minutes: they are asked when they are named.
+/// Returns the cases that take minutes, which run only when selected by name.
 pub fn when_named() -> Vec<Case> {
     let subjects = [groups::migrations(), access::all_refusals()];
     subjects.into_iter().flatten().collect()
 }
 
-/// Cases for servers with the usual settings.
+/// Returns the cases for servers with the default settings.
 fn usual() -> Vec<Case> {
     let subjects = [
         every_api::cases(),

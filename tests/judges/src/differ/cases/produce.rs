@@ -1,4 +1,4 @@
-//! Produce, and the sequences of idempotent producers.
+//! Produce, including the sequence numbers of idempotent producers.
 
 use super::batches::{
     self, Producer, TIME, changed, compressed, joined, old_message, plain, sequenced, spoiled,
@@ -13,7 +13,7 @@ use ottla_wire::messages::{DescribeProducersRequest, InitProducerIdRequest, Prod
 use ottla_wire::records::{BatchBuilder, BatchOptions, CompressionType, HeaderView};
 use ottla_wire::{Records, Uuid};
 
-/// The newest version with topics by name, which makes for readable cases.
+/// The latest version that identifies topics by name, which keeps the cases readable.
 const BY_NAME: i16 = 12;
 
 pub fn cases() -> Vec<Case> {
@@ -49,7 +49,7 @@ fn request(topic: &str, index: i32, records: Option<Bytes>) -> ProduceRequest {
     }
 }
 
-/// One batch to partition 0.
+/// Produces one batch to partition 0.
 fn produce<'a>(
     case: &'a mut Case,
     name: &str,

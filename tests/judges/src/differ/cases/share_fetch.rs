@@ -1,4 +1,4 @@
-//! ShareFetch and ShareAcknowledge: sessions, records that members hold, and the errors in their order.
+//! ShareFetch and ShareAcknowledge: sessions, acquired records, and the precedence of errors.
 
 use super::batches::plain;
 use crate::differ::book::{Case, unknown_id};
@@ -19,7 +19,7 @@ use ottla_wire::messages::{
 };
 use ottla_wire::{Records, Uuid};
 
-/// First offset, last offset and types.
+/// First offset, last offset and acknowledgment types.
 type Given = (i64, i64, &'static [i8]);
 
 const TOPIC: &str = "shared-a";
@@ -143,7 +143,7 @@ fn life() -> Case {
     let mut ask = |case: &mut Case, name: &str, given: &'static [Given]| {
         let epoch = next;
         next += 1;
-        // Records that are due are waited for, however busy the machine is.
+        // When records are expected, wait long enough even for a busy machine.
         let releases = given.iter().any(|(.., types)| types.contains(&2));
         let max_wait_ms = if epoch == 0 || releases { 5_000 } else { 200 };
         case.ask(2, name, move |known: &Known| ShareFetchRequest {

@@ -1,4 +1,4 @@
-//! State of share partitions, as brokers ask their coordinators for it.
+//! The share partition state requests that brokers send to the share coordinator.
 
 use super::terms::text;
 use crate::differ::book::{Case, unknown_id};
@@ -18,7 +18,7 @@ const GROUP: &str = "sharers";
 pub fn cases() -> Vec<Case> {
     let mut case = Case::new("state of share partitions");
     case.topic(TOPIC, 2, &[]);
-    // Any id does, and one that both servers have is shown alike.
+    // Any ID works, and a fixed ID is printed identically for both servers.
     let find = |_: &Known| FindCoordinatorRequest {
         key_type: 2,
         coordinator_keys: vec![format!("{GROUP}:{}:0", unknown_id())],

@@ -1,14 +1,14 @@
-//! Short words for the parts of requests that many cases need.
+//! Request-building helpers that many cases share.
 
 use crate::differ::book::Case;
 use ottla_wire::messages::FindCoordinatorRequest;
 
-/// An owned text.
+/// Returns an owned string.
 pub fn text(text: &str) -> String {
     text.to_owned()
 }
 
-/// A text that may be null, and is not.
+/// Returns a non-null value for a nullable string.
 pub fn some(text: &str) -> Option<String> {
     Some(text.to_owned())
 }
@@ -20,7 +20,8 @@ pub enum Coordinated {
     Transaction = 1,
 }
 
-/// Has the topic of the coordinators created, on servers that are new, and waits for them.
+/// Triggers creation of the coordinator's internal topic on fresh servers, and waits for the
+/// coordinator.
 pub fn coordinated(case: &mut Case, kind: Coordinated, key: &'static str) {
     case.ask(6, &format!("{key} has a coordinator"), move |_| FindCoordinatorRequest {
         coordinator_keys: vec![text(key)],

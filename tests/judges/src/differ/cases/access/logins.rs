@@ -1,4 +1,5 @@
-//! SaslHandshake and SaslAuthenticate, good and wrong, and what comes before and after a login.
+//! Valid and invalid SaslHandshake and SaslAuthenticate requests, and requests before and after
+//! authentication.
 
 use crate::differ::book::Case;
 use crate::differ::cases::terms::text;
@@ -7,10 +8,10 @@ use ottla_wire::messages::{
     ApiVersionsRequest, MetadataRequest, SaslAuthenticateRequest, SaslHandshakeRequest,
 };
 
-/// A connection that has not logged in.
+/// An unauthenticated connection.
 const NEW: &str = "stranger@main";
 
-/// First messages of PLAIN.
+/// Initial client messages for PLAIN.
 const PLAIN: &[(&str, &str)] = &[
     ("a good login", "\0main\0main"),
     ("a good login with its own name before", "main\0main\0main"),
@@ -24,7 +25,7 @@ const PLAIN: &[(&str, &str)] = &[
     ("nothing", ""),
 ];
 
-/// First messages of SCRAM-SHA-256; there is no such user.
+/// Initial client messages for SCRAM-SHA-256. The user does not exist.
 const SCRAM: &[(&str, &str)] = &[
     ("an unknown user", "n,,n=stranger,r=nonce"),
     ("no nonce", "n,,n=stranger"),

@@ -1,4 +1,5 @@
-//! Servers on which clients log in and need permission: rules, users, quotas, delegation tokens, and what is refused.
+//! Cases for servers with authentication and authorization: ACLs, users, quotas, delegation tokens
+//! and denied requests.
 
 mod logins;
 mod quotas;
@@ -10,7 +11,7 @@ use crate::differ::book::Case;
 use crate::differ::cases::cluster::acls;
 use crate::differ::cases::{every_api, newer_groups, usual};
 
-/// Every client logs in with its name for a password. The controller's listener is left as it is.
+/// Every client uses its user name as its password. The controller listener stays unauthenticated.
 const GUARDED: &str = "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:SASL_PLAINTEXT\n\
     inter.broker.listener.name=PLAINTEXT\n\
     sasl.mechanism.inter.broker.protocol=PLAIN\n\
@@ -22,7 +23,8 @@ const GUARDED: &str = "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAIN
     super.users=User:main;User:ANONYMOUS\n\
     delegation.token.secret.key=secret\n";
 
-/// Every usual case by users who may do little. They take as long as all others together.
+/// Returns all regular cases, run by users with few permissions. They take as long as all other
+/// cases together.
 pub fn all_refusals() -> Vec<Case> {
     let every_api: Vec<String> = every_api::cases().into_iter().map(|case| case.name).collect();
     let is_other = |case: &Case| !every_api.iter().any(|name| case.name.starts_with(name.as_str()));
@@ -30,7 +32,7 @@ pub fn all_refusals() -> Vec<Case> {
     refusals::cases(GUARDED, asked).into_iter().filter(is_other).collect()
 }
 
-/// Every other case about access, in the order in which they are asked.
+/// Returns the remaining access control cases, in execution order.
 pub fn cases() -> Vec<Case> {
     let subjects = [
         refusals::cases(GUARDED, every_api::cases),

@@ -6,9 +6,9 @@ use ottla_wire::messages::alter_client_quotas_request::{EntityData, EntryData, O
 use ottla_wire::messages::describe_client_quotas_request::ComponentData;
 use ottla_wire::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
 
-/// Types and names of an entity; no name is the default.
+/// The types and names of an entity. A name of `None` is the default entity.
 type Entity = &'static [(&'static str, Option<&'static str>)];
-/// A key with its value; no value removes it.
+/// A quota key and its value. `None` removes the quota.
 type Quota = (&'static str, Option<f64>);
 
 const PRODUCE: Quota = ("producer_byte_rate", Some(1000.0));
@@ -48,7 +48,7 @@ const QUOTAS: &[(&str, &[Quota])] = &[
     ("no change", &[]),
 ];
 
-/// Ways to look for entities: type, kind of match (0 a name, 1 the default, 2 any), name.
+/// Entity filters: entity type, match type (0 exact, 1 default, 2 any) and name.
 const FILTERS: &[(&str, &[(&str, i8, Option<&str>)])] = &[
     ("everything", &[]),
     ("a user", &[("user", 0, Some("a"))]),

@@ -1,4 +1,5 @@
-//! Requests of users who have no rights, or may see everything and change nothing: what is checked first, and how it is refused.
+//! Requests from a user with no permissions and from a user with describe-only permissions: the
+//! order of checks, and the resulting errors.
 
 use crate::differ::book::Case;
 use crate::differ::cases::terms::text;
@@ -10,10 +11,11 @@ const ALLOW: i8 = 3;
 const DESCRIBE: i8 = 8;
 const DESCRIBE_CONFIGS: i8 = 10;
 
-/// Resource types with names that cover all of them: topics, groups, the cluster, transactional ids.
+/// Resource types with a name that matches all of their resources: topics, groups, the cluster and
+/// transactional IDs.
 const EVERYTHING: [(i8, &str); 4] = [(2, "*"), (3, "*"), (4, "kafka-cluster"), (5, "*")];
 
-/// These cases by both users.
+/// Returns the given cases, run as each of the two users.
 pub fn cases(settings: &'static str, asked: fn() -> Vec<Case>) -> Vec<Case> {
     let mut rights = Case::under(settings, "rights of the viewer");
     rights.ask(3, "may see everything", |_| {

@@ -1,4 +1,5 @@
-//! Delegation tokens: created, renewed, described and expired by those who may, and by others.
+//! Creating, renewing, describing and expiring delegation tokens, as authorized and unauthorized
+//! users.
 
 use crate::differ::book::Case;
 use crate::differ::cases::terms::{some, text};
@@ -127,7 +128,7 @@ fn lived(settings: &'static str) -> Case {
         step.learn("token", "hmac");
     }
     let token = |known: &Known| known.bytes("token");
-    // A broker hears of a new token a moment after its answer.
+    // The broker learns about a new token shortly after the response.
     describe(&mut case, "viewer");
     for user in ["viewer", "owner", "nobody", "main"] {
         for period_ms in [-1, HOUR_MS, 72 * HOUR_MS, 0] {

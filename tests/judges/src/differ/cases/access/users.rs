@@ -9,7 +9,7 @@ use ottla_wire::messages::alter_user_scram_credentials_request::{
 use ottla_wire::messages::describe_user_scram_credentials_request::UserName;
 use ottla_wire::messages::{AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest};
 
-/// Mechanisms by their numbers.
+/// The numeric codes of the mechanisms.
 const SHA_256: i8 = 1;
 const SHA_512: i8 = 2;
 

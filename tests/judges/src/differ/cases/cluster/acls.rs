@@ -6,15 +6,15 @@ use ottla_wire::messages::create_acls_request::AclCreation;
 use ottla_wire::messages::delete_acls_request::DeleteAclsFilter;
 use ottla_wire::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
 
-/// Codes of resource types, pattern types, operations and permissions that say "any".
+/// The code for "any" resource type, pattern type, operation or permission.
 const ANY: i8 = 1;
 const TOPIC: i8 = 2;
 const LITERAL: i8 = 3;
 const READ: i8 = 3;
 const ALLOW: i8 = 3;
 
-/// Each field at the ends of its range and beyond: what it is, resource type, pattern type,
-/// operation, permission.
+/// Boundary and out-of-range values for each field: description, resource type, pattern type,
+/// operation and permission.
 const CODES: &[(&str, i8, i8, i8, i8)] = &[
     ("good", TOPIC, LITERAL, READ, ALLOW),
     ("any", ANY, ANY, ANY, ANY),
@@ -32,7 +32,7 @@ const CODES: &[(&str, i8, i8, i8, i8)] = &[
     ("the cluster", 4, LITERAL, 7, ALLOW),
 ];
 
-/// The cases for servers with these settings.
+/// Returns the cases for servers with these settings.
 pub fn cases(settings: &'static str) -> Vec<Case> {
     vec![create(settings), describe(settings), delete(settings)]
 }

@@ -1,4 +1,4 @@
-//! Changes of the cluster: elections, reassignments, features, brokers. And ApiVersions.
+//! Cluster administration (elections, reassignments, features and brokers), and ApiVersions.
 
 use crate::differ::book::Case;
 use crate::differ::cases::terms::text;
@@ -26,11 +26,11 @@ pub fn cases() -> Vec<Case> {
     ]
 }
 
-/// The metadata log has its own name, one partition, and nothing in common with topics.
+/// The metadata log has a reserved name and one partition, and is not a regular topic.
 fn quorum() -> Case {
     let mut case = Case::new("quorum");
     case.topic("no-quorum", 1, &[]);
-    // How far its log is and where its controllers are each side says of itself.
+    // Log offsets and controller endpoints are specific to each side.
     let asked: [&'static [(&str, &[i32])]; 8] = [
         &[("__cluster_metadata", &[1])],
         &[("__cluster_metadata", &[-1])],
@@ -260,7 +260,7 @@ fn features() -> Case {
     case
 }
 
-/// Features that can be changed back and forth.
+/// Features that can be upgraded and downgraded.
 fn features_changed() -> Case {
     let mut case = Case::new("features that change");
     for (feature, level, upgrade_type) in [

@@ -1,4 +1,4 @@
-//! Requests about the cluster: its changes, and permission for them.
+//! Cases for cluster administration and ACLs.
 
 pub mod acls;
 mod changes;
@@ -6,7 +6,7 @@ mod timeouts;
 
 use crate::differ::book::Case;
 
-/// Every case about the cluster, in the order in which they are asked.
+/// Returns all cluster cases, in execution order.
 pub fn cases() -> Vec<Case> {
     [changes::cases(), timeouts::cases(), acls::cases("")].into_iter().flatten().collect()
 }

@@ -1,4 +1,4 @@
-//! Requests for which a controller has no time.
+//! Controller requests with a zero or negative timeout.
 
 use crate::differ::book::Case;
 use crate::differ::cases::terms::{some, text};
@@ -17,7 +17,7 @@ use ottla_wire::messages::{
     UpdateFeaturesRequest,
 };
 
-/// A topic that is there.
+/// An existing topic.
 const THERE: &str = "hurried";
 
 pub fn cases() -> Vec<Case> {

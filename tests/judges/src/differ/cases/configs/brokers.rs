@@ -1,4 +1,4 @@
-//! Configurations of brokers that change while they run.
+//! Dynamic broker settings.
 
 use super::terms::*;
 use crate::differ::book::Case;
@@ -9,7 +9,8 @@ pub fn cases() -> Vec<Case> {
     vec![incremental_broker(), many(), sizes(), bounds()]
 }
 
-/// As many values as one request may change, and one more; with a resource that is refused.
+/// The maximum number of changes per request, and one more, combined with a resource that is
+/// rejected.
 fn many() -> Case {
     use ottla_wire::messages::incremental_alter_configs_request::AlterableConfig;
     let mut case = Case::new("alter many of the broker's configs");
@@ -96,7 +97,7 @@ fn incremental_broker() -> Case {
     case
 }
 
-/// Thread counts may be doubled and halved at a time, not more.
+/// A single change may at most double or halve a thread count.
 fn sizes() -> Case {
     let mut case = Case::new("alter the broker's sizes");
     let keys: &[(&'static str, &[&'static str])] = &[
@@ -144,7 +145,7 @@ fn sizes() -> Case {
     case
 }
 
-/// Other keys that may change, at the ends of their ranges.
+/// Boundary values of the other dynamic settings.
 fn bounds() -> Case {
     let mut case = Case::new("alter the broker's bounds");
     let keys: &[(&'static str, &[&'static str])] = &[

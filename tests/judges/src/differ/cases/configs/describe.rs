@@ -1,4 +1,4 @@
-//! DescribeConfigs: what is set, and what is not there.
+//! DescribeConfigs for existing and missing resources and settings.
 
 use super::terms::*;
 use crate::differ::book::Case;
@@ -40,7 +40,7 @@ fn describe() -> Case {
     case
 }
 
-/// The names of loggers are each side's own, but for the one above them all.
+/// Logger names differ between the servers, except for the root logger.
 fn loggers() -> Case {
     let mut case = Case::new("describe loggers");
     case.ask(1, "the root is set up", |_| {

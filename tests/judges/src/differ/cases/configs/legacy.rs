@@ -1,4 +1,4 @@
-//! Resources that are named twice, AlterConfigs, and what has configurations.
+//! Duplicate resources, the legacy AlterConfigs API, and listing of configurable resources.
 
 use super::terms::*;
 use crate::differ::book::Case;

@@ -9,7 +9,7 @@ mod topics;
 
 use crate::differ::book::Case;
 
-/// Every case about configurations, in the order in which they are asked.
+/// Returns all configuration cases, in execution order.
 pub fn cases() -> Vec<Case> {
     let subjects =
         [describe::cases(), topics::cases(), brokers::cases(), others::cases(), legacy::cases()];

@@ -76,7 +76,7 @@ fn incremental_others() -> Case {
     case
 }
 
-/// Which clients a subscription is for: names and regular expressions, as Java has them.
+/// The client match patterns of a subscription: names and Java regular expressions.
 fn patterns() -> Case {
     let mut case = Case::new("patterns of client metrics");
     for pattern in [
@@ -139,7 +139,7 @@ fn incremental_text(
     });
 }
 
-/// The values of a group lie within the bounds that the brokers set.
+/// Group settings must be within the bounds configured on the brokers.
 fn group_bounds() -> Case {
     let mut case = Case::new("bounds of group configs");
     let keys: &[(&'static str, &[&'static str])] = &[

@@ -1,4 +1,4 @@
-//! Requests for configurations, and changes of them.
+//! Builders for requests that describe and alter configurations.
 
 use crate::differ::book::Case;
 use crate::differ::cases::terms::text;

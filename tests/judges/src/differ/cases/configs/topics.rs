@@ -1,4 +1,4 @@
-//! Configurations of topics: every key with values that it may refuse, and changes.
+//! Topic settings: potentially invalid values for every setting, and incremental changes.
 
 use super::terms::*;
 use crate::differ::book::Case;
@@ -9,7 +9,7 @@ pub fn cases() -> Vec<Case> {
     vec![topic_values(), incremental_topic(), lists()]
 }
 
-/// Each key of a topic with values that it may refuse.
+/// Each topic setting, with values that may be rejected.
 const TOPIC_VALUES: &[(&str, &[&str])] = &[
     (
         "cleanup.policy",

@@ -1,4 +1,5 @@
-//! Groups of the consumer protocol (KIP-848): beats, descriptions, and members of both protocols in one group.
+//! Consumer protocol groups (KIP-848): heartbeats, descriptions, and groups with members of both
+//! protocols.
 
 use crate::differ::book::{Case, Step, unknown_id};
 use crate::differ::cases::terms::{some, text};
@@ -285,7 +286,7 @@ fn expressions() -> Case {
     case
 }
 
-/// A subscription to one topic, version 1, nothing owned.
+/// Returns a version 1 subscription to one topic, with no owned partitions.
 fn subscription() -> Bytes {
     let mut bytes = vec![0, 1, 0, 0, 0, 1, 0, 8];
     bytes.extend_from_slice(b"consumed");

@@ -1,4 +1,4 @@
-//! Rare requests to a group: strange protocols, several members that leave at once, names that stand twice.
+//! Group edge cases: unusual protocols, several members leaving at once, and duplicate names.
 
 use super::membership::{alone, join, sync};
 use crate::differ::book::Case;
@@ -42,7 +42,7 @@ fn protocol(name: &str, metadata: &'static [u8]) -> JoinGroupRequestProtocol {
     }
 }
 
-/// Joins in the version that needs no member id first.
+/// Joins with a version that does not require a member ID.
 fn protocols() -> Case {
     let mut case = Case::new("strange protocols of joins");
     let lists: [(&str, Vec<JoinGroupRequestProtocol>); 4] = [
@@ -263,7 +263,7 @@ fn commit(group: &str, topics: &[(&str, &[(i32, i64)])]) -> OffsetCommitRequest 
     }
 }
 
-/// Offsets of topics that a group reads can't be deleted.
+/// A group cannot delete the offsets of topics that it subscribes to.
 fn subscribed() -> Case {
     let mut case = Case::new("offsets of a subscription");
     case.topic("sub-a", 3, &[]);

@@ -1,4 +1,4 @@
-//! Offsets that go by themselves, and writes of the coordinator that linger.
+//! Offset expiration, and coordinator writes with a linger time.
 
 use super::membership::alone_at_once;
 use crate::differ::book::Case;
@@ -18,10 +18,11 @@ use ottla_wire::messages::{
 };
 
 const TOPIC: &str = "fading";
-/// The newest version in which a commit says how long it is kept.
+/// The latest OffsetCommit version that includes a retention time.
 const COMMIT: i16 = 4;
 
-/// On servers that look for old offsets all the time, and whose coordinators collect what they write.
+/// Returns the cases for servers that check for expired offsets frequently, and whose coordinators
+/// may batch their writes.
 pub fn cases(settings: &'static str) -> Vec<Case> {
     vec![of_groups(settings), of_members(settings), of_transactions(settings)]
 }
@@ -60,7 +61,7 @@ fn fetch(group: &str) -> OffsetFetchRequest {
     }
 }
 
-/// The offset of partition 0, and of partition 1, which has none that goes.
+/// Path of the committed offset of partition 0. Partition 1 has no offset that expires.
 const FADING: &str = "groups[0].topics[0].partitions[0].committedOffset";
 
 fn of_groups(settings: &'static str) -> Case {
@@ -83,7 +84,7 @@ fn of_groups(settings: &'static str) -> Case {
     case
 }
 
-/// A group that reads the topic, or does not.
+/// Expiration in a group with members, with and without a subscription to the topic.
 fn of_members(settings: &'static str) -> Case {
     const GROUP: &str = "fading-live";
     let mut case = Case::under(settings, "offsets that expire under a living group");

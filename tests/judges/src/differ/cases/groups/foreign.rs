@@ -1,4 +1,4 @@
-//! Members that a group of the consumer protocol does not have, and epochs that its members no longer have.
+//! Unknown members and stale member epochs in a consumer protocol group.
 
 use super::membership::sync;
 use crate::differ::book::{Case, unknown_id};
@@ -30,7 +30,7 @@ pub fn cases() -> Vec<Case> {
     vec![beats(), classic_requests(), commits(), fetches(), transactional_commits()]
 }
 
-/// Claimed member, and the error of its epoch.
+/// The member ID to send, and the amount by which its epoch is off.
 const STRANGERS: [(&str, i32); 12] = [
     ("f", 0),
     ("f", -1),
@@ -60,7 +60,7 @@ fn member(member: &str, member_epoch: i32) -> ConsumerGroupHeartbeatRequest {
     }
 }
 
-/// Two members, one of them static; the first one's epoch is learned.
+/// Joins two members, one of them static, and remembers the first member's epoch.
 fn beats() -> Case {
     let mut case = Case::new("foreign beats");
     coordinated(&mut case, Coordinated::Group, GROUP);
@@ -114,7 +114,7 @@ fn beats() -> Case {
     case
 }
 
-/// Its members speak the consumer protocol alone.
+/// Classic requests to a group whose members all use the consumer protocol.
 fn classic_requests() -> Case {
     let mut case = Case::new("foreign classic requests");
     for (name, delta) in STRANGERS {

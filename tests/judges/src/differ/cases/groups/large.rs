@@ -22,14 +22,14 @@ use ottla_wire::messages::{
 };
 
 const TOPIC: &str = "large";
-/// More than fit into a batch, and few enough for a comparison of every one.
+/// More entries than fit in one batch, but few enough to compare them all.
 const MANY: i32 = 20_000;
 
 pub fn cases() -> Vec<Case> {
     vec![partitions(), offsets(), notes(), members()]
 }
 
-/// Offsets of partitions from 0 on; or that many times of partition 0.
+/// Returns a commit for partitions `0..count`, or for partition 0 repeated `count` times.
 fn commit(count: i32, is_one: bool) -> OffsetCommitRequest {
     let partition = |index| OffsetCommitRequestPartition {
         partition_index: if is_one { 0 } else { index },
@@ -48,7 +48,7 @@ fn commit(count: i32, is_one: bool) -> OffsetCommitRequest {
     }
 }
 
-/// Most partitions are not there.
+/// Most of the partitions do not exist.
 fn partitions() -> Case {
     let mut case = Case::new("offsets of many partitions");
     coordinated(&mut case, Coordinated::Group, "large");
@@ -133,7 +133,7 @@ fn fetched(case: &mut Case) -> &mut Step {
     })
 }
 
-/// A length of Kafka's compact strings, and the string.
+/// Encodes a compact string, including its length.
 fn compact(text: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::new();
     let mut length = text.len() + 1;
@@ -146,7 +146,7 @@ fn compact(text: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Notes of an offset: 4,096 characters may be kept, a string has up to 32,767.
+/// Offset metadata: up to 4,096 characters can be stored, while a protocol string can have 32,767.
 fn notes() -> Case {
     let mut case = Case::new("long notes of offsets");
     for length in [4_096, 4_097, 32_767] {
@@ -170,7 +170,7 @@ fn notes() -> Case {
     case
 }
 
-/// Large metadata of members, which is written with their group.
+/// Large member metadata, which is persisted with the group.
 fn members() -> Case {
     let mut case = Case::new("members with much to tell");
     for length in [500_000, 1_000_000] {

@@ -1,4 +1,4 @@
-//! Membership of classic groups: join, sync, heartbeat, leave, and all that goes wrong.
+//! Classic group membership: join, sync, heartbeat, leave, and their errors.
 
 use crate::differ::book::{Case, Step};
 use crate::differ::cases::terms::{some, text};
@@ -29,7 +29,7 @@ pub fn cases() -> Vec<Case> {
     ]
 }
 
-/// A subscription to no topic, as the consumer's protocol writes it.
+/// An empty subscription in the consumer protocol encoding.
 const SUBSCRIPTION: &[u8] = &[0, 0, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff];
 
 pub fn join(group: &str, member: String) -> JoinGroupRequest {
@@ -73,21 +73,21 @@ fn beat(group: &str, member: String, generation_id: i32) -> HeartbeatRequest {
     }
 }
 
-/// A member that has joined alone and has its assignment.
+/// Joins a group as its only member and receives the assignment.
 pub fn alone(case: &mut Case, group: &'static str, member: &'static str) {
     ask_join(case, group, "asks for a member id", "").patient().learn(member, "memberId");
     ask_join(case, group, "joins", member);
     case.ask(SYNC, "gets its assignment", move |known| sync(group, known.text(member), 1));
 }
 
-/// The same in one step, for groups that end without members.
+/// Like `alone`, but joins in one step, for groups that end up empty.
 pub fn alone_at_once(case: &mut Case, group: &'static str, member: &'static str) {
     let name = "joins without having asked for a member id";
     case.ask(3, name, move |_| join(group, String::new())).patient().learn(member, "memberId");
     case.ask(SYNC, "gets its assignment", move |known| sync(group, known.text(member), 1));
 }
 
-/// Joins as a member that is known by a name; an empty name is a new member.
+/// Joins with the member ID remembered under `member`. An empty name joins as a new member.
 fn ask_join<'a>(
     case: &'a mut Case,
     group: &'static str,

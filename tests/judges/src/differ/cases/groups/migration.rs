@@ -1,6 +1,8 @@
-//! Groups that go from one protocol to the other with their members, under each `group.consumer.migration.policy`.
+//! Online migration of groups between the two protocols, under each
+//! `group.consumer.migration.policy`.
 //!
-//! The coordinators' records are compared as well: the group is made of them after a restart.
+//! The coordinators' records are compared too, because the group is rebuilt from them after a
+//! restart.
 
 use crate::differ::book::{Case, Step};
 use crate::differ::cases::terms::{Coordinated, coordinated, some, text};
@@ -28,10 +30,10 @@ const SYNC: i16 = 5;
 const TOPIC: &str = "moving";
 const OTHER_TOPIC: &str = "moving-too";
 const LOG: &str = "__consumer_offsets";
-/// No session ends while other cases are compared.
+/// Long enough that no session expires while other cases run.
 const LONG_MS: i32 = 600_000;
 
-/// Each policy, with limits: groups of one protocol may be larger than those of the other.
+/// Each policy with its size limits, which can differ between the two protocols.
 const POLICIES: [(&str, &str); 4] = [
     ("bidirectional", ""),
     ("upgrade", "group.max.size=3\ngroup.consumer.max.size=2\n"),
@@ -39,14 +41,15 @@ const POLICIES: [(&str, &str); 4] = [
     ("disabled", ""),
 ];
 
-/// Settings under every policy: one log for all groups, and no time-out while others are compared.
+/// Settings for all policies: one offsets partition for all groups, and no timeouts while other
+/// cases run.
 const COMMON: &str = "offsets.topic.num.partitions=1\ngroup.consumer.assignment.interval.ms=0\n\
     group.consumer.max.session.timeout.ms=600000\ngroup.consumer.session.timeout.ms=600000\n";
 
-/// On servers of each policy.
+/// Returns the cases for each policy.
 pub fn cases() -> Vec<Case> {
     let of_policy = |(policy, limits)| {
-        // Cases live as long as the run.
+        // Leaking is fine, because cases live for the whole run.
         let settings: &'static str =
             format!("group.consumer.migration.policy={policy}\n{COMMON}{limits}").leak();
         [
@@ -63,9 +66,10 @@ pub fn cases() -> Vec<Case> {
     POLICIES.into_iter().flat_map(of_policy).collect()
 }
 
-/// A group and the steps of its members, whose ids and epochs are learned by their names.
+/// Builds the steps of a group's members, whose IDs and epochs are remembered by name.
 ///
-/// Kafka's leader is the first out of a hash table: of `b`, `d`, `i` and `n` that is always the first by name as well.
+/// Kafka picks the first member in hash table order as the leader. For `b`, `d`, `i` and `n`, that
+/// is also the first in alphabetical order.
 struct Group<'a> {
     case: &'a mut Case,
     id: &'static str,
@@ -126,7 +130,7 @@ fn epoch(known: &Known, member: &str) -> i32 {
 }
 
 impl Group<'_> {
-    /// A member of the consumer protocol whose id is its name.
+    /// Joins a consumer protocol member whose ID is its name.
     fn consumer(&mut self, member: &'static str, topic: &'static str) -> &mut Step {
         let group = self.id;
         self.case
@@ -163,7 +167,7 @@ impl Group<'_> {
         self.case.ask(1, &format!("{member} leaves"), move |_| beat(group, member, -1));
     }
 
-    /// A member of the classic protocol that is new, under an id that it has made up or has yet to get.
+    /// Joins a new classic member, with a self-chosen ID or without one.
     fn classic(&mut self, member: &'static str, id: &'static str) -> &mut Step {
         let group = self.id;
         self.case
@@ -183,7 +187,8 @@ impl Group<'_> {
             .learn(&format!("{member}.epoch"), "generationId")
     }
 
-    /// Gets what it is to have, and gives the others of a classic group what they are to have, if it leads.
+    /// Sends SyncGroup to get the member's assignment. The leader of a classic group also provides
+    /// everyone's assignments.
     fn classic_syncs(
         &mut self,
         member: &'static str,
@@ -318,7 +323,8 @@ fn upgrade(settings: &'static str) -> Case {
     case
 }
 
-/// Classic members join a live consumer group, which its consumer leaves before all have what they are to have.
+/// Classic members join an active consumer group, and its consumer protocol member leaves before
+/// reconciliation is complete.
 fn downgrade(settings: &'static str) -> Case {
     let mut case = Case::under(settings, "classic members in a consumer group");
     let mut group = Group { case: &mut case, id: "down" };
@@ -356,7 +362,7 @@ fn downgrade(settings: &'static str) -> Case {
     case
 }
 
-/// Groups that are too large to go over.
+/// Groups that are too large to migrate.
 fn sizes(settings: &'static str) -> Case {
     let mut case = Case::under(settings, "groups too large for the other protocol");
     let mut group = Group { case: &mut case, id: "large" };
@@ -375,7 +381,7 @@ fn sizes(settings: &'static str) -> Case {
     case
 }
 
-/// A static member of the consumer protocol comes back as a classic one, and is the last one to do so.
+/// The last consumer protocol member, which is static, rejoins as a classic member.
 fn replaced(settings: &'static str, name: &str, topic: &'static str) -> Case {
     let mut case =
         Case::under(settings, &format!("a static consumer goes classic with {name} subscription"));
@@ -417,7 +423,7 @@ fn replaced(settings: &'static str, name: &str, topic: &'static str) -> Case {
     case
 }
 
-/// A consumer joins while the members of a classic group wait for each other.
+/// A consumer protocol member joins while a classic group is rebalancing.
 fn waiting(settings: &'static str) -> Case {
     let mut case = Case::under(settings, "a consumer among members that wait");
     let mut group = Group { case: &mut case, id: "waiting" };
@@ -439,7 +445,7 @@ fn waiting(settings: &'static str) -> Case {
     case
 }
 
-/// Classic groups that no consumer can join.
+/// Classic groups that a consumer protocol member cannot join.
 fn foreign(settings: &'static str) -> Case {
     let mut case = Case::under(settings, "classic groups that stay classic");
     let assignments: [(&str, &'static str, Bytes); 4] = [
@@ -485,7 +491,7 @@ fn foreign(settings: &'static str) -> Case {
     case
 }
 
-/// Classic members that do not do in time what a consumer group wants of them.
+/// Classic members that miss their deadlines in a consumer group.
 fn late(settings: &'static str) -> Case {
     let mut case = Case::under(settings, "classic members that are late in a consumer group");
     let mut group = Group { case: &mut case, id: "late" };

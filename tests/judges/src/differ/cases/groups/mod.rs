@@ -16,7 +16,7 @@ pub use membership::alone;
 pub use migration::cases as migrations;
 pub use nowhere::cases as before_all;
 
-/// Every case about groups, in the order in which they are asked.
+/// Returns all group cases, in execution order.
 pub fn cases() -> Vec<Case> {
     let subjects = [
         membership::cases(),

@@ -1,6 +1,6 @@
-//! Groups and transactional ids without a coordinator: refusals that need none.
+//! Errors for groups and transactional IDs that do not require a coordinator.
 //!
-//! Has to come before all else: the topics of the coordinators are not there yet.
+//! These cases must run first, before the coordinators' internal topics exist.
 
 use super::membership::{join, sync};
 use crate::differ::book::{Case, unknown_id};
@@ -33,7 +33,7 @@ use ottla_wire::messages::{
 };
 
 const TOPIC: &str = "nowhere";
-/// No group, and one that has no coordinator.
+/// An empty group ID, and a group without a coordinator.
 const GROUPS: [&str; 2] = ["", "nowhere"];
 
 pub fn cases() -> Vec<Case> {

@@ -17,7 +17,7 @@ use ottla_wire::messages::{
     DeleteGroupsRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
 };
 
-/// The newest versions with topics by name.
+/// The latest versions that identify topics by name.
 const COMMIT: i16 = 9;
 const FETCH: i16 = 9;
 
@@ -73,7 +73,7 @@ fn fetch(group: &str, topics: Option<Vec<OffsetFetchRequestTopics>>) -> OffsetFe
     }
 }
 
-/// As versions before 8 ask: one group.
+/// Returns a single-group request, as used before version 8.
 fn old_fetch(group: &str, topics: Option<&[(&str, &[i32])]>) -> OffsetFetchRequest {
     OffsetFetchRequest {
         group_id: text(group),

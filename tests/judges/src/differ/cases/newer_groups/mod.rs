@@ -1,4 +1,4 @@
-//! Share groups and streams groups, on servers of their own.
+//! Cases for share groups and streams groups, on separate servers.
 
 mod servers;
 mod share_members;

@@ -1,4 +1,4 @@
-//! The servers of these cases, and the order in which they are asked.
+//! The server settings and the execution order of these cases.
 
 use super::{share_members, share_offsets, streams_members, streams_topologies, types};
 use crate::differ::book::{Case, unknown_id};
@@ -6,7 +6,8 @@ use crate::differ::cases::share_fetch;
 use crate::differ::cases::terms::{Coordinated, coordinated};
 use ottla_wire::messages::FindCoordinatorRequest;
 
-/// One log for all groups, small groups, and no delay or time-out while others are compared.
+/// One offsets partition for all groups, small groups, and no delays or timeouts while other cases
+/// run.
 const SETTINGS: &str = "offsets.topic.num.partitions=1\nshare.coordinator.state.topic.num.partitions=1\n\
     group.share.assignment.interval.ms=0\ngroup.share.max.size=3\n\
     group.share.max.session.timeout.ms=600000\ngroup.share.session.timeout.ms=600000\n\
@@ -14,7 +15,7 @@ const SETTINGS: &str = "offsets.topic.num.partitions=1\nshare.coordinator.state.
     group.streams.initial.rebalance.delay.ms=0\n\
     group.streams.max.session.timeout.ms=600000\ngroup.streams.session.timeout.ms=600000\n";
 
-/// Every case, in the order in which they are asked.
+/// Returns all cases, in execution order.
 pub fn cases() -> Vec<Case> {
     let subjects = [
         vec![prepared()],
@@ -28,7 +29,7 @@ pub fn cases() -> Vec<Case> {
     subjects.into_iter().flatten().map(|case| Case { settings: SETTINGS, ..case }).collect()
 }
 
-/// Coordinators of both kinds.
+/// Waits for the group coordinator and the share coordinator.
 fn prepared() -> Case {
     let mut case = Case::new("servers with share groups and streams groups");
     coordinated(&mut case, Coordinated::Group, "any");

@@ -36,7 +36,7 @@ pub fn beat<'a>(
     case.ask(1, name, move |_| request.clone())
 }
 
-/// A heartbeat with the epoch that the member was given last.
+/// Sends a heartbeat with the member's latest epoch.
 fn goes_on(case: &mut Case, name: &str, request: ShareGroupHeartbeatRequest) {
     let epoch = format!("{}.{}", request.group_id, request.member_id);
     let known_as = epoch.clone();
@@ -47,7 +47,7 @@ fn goes_on(case: &mut Case, name: &str, request: ShareGroupHeartbeatRequest) {
     .learn(&epoch, "memberEpoch");
 }
 
-/// Waits until the group has state for a partition, which it gets beside the heartbeat.
+/// Waits until the group has state for a partition, which a heartbeat initializes asynchronously.
 pub fn initialized(case: &mut Case, group: &'static str, topic: usize, partition: usize) {
     case.ask(1, "partitions are initialized", move |_| all_offsets(group)).until(
         &format!("groups[0].topics[{topic}].partitions[{partition}].partitionIndex"),
@@ -93,7 +93,8 @@ fn refusals() -> Case {
     case
 }
 
-/// With one partition each member has it, in whatever order the assignor takes them.
+/// With a single partition, every member is assigned it, regardless of the assignor's iteration
+/// order.
 fn life() -> Case {
     const GROUP: &str = "sharing";
     const TOPIC: &str = "shared-by-all";

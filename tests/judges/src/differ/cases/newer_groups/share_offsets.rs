@@ -1,4 +1,4 @@
-//! Describe-, Alter- and DeleteShareGroupOffsets.
+//! DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets.
 
 use super::share_members::{beat, join, later};
 use crate::differ::book::Case;
@@ -79,7 +79,8 @@ pub fn describe(case: &mut Case, name: &str, group: &'static str) {
         partitions: partitions.to_vec(),
         ..Default::default()
     };
-    // Kafka fails without a group id, and asks for half a minute about a partition that the topic does not have.
+    // Kafka fails on an empty group ID, and retries for 30 seconds on a partition that does not
+    // exist.
     let named = vec![topic("nowhere", &[0]), topic(TOPIC, &[0, 1])];
     let some = (!group.is_empty()).then_some(("some", Some(named)));
     for (which, topics) in [("all", None), ("none", Some(Vec::new()))].into_iter().chain(some) {

@@ -24,7 +24,7 @@ fn first(group: &str, member: &str) -> Heartbeat {
     join(group, member, vec![reading("0", &[TOPIC])])
 }
 
-/// A member commits with an epoch that lies so far behind its own.
+/// Commits with an epoch that is lower than the member's epoch by `behind`.
 fn commits(case: &mut Case, member: Heartbeat, behind: i32) {
     let name = format!("{} commits {behind} epochs behind", member.member_id);
     case.ask(9, &name, move |known| OffsetCommitRequest {
@@ -151,7 +151,7 @@ fn details() -> Case {
     case
 }
 
-/// Neither server has a plugin that would keep them.
+/// Neither server has a plugin that stores topology descriptions.
 fn descriptions() -> Case {
     let mut case = Case::new("descriptions of the topologies of streams groups");
     case.topic(TOPIC, 2, &[]);

@@ -1,4 +1,4 @@
-//! Short words for the requests of streams groups.
+//! Request builders for streams groups.
 
 use crate::differ::book::{Case, Step};
 use crate::differ::cases::terms::{some, text};
@@ -9,7 +9,7 @@ use ottla_wire::messages::{StreamsGroupDescribeRequest, StreamsGroupHeartbeatReq
 
 pub type Heartbeat = StreamsGroupHeartbeatRequest;
 
-/// A subtopology that reads these topics.
+/// Returns a subtopology that reads these topics.
 pub fn reading(id: &str, topics: &[&str]) -> Subtopology {
     Subtopology {
         subtopology_id: text(id),
@@ -18,12 +18,12 @@ pub fn reading(id: &str, topics: &[&str]) -> Subtopology {
     }
 }
 
-/// An internal topic; with 0 partitions the coordinator counts them.
+/// Returns an internal topic. With 0 partitions, the coordinator derives the partition count.
 pub fn internal(name: &str, partitions: i32) -> TopicInfo {
     TopicInfo { name: text(name), partitions, ..Default::default() }
 }
 
-/// The first heartbeat of a member, which is a process of its own.
+/// Returns the first heartbeat of a member that runs in its own process.
 pub fn join(group: &str, member: &str, subtopologies: Vec<Subtopology>) -> Heartbeat {
     Heartbeat {
         rebalance_timeout_ms: 600_000,
@@ -38,7 +38,7 @@ pub fn later(group: &str, member: &str, member_epoch: i32) -> Heartbeat {
     Heartbeat { group_id: text(group), member_id: text(member), member_epoch, ..Default::default() }
 }
 
-/// Tasks of the subtopology `0`.
+/// Returns tasks of subtopology `0`.
 pub fn tasks(partitions: &[i32]) -> Vec<TaskIds> {
     let tasks = TaskIds {
         subtopology_id: text("0"),
@@ -48,7 +48,7 @@ pub fn tasks(partitions: &[i32]) -> Vec<TaskIds> {
     if partitions.is_empty() { Vec::new() } else { vec![tasks] }
 }
 
-/// The heartbeat of a member that runs these tasks and no others.
+/// Returns the heartbeat of a member that owns exactly these tasks.
 pub fn owning(heartbeat: Heartbeat, active: &[i32]) -> Heartbeat {
     Heartbeat {
         active_tasks: Some(tasks(active)),
@@ -62,13 +62,13 @@ pub fn beat<'a>(case: &'a mut Case, name: &str, heartbeat: Heartbeat) -> &'a mut
     case.ask(1, name, move |_| heartbeat.clone())
 }
 
-/// A first heartbeat, whose epoch [`goes_on`] uses.
+/// Sends a first heartbeat, and remembers the epoch for [`goes_on`].
 pub fn joins(case: &mut Case, name: &str, heartbeat: Heartbeat) {
     let epoch = epoch_of(&heartbeat);
     beat(case, name, heartbeat).learn(&epoch, "memberEpoch");
 }
 
-/// A heartbeat with the epoch that the member was given last.
+/// Sends a heartbeat with the member's latest epoch.
 pub fn goes_on(case: &mut Case, name: &str, heartbeat: Heartbeat) {
     let epoch = epoch_of(&heartbeat);
     case.ask(1, name, move |known| Heartbeat {
@@ -78,7 +78,7 @@ pub fn goes_on(case: &mut Case, name: &str, heartbeat: Heartbeat) {
     .learn(&epoch, "memberEpoch");
 }
 
-/// Name under which a member's epoch is known.
+/// Returns the name under which a member's epoch is remembered.
 pub fn epoch_of(heartbeat: &Heartbeat) -> String {
     format!("{}.{}", heartbeat.group_id, heartbeat.member_id)
 }

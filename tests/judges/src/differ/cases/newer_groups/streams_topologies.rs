@@ -1,4 +1,4 @@
-//! StreamsGroupHeartbeat: first heartbeats that are refused, and topologies whose topics are missing or do not fit.
+//! StreamsGroupHeartbeat: rejected joins, and topologies whose topics are missing or incompatible.
 
 use super::streams_requests::{
     Heartbeat, beat, described, goes_on, internal, join, joins, later, owning, reading, tasks,
@@ -95,7 +95,7 @@ fn unfit() -> Case {
     }
     case.topic("streamed-late", 1, &[]);
     goes_on(&mut case, "finds the topic", later("early", "a", 0));
-    // Kafka's coordinator hears of a topic after its partitions serve.
+    // Kafka's coordinator learns about a topic only after its partitions are available.
     case.steps.last_mut().expect("the heartbeat").until("memberEpoch", "3");
     described(&mut case, "with the topic", "early");
     case
@@ -129,7 +129,7 @@ fn internal_topics() -> Case {
         })
         .until("topics[0].errorCode", "0");
     }
-    // The coordinator hears of a topic a moment after the broker.
+    // The coordinator learns about a topic shortly after the broker does.
     case.topic("keeping-afterwards", 1, &[]);
     goes_on(&mut case, "gets its tasks", later(GROUP, "a", 0));
     described(&mut case, "with its topics", GROUP);

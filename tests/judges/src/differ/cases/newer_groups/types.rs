@@ -1,4 +1,5 @@
-//! Groups of every type side by side: requests for the wrong type, lists, deletions, and what a restart leaves.
+//! Groups of all types together: requests for the wrong type, listing, deletion, and state after a
+//! restart.
 
 use super::streams_requests::{self as streams, reading};
 use super::{share_members as share, share_offsets};
@@ -84,7 +85,7 @@ fn consumer_join(group: &str) -> ConsumerGroupHeartbeatRequest {
     }
 }
 
-/// A commit of a client that is no member.
+/// Returns a commit from a client that is not a member.
 fn commit(group: &str) -> OffsetCommitRequest {
     OffsetCommitRequest {
         group_id: text(group),

@@ -1,4 +1,4 @@
-//! InitProducerId of transactional ids, and EndTxn: epochs, fencing and what is refused.
+//! InitProducerId with transactional IDs, and EndTxn: epochs, fencing and errors.
 
 use super::terms::*;
 use crate::differ::book::Case;
@@ -30,7 +30,7 @@ fn coordinators() -> Case {
             ..Default::default()
         },
     });
-    // The first ones create the topics of transactions and groups.
+    // The first requests create the internal topics for transactions and groups.
     init(&mut case, "first-of-all");
     case.ask(6, "of a group", |_| FindCoordinatorRequest {
         coordinator_keys: vec![text("first-of-all")],
@@ -41,7 +41,7 @@ fn coordinators() -> Case {
     case
 }
 
-/// Has to come before any group: the topic of the groups is not there yet.
+/// Must run before any group case, while `__consumer_offsets` does not exist yet.
 pub fn before_groups() -> Case {
     let mut case = Case::new("transactions before there are groups");
     init(&mut case, "early");
@@ -104,7 +104,7 @@ fn producer_ids() -> Case {
     case
 }
 
-/// A producer that comes back with what it had (KIP-360).
+/// A producer that reinitializes with its previous ID and epoch (KIP-360).
 fn returning() -> Case {
     let mut case = Case::new("a producer that comes back");
     init(&mut case, "back");
@@ -210,7 +210,7 @@ fn ends() -> Case {
     case
 }
 
-/// KIP-890: each end has an epoch of its own.
+/// KIP-890: every commit or abort bumps the epoch.
 fn bumping_ends() -> Case {
     let mut case = Case::new("ends that bump the epoch");
     case.topic("txn-bumps", 1, &[]);

@@ -1,4 +1,4 @@
-//! WriteTxnMarkers, as a coordinator on another broker would ask.
+//! WriteTxnMarkers, as a coordinator on another broker would send it.
 
 use super::terms::*;
 use crate::differ::book::Case;
@@ -34,7 +34,7 @@ fn request(markers: Vec<WritableTxnMarker>) -> WriteTxnMarkersRequest {
     WriteTxnMarkersRequest { markers, ..Default::default() }
 }
 
-/// The log as it is, with its markers.
+/// Fetches the log, including its markers, at both isolation levels.
 fn log(case: &mut Case, when: &str) {
     for isolation in [0, 1] {
         case.ask(12, &format!("{when}, isolation {isolation}"), move |_| {

@@ -1,4 +1,4 @@
-//! Transactions: permission to write, their ends, visibility of their records.
+//! Transactions: verification of writes, commits and aborts, and visibility of records.
 
 mod coordinator;
 mod listing;
@@ -16,7 +16,7 @@ use crate::differ::book::Case;
 pub use coordinator::before_groups;
 pub use worn::cases as worn_out;
 
-/// Every case about transactions, in the order in which they are asked.
+/// Returns all transaction cases, in execution order.
 pub fn cases() -> Vec<Case> {
     let subjects = [
         coordinator::cases(),

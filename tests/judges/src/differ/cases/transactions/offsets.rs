@@ -20,7 +20,7 @@ use ottla_wire::messages::{
     OffsetFetchRequest, TxnOffsetCommitRequest,
 };
 
-/// The newest version of transactions of version 1, and the first of version 2.
+/// The last request version for transaction version 1, and the first for transaction version 2.
 const COMMIT_V1: i16 = 4;
 const COMMIT_V2: i16 = 5;
 const TOPIC: &str = "txn-offsets";
@@ -68,7 +68,7 @@ fn commit(
     }
 }
 
-/// Committed offsets of a group, with and without pending ones.
+/// Fetches a group's committed offsets, with and without `require_stable`.
 fn committed(case: &mut Case, group: &'static str, when: &str) {
     for require_stable in [false, true] {
         case.ask(9, &format!("{when}, only stable: {require_stable}"), move |_| {
@@ -107,7 +107,7 @@ fn every_version() -> Case {
     case
 }
 
-/// Offsets that wait for their transaction.
+/// Offsets that are pending until their transaction completes.
 fn pending() -> Case {
     let mut case = Case::new("pending offsets");
     init(&mut case, "pending");
@@ -168,7 +168,7 @@ fn pending() -> Case {
     case
 }
 
-/// A group is deleted while offsets of it are pending.
+/// A group is deleted while it has pending offsets.
 fn deleted() -> Case {
     let mut case = Case::new("pending offsets of a deleted group");
     init(&mut case, "pending");
@@ -299,7 +299,7 @@ fn refused() -> Case {
     case
 }
 
-/// A member of a group commits in a transaction, or a client that claims to be one.
+/// Transactional commits by group members, and by clients that claim to be members.
 fn of_members() -> Case {
     let mut case = Case::new("transactional offsets of members");
     const GROUP: &str = "txn-members";
@@ -344,7 +344,7 @@ fn of_members() -> Case {
     case
 }
 
-/// KIP-890: the commit adds the group.
+/// KIP-890: the commit implicitly adds the group to the transaction.
 fn implicit() -> Case {
     let mut case = Case::new("transactional offsets that add their group");
     init(&mut case, "adding");

@@ -9,7 +9,7 @@ pub fn cases() -> Vec<Case> {
     vec![wrong_producers(), wrong_places(), several(), verification(), groups()]
 }
 
-/// Every wrong identity of a producer.
+/// Returns invalid combinations of transactional ID, producer ID and epoch.
 fn strangers(known: &Known, name: &str) -> Vec<(&'static str, String, (i64, i16))> {
     let (id, epoch) = own(known, name);
     let text = str::to_owned;
@@ -78,7 +78,7 @@ fn wrong_places() -> Case {
     case
 }
 
-/// Version 4 is what brokers speak: several transactions at once.
+/// Version 4, which brokers use, batches several transactions.
 fn several() -> Case {
     let mut case = Case::new("partitions of several transactions");
     case.topic("txn-several", 3, &[]);

@@ -1,4 +1,5 @@
-//! Produce in transactions, and what is refused: the wrong producer, the wrong time, the wrong kind.
+//! Transactional produce requests, and errors for the wrong producer, transaction state or batch
+//! type.
 
 use super::terms::*;
 use crate::differ::book::Case;
@@ -21,7 +22,7 @@ fn batch(known: &Known, name: &str, epoch_delta: i16, sequence: i32) -> Bytes {
     transactional(1, Producer { id, epoch: epoch + epoch_delta, sequence })
 }
 
-/// A producer of transactions of version 1 has to add its partitions first.
+/// With transaction version 1, a producer must add its partitions first.
 fn unregistered() -> Case {
     let mut case = Case::new("writes to partitions that were not added");
     case.topic(TOPIC, 3, &[]);
@@ -100,7 +101,7 @@ fn implicit() -> Case {
     case
 }
 
-/// Transactions and plain idempotence of one producer id.
+/// Transactional and non-transactional writes with the same producer ID.
 fn mixed() -> Case {
     let mut case = Case::new("writes of two kinds");
     init(&mut case, "mixed");

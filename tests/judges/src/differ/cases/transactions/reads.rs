@@ -1,4 +1,5 @@
-//! Transactions as readers see them: aborted lists, the last stable offset, isolation.
+//! Transactions as consumers see them: aborted transaction lists, the last stable offset and
+//! isolation levels.
 
 use super::terms::*;
 use crate::differ::book::Case;
@@ -14,7 +15,7 @@ pub fn cases() -> Vec<Case> {
     vec![interleaved(), many_aborts()]
 }
 
-/// Offset from which a log of this length is read.
+/// Fetches from each of `offsets` at both isolation levels.
 fn read(case: &mut Case, topic: &'static str, offsets: &[i64], when: &str) {
     for isolation in [0, 1] {
         for offset in offsets.iter().copied() {
@@ -87,7 +88,7 @@ fn interleaved() -> Case {
     case
 }
 
-/// More aborted transactions than one answer may need.
+/// More aborted transactions than a single response needs to list.
 fn many_aborts() -> Case {
     let mut case = Case::new("many aborted transactions");
     case.topic("txn-aborts", 1, &[("segment.bytes", "1048576")]);

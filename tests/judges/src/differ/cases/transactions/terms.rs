@@ -1,5 +1,5 @@
-//! The requests of a transactional producer. What it knows of itself has its name: the producer id
-//! of `t` is `t.id`, its epoch `t.epoch`.
+//! Request builders for a transactional producer. For the transactional ID `t`, the producer ID is
+//! remembered as `t.id` and the epoch as `t.epoch`.
 
 use crate::differ::book::{Case, Step};
 use crate::differ::cases::batches::{Producer, transactional};
@@ -17,10 +17,10 @@ use ottla_wire::messages::{
     FetchRequest, InitProducerIdRequest, ProduceRequest,
 };
 
-/// The newest versions that a producer of transactions of version 1 speaks.
+/// The last request versions for transaction version 1.
 pub const PRODUCE_V1: i16 = 11;
 pub const END_V1: i16 = 4;
-/// The first versions of transactions of version 2.
+/// The first request versions for transaction version 2.
 pub const PRODUCE_V2: i16 = 12;
 pub const END_V2: i16 = 5;
 
@@ -35,7 +35,7 @@ pub fn epoch(known: &Known, name: &str) -> i16 {
     known.number(&format!("{name}.epoch"))
 }
 
-/// The request of a transactional id for its producer id.
+/// Returns an InitProducerId request for a transactional ID.
 pub fn init_request(transactional_id: &str) -> InitProducerIdRequest {
     InitProducerIdRequest {
         transactional_id: some(transactional_id),
@@ -46,7 +46,7 @@ pub fn init_request(transactional_id: &str) -> InitProducerIdRequest {
     }
 }
 
-/// Gets the producer id of a transactional id, however long an older transaction takes to end.
+/// Initializes the producer ID, retrying until any earlier transaction has completed.
 pub fn init(case: &mut Case, transactional_id: &'static str) {
     case.ask(5, &format!("{transactional_id} gets its producer id"), move |_| {
         init_request(transactional_id)
@@ -67,7 +67,7 @@ pub fn topics(places: Places<'_>) -> Vec<AddPartitionsToTxnTopic> {
         .collect()
 }
 
-/// Partitions for one transaction, as a version has it.
+/// Returns an AddPartitionsToTxn request for one transaction, in the layout of `version`.
 pub fn add_request(
     version: i16,
     transactional_id: &str,
@@ -105,7 +105,7 @@ pub fn batched(transactions: Vec<AddPartitionsToTxnTransaction>) -> AddPartition
     AddPartitionsToTxnRequest { transactions, ..Default::default() }
 }
 
-/// A producer as it knows itself.
+/// Returns the producer's remembered ID and epoch.
 pub fn own(known: &Known, name: &str) -> (i64, i16) {
     (producer_id(known, name), epoch(known, name))
 }
@@ -146,7 +146,7 @@ pub fn end_request(
     }
 }
 
-/// Ends a transaction of version 1 and waits for its markers.
+/// Ends a transaction under transaction version 1, and waits for its markers.
 pub fn end(case: &mut Case, transactional_id: &'static str, committed: bool) {
     let name = format!("{transactional_id} {}", if committed { "commits" } else { "aborts" });
     case.ask(END_V1, &name, move |known| {
@@ -156,7 +156,8 @@ pub fn end(case: &mut Case, transactional_id: &'static str, committed: bool) {
     ended(case, transactional_id, committed);
 }
 
-/// Ends a transaction of version 2, which brings the next epoch, and waits for its markers.
+/// Ends a transaction under transaction version 2, which bumps the epoch, and waits for its
+/// markers.
 pub fn end_and_bump(case: &mut Case, transactional_id: &'static str, committed: bool) {
     let name = format!("{transactional_id} {}", if committed { "commits" } else { "aborts" });
     case.ask(END_V2, &name, move |known| {
@@ -174,7 +175,7 @@ pub fn ended<'a>(case: &'a mut Case, transactional_id: &str, committed: bool) ->
     describe(case, transactional_id).until("transactionStates[0].transactionState", state)
 }
 
-/// Description of a transaction by its coordinator.
+/// Sends DescribeTransactions for a transactional ID.
 pub fn describe<'a>(case: &'a mut Case, transactional_id: &str) -> &'a mut Step {
     let asked = transactional_id.to_owned();
     case.ask(0, &format!("{transactional_id} is described"), move |_| DescribeTransactionsRequest {
@@ -206,7 +207,7 @@ pub fn produce_request(
     }
 }
 
-/// Target of a producer: topic, partition and the sequence it has got to.
+/// The topic, partition and next sequence number of a write.
 #[derive(Clone, Copy, Debug)]
 pub struct Spot {
     pub topic: &'static str,
@@ -231,7 +232,7 @@ pub fn write<'a>(
     .patient()
 }
 
-/// A fetch of one partition, outside of any session.
+/// Returns a sessionless fetch request for one partition.
 pub fn fetch_request(topic: &str, index: i32, offset: i64, isolation_level: i8) -> FetchRequest {
     FetchRequest {
         replica_id: -1,

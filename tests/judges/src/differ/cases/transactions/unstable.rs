@@ -1,4 +1,4 @@
-//! Unstable versions of APIs: two-phase commit (KIP-939). And transactions that take too long.
+//! Unstable API versions for two-phase commit (KIP-939), and transaction timeouts.
 
 use super::terms::*;
 use crate::differ::book::Case;
@@ -14,7 +14,8 @@ use ottla_wire::messages::{
 const INIT: i16 = 6;
 const TOPIC: &str = "two-phases";
 
-/// On servers with unstable versions and two phases, which look for late transactions all the time.
+/// Returns the cases for servers with unstable API versions, two-phase commit and frequent timeout
+/// checks.
 pub fn cases(settings: &'static str) -> Vec<Case> {
     vec![listed(settings), two_phases(settings), late(settings)]
 }
@@ -63,7 +64,7 @@ fn two_phases(settings: &'static str) -> Case {
     case
 }
 
-/// KIP-588: the producer of a transaction that took too long goes on with a new epoch.
+/// KIP-588: after its transaction times out, a producer continues with a new epoch.
 fn late(settings: &'static str) -> Case {
     let mut case = Case::under(settings, "transactions that take too long");
     case.topic(LATE, 1, &[]);
@@ -104,7 +105,7 @@ fn late(settings: &'static str) -> Case {
 
 const LATE: &str = "late";
 
-/// Whatever a producer may ask for that does not know yet.
+/// Sends the requests of a producer that does not yet know that its transaction timed out.
 fn too_late(case: &mut Case, id: &'static str, version: i16) {
     let sequence = if version == PRODUCE_V1 { 0 } else { 2 };
     for version in [3, 9, PRODUCE_V1, PRODUCE_V2] {
@@ -141,7 +142,7 @@ fn too_late(case: &mut Case, id: &'static str, version: i16) {
     }
 }
 
-/// It gets a new epoch, and writes; with the one that it had it gets nothing any longer.
+/// The producer gets a new epoch and writes. Requests with its old epoch are rejected.
 fn goes_on(case: &mut Case, id: &'static str, version: i16, init_version: i16) {
     let with = move |known: &Known, behind: i16| {
         let (producer_id, producer_epoch) = own(known, id);

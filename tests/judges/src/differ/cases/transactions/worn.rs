@@ -1,7 +1,7 @@
-//! Producer ids whose epochs are used up, or nearly.
+//! Producer IDs whose epochs are exhausted or nearly exhausted.
 //!
-//! 32,767 epochs take too long: the coordinator's records are written into its log, which it reads when
-//! it starts again.
+//! Bumping an epoch 32,767 times would take too long. Instead, the cases write records directly to
+//! the coordinator's log, which it loads after a restart.
 
 use super::terms::*;
 use crate::differ::book::Case;
@@ -22,23 +22,24 @@ const TOPIC: &str = "worn";
 /// Client id that may write to internal topics.
 const ADMIN_CLIENT: &str = "__admin_client";
 const STATES: [(&str, i8); 2] = [("Ongoing", 1), ("CompleteCommit", 4)];
-/// The last two that a client may have.
+/// The last two epochs that a client can be given.
 const EPOCHS: [i16; 2] = [i16::MAX - 2, i16::MAX - 1];
 
-/// Steps with one producer id.
+/// The action to test on a producer ID.
 #[derive(Clone, Copy, Debug)]
 enum Act {
-    /// Another producer comes.
+    /// Another producer takes over the transactional ID.
     Taken,
-    /// Its producer goes on, with an epoch so far behind the last one.
+    /// The producer reinitializes with an epoch that is this much lower than its latest.
     GoesOn(i16),
     /// A transaction ends in this version of EndTxn.
     Ends(i16, bool),
-    /// The next transaction is written and ended as versions 1 and 2 have it.
+    /// The next transaction is written and ended under transaction version 1 or 2.
     Writes(i16, bool),
 }
 
-/// The last four belong to levels from 1 on: below, Kafka can't write what they lead to, and the id is stuck.
+/// The last four need `transaction.version` 1 or higher. At level 0, Kafka cannot persist the
+/// resulting state, and the transactional ID gets stuck.
 const ACTS: [Act; 12] = [
     Act::Taken,
     Act::GoesOn(0),
@@ -54,12 +55,12 @@ const ACTS: [Act; 12] = [
     Act::Writes(END_V2, false),
 ];
 
-/// Of each level of `transaction.version`.
+/// Returns the cases for each level of `transaction.version`.
 pub fn cases() -> Vec<Case> {
     [2_i16, 1, 0].into_iter().flat_map(of_level).collect()
 }
 
-/// A transactional id, and how it got there.
+/// A transactional ID with its initial state and the action to test.
 struct Worn {
     id: &'static str,
     status: i8,
@@ -67,10 +68,10 @@ struct Worn {
     act: Act,
 }
 
-/// The ids of one epoch and state.
+/// Returns the transactional IDs for one epoch and state.
 fn worn(level: i16, epoch: i16, (state, status): (&str, i8)) -> Vec<Worn> {
     let id = |act| {
-        // Cases live as long as the run.
+        // Leaking is fine, because cases live for the whole run.
         let id: &'static str = format!("{level} {epoch} {state} {act:?}").leak();
         Worn { id, status, epoch, act }
     };
@@ -115,7 +116,7 @@ fn of_level(level: i16) -> Vec<Case> {
     cases
 }
 
-/// Records that the coordinator would have written for an id.
+/// Writes the records that the coordinator would have written for a transactional ID.
 fn written(case: &mut Case, worn: &Worn, producer_id: i64, level: i16) {
     let is_open = worn.status == 1;
     let partitions =
@@ -162,7 +163,7 @@ fn acted(case: &mut Case, worn: &Worn) {
             case.ask(version, "ends", move |known| end_request(id, own(known, id), committed));
         }
     }
-    // Who has lost the answer asks again, and then another one comes.
+    // The producer retries as if the response had been lost, and then another producer takes over.
     if let Act::Ends(version, committed) | Act::Writes(version, committed) = worn.act {
         case.ask(version, "ends again", move |known| end_request(id, own(known, id), committed))
             .patient();
@@ -172,7 +173,7 @@ fn acted(case: &mut Case, worn: &Worn) {
     describe(case, id);
 }
 
-/// A producer that names what it had.
+/// Returns an InitProducerId request with the producer's previous ID and epoch.
 fn returning(known: &Known, id: &str, behind: i16) -> InitProducerIdRequest {
     let (producer_id, producer_epoch) = own(known, id);
     InitProducerIdRequest {
