@@ -1,5 +1,5 @@
-//! Config providers: values such as `${file:/run/secrets/db:password}`, which are looked up when a server or a connector
-//! starts and never stored. Errors are sentences for the user.
+//! Config providers, which resolve placeholders such as `${file:/run/secrets/db:password}` when a
+//! server or connector starts. Resolved values are never stored. Errors are messages for the user.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -9,11 +9,11 @@ use fancy_regex::Regex;
 /// Settings by name.
 type Properties = BTreeMap<String, String>;
 
-/// Replaces the variables of a server's settings by the providers that the settings define, whose own settings are done
-/// with then.
+/// Resolves the placeholders in a server's settings with the providers that those settings define,
+/// then removes the providers' own settings.
 ///
 /// # Errors
-/// As for [`ConfigProviders::new`] and [`ConfigProviders::resolve`].
+/// See [`ConfigProviders::new`] and [`ConfigProviders::resolve`].
 pub fn look_up(settings: &mut Properties) -> Result<(), String> {
     let providers = ConfigProviders::new(settings)?;
     if !providers.0.is_empty() {
@@ -24,23 +24,24 @@ pub fn look_up(settings: &mut Properties) -> Result<(), String> {
 }
 
 enum Provider {
-    /// Keys of a properties file.
+    /// Looks up keys in a properties file.
     File { allowed: Vec<PathBuf> },
-    /// Files of a directory.
+    /// Reads files in a directory.
     Directory { allowed: Vec<PathBuf> },
-    /// Variables of the environment.
+    /// Reads environment variables.
     Environment { allowed: Option<Regex> },
 }
 
-/// Providers by the names that the settings of a server give them.
+/// The configured providers, by name.
 #[derive(Default)]
 pub struct ConfigProviders(BTreeMap<String, Provider>);
 
 impl ConfigProviders {
-    /// Reads `config.providers` and the settings of each.
+    /// Reads `config.providers` and the settings of each provider.
     ///
     /// # Errors
-    /// A class is none of Kafka's three.
+    /// Fails if a class is not one of Kafka's three built-in providers, or if an allowlist pattern
+    /// is invalid.
     pub fn new(properties: &Properties) -> Result<Self, String> {
         let names = properties.get("config.providers").map(String::as_str).unwrap_or_default();
         let names = names.split(',').map(str::trim).filter(|name| !name.is_empty());
@@ -66,8 +67,10 @@ impl ConfigProviders {
                 },
                 _ => {
                     return Err(format!(
-                        "Invalid value {class} for configuration config.providers.{name}.class: Class {class} could not \
-                         be found. There are FileConfigProvider, DirectoryConfigProvider and EnvVarConfigProvider"
+                        "Invalid value {class} for configuration \
+                         config.providers.{name}.class: Class {class} could not be found. The \
+                         supported classes are FileConfigProvider, DirectoryConfigProvider and \
+                         EnvVarConfigProvider"
                     ));
                 }
             };
@@ -76,10 +79,11 @@ impl ConfigProviders {
         Ok(Self(providers.collect::<Result<_, _>>()?))
     }
 
-    /// Properties with all variables replaced. Those of unknown providers and keys stay as they are, as in Kafka.
+    /// Returns the properties with their placeholders resolved. As in Kafka, placeholders with an
+    /// unknown provider or key are left unchanged.
     ///
     /// # Errors
-    /// A file can't be read, or lies outside of the allowed paths.
+    /// Fails if a file cannot be read or parsed, or is outside the allowed paths.
     pub fn resolve(&self, properties: &Properties) -> Result<Properties, String> {
         if self.0.is_empty() {
             return Ok(properties.clone());
@@ -120,7 +124,7 @@ impl ConfigProviders {
             }
             Some(Provider::Directory { allowed }) => {
                 let file = Path::new(path).join(key);
-                // A key names a file of the directory, and never one elsewhere.
+                // The key must name a file directly inside the directory.
                 if key.contains('/') || !file.is_file() {
                     return Ok(None);
                 }

@@ -1,22 +1,23 @@
-//! Pure. The Gregorian calendar in UTC, for years of any length.
+//! Pure. The proleptic Gregorian calendar in UTC, including negative years and years after 9999.
 
-/// Milliseconds of a day.
+/// Milliseconds per day.
 pub const DAY_MS: i64 = 86_400_000;
 
-/// A moment in UTC.
+/// A date and time in UTC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DateTime {
     /// The calendar year, such as 1970.
     pub year: i64,
-    /// From 1.
+    /// The month, from 1 to 12.
     pub month: i64,
-    /// From 1.
+    /// The day of the month, starting at 1.
     pub day: i64,
     /// Milliseconds since midnight.
     pub ms_of_day: i64,
 }
 
-/// Days since 1970 of a date; months and days beyond their range count on.
+/// Returns the number of days from the Unix epoch to a date. Out-of-range months and days roll
+/// over.
 pub fn days(year: i64, month: i64, day: i64) -> i64 {
     // Howard Hinnant's days_from_civil: years begin in March, so that the leap day is the last.
     let months = year * 12 + month - 3;
@@ -25,18 +26,18 @@ pub fn days(year: i64, month: i64, day: i64) -> i64 {
     year * 365 + leap_days + (153 * month + 2) / 5 + day - 719_469
 }
 
-/// Number of days of a month.
+/// Returns the number of days in a month.
 pub fn days_in_month(year: i64, month: i64) -> i64 {
     days(year, month + 1, 1) - days(year, month, 1)
 }
 
-/// The last such weekday up to a day, both in days since 1970; Sunday is 0.
+/// Returns the latest `weekday` (Sunday is 0) on or before `day`, in days since the Unix epoch.
 pub(crate) fn weekday_until(day: i64, weekday: i64) -> i64 {
     day - (day + 4 - weekday).rem_euclid(7)
 }
 
 impl DateTime {
-    /// The moment so many milliseconds after 1970.
+    /// Converts from milliseconds since the Unix epoch.
     pub fn from_ms(ms: i64) -> DateTime {
         // The inverse of `days`, in eras of 400 years.
         let shifted = ms.div_euclid(DAY_MS) + 719_468;
@@ -54,7 +55,7 @@ impl DateTime {
         }
     }
 
-    /// Milliseconds since 1970.
+    /// Converts to milliseconds since the Unix epoch, saturating on overflow.
     pub fn to_ms(self) -> i64 {
         self.days().saturating_mul(DAY_MS).saturating_add(self.ms_of_day)
     }
@@ -63,13 +64,13 @@ impl DateTime {
         days(self.year, self.month, self.day)
     }
 
-    /// Text of a `java.util.Date`.
+    /// Formats like `java.util.Date.toString`.
     pub fn java_date_text(self) -> String {
         crate::date_pattern::format(self.to_ms(), "EEE MMM dd HH:mm:ss zzz yyyy")
             .unwrap_or_default()
     }
 
-    /// Text of a `java.time.LocalDate`: `2024-02-29`, `-0043-03-15` or `+10000-01-01`.
+    /// Formats like `java.time.LocalDate.toString`: `2024-02-29`, `-0043-03-15` or `+10000-01-01`.
     pub fn local_date_text(self) -> String {
         let sign = match self.year {
             ..0 => "-",
@@ -79,7 +80,7 @@ impl DateTime {
         format!("{sign}{:04}-{:02}-{:02}", self.year.abs(), self.month, self.day)
     }
 
-    /// Sunday is 0.
+    /// Returns the day of the week, where Sunday is 0.
     pub(crate) fn weekday(self) -> i64 {
         (self.days() + 4).rem_euclid(7)
     }
@@ -88,15 +89,15 @@ impl DateTime {
         self.days() - days(self.year, 1, 1) + 1
     }
 
-    /// Year whose first week begins last before this day, and the number of the week in it. Weeks are those of the locale
-    /// `en`, which Kafka's images have: they begin on Sunday, and the first of a year has its first day.
+    /// Returns the week-based year and the week number. Weeks follow the `en` locale of Kafka's
+    /// container images: they start on Sunday, and week 1 contains January 1.
     pub fn week(self) -> (i64, i64) {
         let first = |year| weekday_until(days(year, 1, 1), 0);
         let year = if self.days() >= first(self.year + 1) { self.year + 1 } else { self.year };
         (year, (self.days() - first(year)) / 7 + 1)
     }
 
-    /// Number of the week in its month.
+    /// Returns the week of the month, starting at 1.
     pub fn week_of_month(self) -> i64 {
         (self.days() - weekday_until(days(self.year, self.month, 1), 0)) / 7 + 1
     }

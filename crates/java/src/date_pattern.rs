@@ -1,10 +1,11 @@
-//! Pure. Patterns of Java's `DateTimeFormatter` and `SimpleDateFormat`, such as `yyyy-MM-dd'T'HH:mm:ssX`.
+//! Pure. Patterns of Java's `DateTimeFormatter` and `SimpleDateFormat`, such as
+//! `yyyy-MM-dd'T'HH:mm:ssX`.
 //!
-//! Names are English. The rules of time zones are the caller's.
+//! Month and day names are in English. The caller is responsible for time zone rules.
 //!
 //! # Layout
-//! - `write`, `read`: texts of moments, and moments of texts
-//! - `fields`: the day that fields such as week and weekday name together
+//! - `write`, `read`: formatting and parsing
+//! - `fields`: resolves parsed fields, such as week and weekday, to a date
 
 mod fields;
 mod read;
@@ -31,14 +32,15 @@ const MONTHS: [&str; 12] = [
 const WEEKDAYS: [&str; 7] =
     ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"];
 
-/// Letters of `DateTimeFormatter`, and how many of them may stand together. Those of rare fields are missing.
+/// The supported `DateTimeFormatter` letters with their maximum repeat counts. Rarely used fields
+/// are omitted.
 const LETTERS: [(&str, usize); 7] =
     [("Wa", 1), ("wdhHkKmsV", 2), ("DQq", 3), ("zO", 4), ("GMLEecXxZ", 5), ("S", 9), ("uyYAn", 19)];
 const SIMPLE_LETTERS: &str = "GyYMLwWdDFHhKkmsSEuaZzX";
-/// Letters that earlier releases took, however many stood together.
+/// Letters that earlier releases accepted with any repeat count.
 const EARLIER_LETTERS: &str = "yuMLdDHhkKmsSaEeczZXxVOGnAQqr";
 
-/// A pattern that writes and reads times.
+/// A compiled pattern for formatting and parsing times.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pattern {
     items: Vec<Item>,
@@ -47,51 +49,55 @@ pub struct Pattern {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Item {
-    /// A letter, and how often it stands there.
+    /// A pattern letter and its repeat count.
     Field(char, usize),
     Text(String),
     Optional(Vec<Item>),
 }
 
-/// The class of Java whose rules hold.
+/// The Java class whose rules apply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Class {
     DateTimeFormatter,
     SimpleDateFormat,
-    /// `SimpleDateFormat` that refuses numbers beyond their range.
+    /// A non-lenient `SimpleDateFormat`, which rejects out-of-range values.
     Strict,
 }
 
-/// Formats milliseconds since 1970 in UTC by a pattern of `SimpleDateFormat`.
+/// Formats milliseconds since the Unix epoch in UTC with a `SimpleDateFormat` pattern.
 ///
 /// # Errors
-/// Java's message about a pattern that is none.
+/// Returns Java's error message if the pattern is invalid.
 pub fn format(ms: i64, pattern: &str) -> Result<String, String> {
     Ok(Pattern::simple(pattern)?.format(&ZonedTime::utc(ms)))
 }
 
-/// Reads a text by a pattern of `SimpleDateFormat`, as lenient as Java does: trailing text is ignored and numbers overflow.
+/// Parses a string with a `SimpleDateFormat` pattern into milliseconds since the Unix epoch. As in
+/// Java, trailing text is ignored and out-of-range values roll over. Returns `None` if parsing
+/// fails or the string has a named zone.
 pub fn parse(text: &str, pattern: &str) -> Option<i64> {
     Pattern::simple(pattern).ok()?.parse(text).ok()?.utc_ms()
 }
 
 impl Pattern {
-    /// Pattern of a `DateTimeFormatter` that reads letters of either case.
+    /// Compiles a `DateTimeFormatter` pattern that parses case-insensitively. The error is Java's
+    /// message.
     pub fn new(text: &str) -> Result<Self, String> {
         Self::compile(text, Class::DateTimeFormatter, true)
     }
 
-    /// The same, also with letters that Java refuses, such as `aa`: earlier releases took them.
+    /// Like `new`, but also accepts patterns such as `aa`, which Java rejects but earlier releases
+    /// accepted.
     pub fn unchecked(text: &str) -> Result<Self, String> {
         Self::compile(text, Class::DateTimeFormatter, false)
     }
 
-    /// Pattern of `SimpleDateFormat`.
+    /// Compiles a lenient `SimpleDateFormat` pattern. The error is Java's message.
     pub fn simple(text: &str) -> Result<Self, String> {
         Self::compile(text, Class::SimpleDateFormat, true)
     }
 
-    /// Pattern of a `SimpleDateFormat` that is not lenient.
+    /// Compiles a non-lenient `SimpleDateFormat` pattern. The error is Java's message.
     pub fn strict(text: &str) -> Result<Self, String> {
         Self::compile(text, Class::Strict, true)
     }
@@ -128,7 +134,7 @@ impl Pattern {
             level.ok_or("Pattern invalid as it contains ] without previous [")?.push(item);
             rest = &rest[length..];
         }
-        // Optional parts that are still open end with the pattern.
+        // Unclosed optional sections extend to the end of the pattern.
         let items = levels.into_iter().rev().reduce(|inner, mut outer| {
             outer.push(Item::Optional(inner));
             outer
@@ -141,7 +147,7 @@ impl Pattern {
     }
 }
 
-/// Refuses letters without a meaning, and too many of the others.
+/// Rejects unknown pattern letters and excessive repeat counts.
 fn check(letter: char, count: usize, is_simple: bool) -> Result<(), String> {
     if is_simple {
         return match letter {
@@ -157,9 +163,11 @@ fn check(letter: char, count: usize, is_simple: bool) -> Result<(), String> {
     }
 }
 
-/// Text that a pattern begins with in quotes, and its length there.
+/// Reads the quoted literal at the start of `pattern`. Returns it with the number of bytes
+/// consumed.
 fn quoted(pattern: &str, is_simple: bool) -> Option<(Item, usize)> {
-    // Two quotes stand for one. With a third one behind them, DateTimeFormatter takes the first as the beginning of a text.
+    // Two quotes are an escaped quote. If a third follows, `DateTimeFormatter` treats the first as
+    // opening a literal.
     if pattern.starts_with("''") && (is_simple || !pattern.starts_with("'''")) {
         return Some((Item::Text("'".to_owned()), 2));
     }

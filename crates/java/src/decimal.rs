@@ -1,4 +1,5 @@
-//! Java's `BigDecimal`: an integer and a scale, the number of its digits behind the point.
+//! Java's `BigDecimal`: an unscaled integer and a scale, which is the number of digits after the
+//! decimal point.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -8,25 +9,25 @@ use num_bigint::{BigInt, Sign};
 
 use crate::number::double_text;
 
-/// A whole number of units of 10 to the power of minus `scale`. Equality looks at the value, not at the scale.
+/// The number `unscaled * 10^-scale`. Equality compares numeric values and ignores the scale.
 #[derive(Clone, Debug)]
 pub struct Decimal {
-    /// Number without its point.
+    /// The digits without the decimal point.
     pub unscaled: BigInt,
     /// Digits after the point; may be negative.
     pub scale: i32,
 }
 
-/// Direction in which digits that do not fit are rounded.
+/// How to round when digits are discarded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rounding {
-    /// Towards zero.
+    /// Toward zero.
     Down,
-    /// To the nearest; from the middle away from zero.
+    /// To the nearest value, with ties away from zero.
     HalfUp,
-    /// To the next smaller number.
+    /// Toward negative infinity.
     Floor,
-    /// To the next greater number.
+    /// Toward positive infinity.
     Ceiling,
 }
 
@@ -35,13 +36,13 @@ fn power(digits: u32) -> BigInt {
 }
 
 impl Decimal {
-    /// Number of `unscaled` units.
+    /// Creates the number `unscaled * 10^-scale`.
     pub fn new(unscaled: impl Into<BigInt>, scale: i32) -> Self {
         Self { unscaled: unscaled.into(), scale }
     }
 
-    /// Number that `new BigDecimal(text)` reads, with just its digits. Exponents beyond 10,000 are refused: the plain text
-    /// would fill the memory.
+    /// Parses like `new BigDecimal(text)`, preserving the scale. Returns `None` for invalid input,
+    /// and for exponents beyond ±10,000, whose plain form could exhaust memory.
     pub fn parse(text: &str) -> Option<Self> {
         let (mantissa, exponent) = match text.split_once(['e', 'E']) {
             Some((mantissa, exponent)) => (mantissa, exponent.parse::<i32>().ok()?),
@@ -61,18 +62,19 @@ impl Decimal {
         Some(Self::new(unscaled, i32::try_from(fraction.len()).ok()? - exponent))
     }
 
-    /// Number of a double's shortest text, as Java's `BigDecimal.valueOf`.
+    /// Converts a double through its shortest representation, like `BigDecimal.valueOf`. Returns
+    /// `None` if it is not finite.
     pub fn from_double(value: f64) -> Option<Self> {
         value.is_finite().then(|| Self::parse(&double_text(value))).flatten()
     }
 
-    /// Digits, without signs and leading zeros.
+    /// Returns the number of digits in the unscaled value.
     pub fn precision(&self) -> u32 {
         let digits = self.unscaled.magnitude().to_str_radix(10).len();
         u32::try_from(digits).unwrap_or(u32::MAX)
     }
 
-    /// The number with another scale.
+    /// Rescales the number, rounding if necessary.
     #[must_use]
     pub fn with_scale(&self, scale: i32, rounding: Rounding) -> Self {
         if scale >= self.scale {
@@ -83,47 +85,48 @@ impl Decimal {
         Self::new(divide(&self.unscaled, &divisor, rounding), scale)
     }
 
-    /// The number with another scale; none if that would lose digits.
+    /// Rescales the number, or returns `None` if that would change its value.
     pub fn with_exact_scale(&self, scale: i32) -> Option<Self> {
         let scaled = self.with_scale(scale, Rounding::Down);
         (scaled == *self).then_some(scaled)
     }
 
-    /// The number fitted to a type; none if it has too many digits before the point.
+    /// Rounds half up to `scale`. Returns `None` if the result has more than `precision` digits.
     pub fn fit(&self, precision: u32, scale: u32) -> Option<Self> {
         let fitted = self.with_scale(i32::try_from(scale).ok()?, Rounding::HalfUp);
-        // Each digit has 3.321 bits and a little more, which spares most numbers the count of their digits.
+        // A digit takes just over 3.321 bits, so this check avoids counting digits for most
+        // numbers.
         let is_small = fitted.unscaled.bits() * 1000 <= u64::from(precision) * 3321;
         (is_small || fitted.precision() <= precision).then_some(fitted)
     }
 
-    /// Both numbers in units of the finer one.
+    /// Returns both unscaled values at the larger scale, and that scale.
     fn aligned(&self, other: &Self) -> (BigInt, BigInt, i32) {
         let scale = self.scale.max(other.scale);
         let down = Rounding::Down;
         (self.with_scale(scale, down).unscaled, other.with_scale(scale, down).unscaled, scale)
     }
 
-    /// Sum.
+    /// Returns the exact sum.
     #[must_use]
     pub fn plus(&self, other: &Self) -> Self {
         let (one, two, scale) = self.aligned(other);
         Self::new(one + two, scale)
     }
 
-    /// Difference.
+    /// Returns the exact difference.
     #[must_use]
     pub fn minus(&self, other: &Self) -> Self {
         self.plus(&other.negated())
     }
 
-    /// Product.
+    /// Returns the exact product.
     #[must_use]
     pub fn times(&self, other: &Self) -> Self {
         Self::new(&self.unscaled * &other.unscaled, self.scale + other.scale)
     }
 
-    /// Quotient with a scale; none for a division by zero.
+    /// Returns the quotient rounded half up to `scale`, or `None` on division by zero.
     pub fn divided_by(&self, other: &Self, scale: i32) -> Option<Self> {
         if other.unscaled.sign() == Sign::NoSign {
             return None;
@@ -138,29 +141,29 @@ impl Decimal {
         Some(Self::new(divide(&one, &two, Rounding::HalfUp), scale))
     }
 
-    /// Rest of a division; none for a division by zero.
+    /// Returns the remainder, or `None` on division by zero.
     pub fn remainder(&self, other: &Self) -> Option<Self> {
         let (one, two, scale) = self.aligned(other);
         (two.sign() != Sign::NoSign).then(|| Self::new(one % two, scale))
     }
 
-    /// The number with the other sign.
+    /// Returns the negated number.
     #[must_use]
     pub fn negated(&self) -> Self {
         Self::new(-&self.unscaled, self.scale)
     }
 
-    /// True below zero.
+    /// Returns true if the number is less than zero.
     pub fn is_negative(&self) -> bool {
         self.unscaled.sign() == Sign::Minus
     }
 
-    /// Nearest double.
+    /// Returns the nearest double.
     pub fn to_double(&self) -> f64 {
         format!("{}e{}", self.unscaled, -i64::from(self.scale)).parse().unwrap_or(f64::NAN)
     }
 
-    /// Whole part, wrapped to 64 bits as in Java.
+    /// Returns the integer part, wrapped to 64 bits as in Java.
     pub fn to_bigint(&self) -> i64 {
         let whole = self.with_scale(0, Rounding::Down).unscaled;
         let bytes = whole.to_signed_bytes_le();
@@ -176,7 +179,7 @@ impl Decimal {
         (if self.is_negative() { "-" } else { "" }, self.unscaled.magnitude().to_string())
     }
 
-    /// `BigDecimal.toPlainString`, never with an exponent.
+    /// Formats without an exponent, like `BigDecimal.toPlainString`.
     pub fn plain(&self) -> String {
         let (sign, digits) = self.sign_and_digits();
         let places = self.scale.unsigned_abs() as usize;
@@ -206,7 +209,8 @@ fn divide(one: &BigInt, two: &BigInt, rounding: Rounding) -> BigInt {
 }
 
 impl fmt::Display for Decimal {
-    /// `BigDecimal.toString`, with an exponent where the scale is negative or the number very small.
+    /// Formats like `BigDecimal.toString`, with an exponent if the scale is negative or the number
+    /// is very small.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (sign, digits) = self.sign_and_digits();
         let exponent = digits.len() as i64 - 1 - i64::from(self.scale);

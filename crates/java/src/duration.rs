@@ -1,4 +1,4 @@
-//! Pure. Texts of `java.time.Duration`.
+//! Pure. Parses durations in the format of `java.time.Duration`.
 
 use crate::calendar::DAY_MS;
 
@@ -6,10 +6,11 @@ const SECOND_MS: i64 = 1000;
 const DAYS: [(char, i64); 1] = [('D', DAY_MS)];
 const TIMES: [(char, i64); 3] = [('H', 3600 * SECOND_MS), ('M', 60 * SECOND_MS), ('S', SECOND_MS)];
 
-/// Milliseconds of an ISO 8601 duration of days and less: `P1DT2H30M1.5S`, `PT-6H`, `-P1D`.
+/// Parses an ISO 8601 duration with units of days or smaller into milliseconds, such as
+/// `P1DT2H30M1.5S`, `PT-6H` or `-P1D`.
 ///
 /// # Errors
-/// Message of Java's exception.
+/// Returns Java's error message if the string is invalid.
 pub fn parse_duration(text: &str) -> Result<i64, String> {
     duration(text).ok_or_else(|| "Text cannot be parsed to a Duration".to_owned())
 }
@@ -39,7 +40,7 @@ fn duration(text: &str) -> Option<i64> {
     Some(sign * total_ms)
 }
 
-/// So many of a unit, in milliseconds; seconds may have a fraction of up to nine digits.
+/// Converts an amount of a unit to milliseconds. Seconds may have up to nine fractional digits.
 fn amount(number: &str, (unit, unit_ms): (char, i64)) -> Option<i64> {
     let (whole, fraction) = match number.split_once(['.', ',']) {
         Some((whole, fraction)) if unit == 'S' && fraction.len() <= 9 => (whole, fraction),

@@ -1,6 +1,6 @@
-//! Binary heap that gives equal keys out in the order of Java's `PriorityQueue`.
+//! A binary heap that breaks ties in the same way as Java's `PriorityQueue`.
 
-/// Elements by their keys, the smallest first.
+/// A min-heap of elements ordered by key.
 #[derive(Debug)]
 pub struct Heap<K, T>(Vec<(K, T)>);
 
@@ -49,13 +49,13 @@ impl<K: PartialOrd, T> Heap<K, T> {
         Some(top)
     }
 
-    /// The smallest key.
+    /// Returns the smallest key, or `None` if the heap is empty.
     #[must_use]
     pub fn peek(&self) -> Option<&K> {
         self.0.first().map(|(key, _)| key)
     }
 
-    /// True without elements.
+    /// Returns true if the heap has no elements.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
@@ -78,7 +78,7 @@ mod tests {
         assert!(heap.is_empty());
     }
 
-    /// `PriorityQueue` with a comparator of the first letter gives these in this order.
+    /// The expected order comes from a `PriorityQueue` that compares only the first letter.
     #[test]
     fn equal_keys_leave_as_in_java() {
         let mut heap = Heap::default();

@@ -1,4 +1,4 @@
-//! JSON as Jackson has it: members keep their order, and numbers have Java's texts.
+//! Jackson-compatible JSON: object members keep their order, and numbers are formatted as in Java.
 
 mod count;
 mod read;
@@ -11,8 +11,8 @@ use crate::number::double_text;
 
 /// A JSON value.
 ///
-/// Its text has no blanks. Characters beyond U+FFFF become two escapes, as in the bytes that Java writes; `{:#}` leaves them
-/// as they are, as in Java's strings.
+/// `Display` writes compact JSON. Characters above U+FFFF are escaped as surrogate pairs, as when
+/// Jackson writes bytes. `{:#}` leaves them unescaped, as when Jackson writes a string.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Json {
     /// `null`.
@@ -23,7 +23,7 @@ pub enum Json {
     Integer(i64),
     /// A floating-point number.
     Double(f64),
-    /// A number with its digits as they stand.
+    /// A number kept exactly as written.
     Number(String),
     /// A string.
     String(String),
@@ -34,54 +34,56 @@ pub enum Json {
 }
 
 impl Json {
-    /// Reads one value.
+    /// Parses a single value.
     ///
     /// # Errors
-    /// The position and cause of a mistake; text behind the value is one.
+    /// Describes the syntax error and its position. Trailing text is an error.
     pub fn parse(text: &[u8]) -> Result<Json, String> {
         Reader::new(text, number).only()
     }
 
-    /// Reads the first value, whatever stands behind it.
+    /// Parses the first value and ignores any trailing text.
     ///
     /// # Errors
-    /// The position and cause of a mistake.
+    /// Describes the syntax error and its position.
     pub fn parse_first(text: &[u8]) -> Result<Json, String> {
         Reader::new(text, number).value()
     }
 
-    /// Reads one value whose numbers are [`Json::Number`], with their digits as they stand: `1.50` is no `1.5`.
+    /// Parses a single value, keeping numbers verbatim as [`Json::Number`], so that `1.50` stays
+    /// distinct from `1.5`.
     ///
     /// # Errors
-    /// As [`parse`](Self::parse).
+    /// See [`parse`](Self::parse).
     pub fn parse_exact(text: impl AsRef<[u8]>) -> Result<Json, String> {
         Reader::new(text.as_ref(), |digits| Json::Number(digits.to_owned())).only()
     }
 
-    /// Reads one value whose numbers become texts, with their digits as they stand, as in a configuration.
+    /// Parses a single value, converting numbers verbatim to strings, as needed for configuration
+    /// values.
     ///
     /// # Errors
-    /// As [`parse`](Self::parse).
+    /// See [`parse`](Self::parse).
     pub fn parse_as_texts(text: &[u8]) -> Result<Json, String> {
         Reader::new(text, |digits| Json::String(digits.to_owned())).only()
     }
 
-    /// An object with these members.
+    /// Creates an object from its members.
     pub fn object<K: Into<String>>(members: impl IntoIterator<Item = (K, Json)>) -> Json {
         Json::Object(members.into_iter().map(|(name, value)| (name.into(), value)).collect())
     }
 
-    /// A string, or null.
+    /// Creates a string, or null for `None`.
     pub fn text_or_null(text: Option<impl Into<String>>) -> Json {
         text.map_or(Json::Null, |text| Json::String(text.into()))
     }
 
-    /// A member of an object.
+    /// Returns an object's member, or `None` if it is missing or this is not an object.
     pub fn get(&self, name: &str) -> Option<&Json> {
         self.members().iter().find(|(known, _)| known == name).map(|(_, value)| value)
     }
 
-    /// Members of an object; none of anything else.
+    /// Returns an object's members, or an empty slice for any other value.
     pub fn members(&self) -> &[(String, Json)] {
         match self {
             Json::Object(members) => members,
@@ -89,7 +91,7 @@ impl Json {
         }
     }
 
-    /// Elements of an array; none of anything else.
+    /// Returns an array's elements, or an empty slice for any other value.
     pub fn elements(&self) -> &[Json] {
         match self {
             Json::Array(elements) => elements,
@@ -97,7 +99,7 @@ impl Json {
         }
     }
 
-    /// Text of a string.
+    /// Returns the string, or `None` for any other value.
     pub fn as_str(&self) -> Option<&str> {
         match self {
             Json::String(text) => Some(text),
@@ -105,12 +107,12 @@ impl Json {
         }
     }
 
-    /// True for null.
+    /// Returns true if the value is null.
     pub fn is_null(&self) -> bool {
         matches!(self, Json::Null)
     }
 
-    /// The number, if it is a whole one.
+    /// Returns the value if it is an integer that fits in 64 bits.
     pub fn as_i64(&self) -> Option<i64> {
         match self {
             Json::Integer(number) => Some(*number),
@@ -207,7 +209,7 @@ fn write_string(out: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
     out.write_str("\"")
 }
 
-/// A whole number of any length, or a double.
+/// Converts a number literal to an integer of any size, or to a double.
 fn number(digits: &str) -> Json {
     match digits.parse() {
         Ok(whole) => Json::Integer(whole),

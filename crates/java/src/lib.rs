@@ -1,16 +1,17 @@
-//! Pure. What Kafka's users see of Java, once for all parts: the same input has the same text and the same order everywhere.
+//! Pure. Java behavior that is visible to Kafka users, implemented once so that every component
+//! formats and orders values in the same way.
 //!
 //! # Layout
-//! - [`order`]: `hashCode`, and the order in which a `HashMap` or `HashSet` gives its entries
-//! - [`heap`]: the order in which a `PriorityQueue` gives equal elements
-//! - [`number`]: texts of `double` and `float`
-//! - [`decimal`]: `BigDecimal`: its texts, its rounding and its arithmetic
-//! - [`json`]: JSON in Jackson's order and texts
-//! - [`calendar`]: days, months and years
-//! - [`date_pattern`]: patterns of `DateTimeFormatter` and `SimpleDateFormat`
-//! - [`duration`]: texts of `Duration`
+//! - [`order`]: `hashCode`, and the iteration order of `HashMap` and `HashSet`
+//! - [`heap`]: how `PriorityQueue` breaks ties
+//! - [`number`]: formatting and parsing of `double` and `float`
+//! - [`decimal`]: `BigDecimal` formatting, rounding and arithmetic
+//! - [`json`]: JSON with Jackson's ordering and formatting
+//! - [`calendar`]: date arithmetic
+//! - [`date_pattern`]: `DateTimeFormatter` and `SimpleDateFormat` patterns
+//! - [`duration`]: parsing of `Duration`
 //! - [`file_url`]: the path in a `file:` URL
-//! - [`similar`]: the known name that a misspelt one most likely stands for
+//! - [`similar`]: suggestions for misspelled names
 
 #![warn(missing_docs)]
 

@@ -1,9 +1,10 @@
-//! Java's texts of floating-point numbers: the shortest digits that read back the same, as since Java 19.
+//! Floating-point formatting as in Java 19 and later, which uses the shortest digits that
+//! round-trip.
 
 use std::fmt::{Debug, LowerExp};
 use std::str::FromStr;
 
-/// `Double.toString`.
+/// Formats like `Double.toString`.
 #[must_use]
 pub fn double_text(number: f64) -> String {
     match number.abs() {
@@ -13,7 +14,7 @@ pub fn double_text(number: f64) -> String {
     }
 }
 
-/// `Float.toString`.
+/// Formats like `Float.toString`.
 #[must_use]
 pub fn float_text(number: f32) -> String {
     match number.abs() {
@@ -31,14 +32,14 @@ fn not_finite(number: f64) -> &'static str {
     }
 }
 
-/// `1.0E10`, where Rust writes `1e10`.
+/// Formats in Java's scientific notation: `1.0E10` rather than Rust's `1e10`.
 fn scientific<N: LowerExp + Debug + FromStr + PartialEq>(number: N) -> String {
     let text = format!("{number:e}");
     let (digits, exponent) = text.split_once('e').unwrap_or((&text, "0"));
     if digits.contains('.') {
         return format!("{digits}E{exponent}");
     }
-    // One digit reads back the same, but Java looks for the nearest number with two.
+    // One digit would round-trip, but Java picks the closest two-digit representation.
     let two = format!("{number:.1e}");
     match two.split_once('e') {
         Some((nearest, exponent)) if two.parse().is_ok_and(|read: N| read == number) => {
@@ -48,7 +49,8 @@ fn scientific<N: LowerExp + Debug + FromStr + PartialEq>(number: N) -> String {
     }
 }
 
-/// `Double.parseDouble` of a decimal number: `f` or `d` may follow it.
+/// Parses a decimal number like `Double.parseDouble`, allowing an `f` or `d` suffix. Returns `None`
+/// if it is invalid.
 #[must_use]
 pub fn parse_double(text: &str) -> Option<f64> {
     let text = text.trim();
@@ -56,7 +58,7 @@ pub fn parse_double(text: &str) -> Option<f64> {
         return text.parse().ok();
     }
     let digits = text.strip_suffix(['f', 'F', 'd', 'D']).unwrap_or(text);
-    // Rust knows further names for what is no number.
+    // Rust also accepts spellings such as `inf` and `nan`, which Java rejects.
     let is_decimal = |byte: u8| byte.is_ascii_digit() || b".eE+-".contains(&byte);
     digits.bytes().all(is_decimal).then(|| digits.parse().ok()).flatten()
 }

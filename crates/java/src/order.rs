@@ -1,13 +1,14 @@
-//! The order in which Java's `HashMap` and `HashSet` give their entries, which shows in many outputs of Kafka's tools.
+//! The iteration order of Java's `HashMap` and `HashSet`, which is visible in the output of many
+//! Kafka tools.
 
 use std::collections::{BTreeSet, VecDeque};
 
-/// Buckets of a map that was created without a capacity.
+/// The default number of buckets.
 pub const TABLE_MIN: usize = 16;
 
 /// Java's `hashCode()`.
 pub trait HashCode {
-    /// The hash code.
+    /// Returns the same hash code as Java.
     fn hash_code(&self) -> i32;
 }
 
@@ -42,7 +43,7 @@ impl<K: HashCode + ?Sized> HashCode for &K {
     }
 }
 
-/// Buckets of a map that was created with this capacity, once it holds so many entries.
+/// Returns the bucket count of a map with the given initial capacity after `entries` insertions.
 #[must_use]
 pub fn table_len(capacity: usize, entries: usize) -> usize {
     let mut table = capacity.max(1).next_power_of_two();
@@ -53,12 +54,13 @@ pub fn table_len(capacity: usize, entries: usize) -> usize {
     table
 }
 
-/// Sorts entries into the order of a `HashMap` that they were put into one by one. Keys must differ.
+/// Sorts entries into the iteration order of a `HashMap` that they were inserted into one by one.
+/// Keys must be distinct.
 pub fn sort_as_hash_map<T, K: HashCode + ?Sized>(entries: &mut [T], key: impl Fn(&T) -> &K) {
     sort_as_sized_hash_map(entries, TABLE_MIN, key);
 }
 
-/// [`sort_as_hash_map`] for a map that was created with this capacity.
+/// Like [`sort_as_hash_map`], for a map with the given initial capacity.
 pub fn sort_as_sized_hash_map<T, K: HashCode + ?Sized>(
     entries: &mut [T],
     capacity: usize,
@@ -69,8 +71,9 @@ pub fn sort_as_sized_hash_map<T, K: HashCode + ?Sized>(
     entries.sort_by_cached_key(|entry| bucket(key(entry), table));
 }
 
-/// Keys of a map that was created with this capacity, in its order, after `computeIfAbsent` with each of these in turn. It
-/// makes room before it looks for a key, not after it has added one, and adds at the front of a bucket.
+/// Returns the iteration order of a map with the given initial capacity after calling
+/// `computeIfAbsent` with each key. Unlike `put`, that method resizes before the lookup and inserts
+/// at the front of a bucket.
 pub fn computed_keys<K: HashCode + Copy + Ord>(
     keys: impl IntoIterator<Item = K>,
     capacity: usize,
@@ -91,12 +94,12 @@ pub fn computed_keys<K: HashCode + Copy + Ord>(
     entries
 }
 
-/// [`sort_as_hash_map`] for a map that was made of another map.
+/// Like [`sort_as_hash_map`], for a map copied from another map.
 pub fn sort_as_copied_hash_map<T, K: HashCode + ?Sized>(entries: &mut [T], key: impl Fn(&T) -> &K) {
     sort_as_sized_hash_map(entries, entries.len() * 4 / 3 + 1, key);
 }
 
-/// [`sort_as_hash_map`] for a set that was made of another collection.
+/// Like [`sort_as_hash_map`], for a set copied from another collection.
 pub fn sort_as_copied_hash_set<T, K: HashCode + ?Sized>(entries: &mut [T], key: impl Fn(&T) -> &K) {
     sort_as_sized_hash_map(entries, TABLE_MIN.max(entries.len() * 4 / 3 + 1), key);
 }

@@ -1,11 +1,12 @@
-//! The known name that a misspelt one most likely stands for.
+//! Suggests the intended name for a misspelled name.
 
 use strsim::osa_distance;
 
-/// Most letters that may differ, however long the name.
+/// Maximum edit distance, regardless of the name's length.
 const EDITS_MAX: usize = 4;
 
-/// The candidate that differs from `word` in the fewest letters, if it is like it at all. Case makes no difference.
+/// Returns the candidate with the smallest case-insensitive edit distance from `word`, or `None` if
+/// none is close.
 pub fn nearest<'c>(word: &str, candidates: impl IntoIterator<Item = &'c str>) -> Option<&'c str> {
     let wanted = word.to_lowercase();
     let edits = |candidate: &'c str| (osa_distance(&wanted, &candidate.to_lowercase()), candidate);

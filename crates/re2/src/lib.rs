@@ -6,10 +6,10 @@ use regex_syntax::ast::{Ast, ErrorKind, RepetitionKind, RepetitionRange};
 /// Largest count in `{n}`.
 const REPEAT_MAX: u32 = 1_000;
 
-/// Checks that `pattern` is an RE2 expression.
+/// Checks that `pattern` is a valid RE2 expression.
 ///
 /// # Errors
-/// The error message.
+/// Returns RE2's error message.
 pub fn check(pattern: &str) -> Result<(), &'static str> {
     let parsed = regex_syntax::ast::parse::Parser::new().parse(pattern);
     let ast = parsed.map_err(|error| describe(error.kind()))?;
@@ -20,16 +20,16 @@ pub fn check(pattern: &str) -> Result<(), &'static str> {
     }
 }
 
-/// Compiles a pattern that must match the whole text.
+/// Compiles a pattern that must match the whole string.
 ///
 /// # Errors
-/// The error message.
+/// Returns RE2's error message if the pattern is invalid or too large.
 pub fn whole_match(pattern: &str) -> Result<Regex, &'static str> {
     check(pattern)?;
     Regex::new(&format!(r"\A(?:{pattern})\z")).map_err(|_| "expression too large")
 }
 
-/// RE2 refuses repetitions of repetitions, and counts above a limit.
+/// Rejects directly nested repetitions and counts above `REPEAT_MAX`, as RE2 does.
 fn check_repetitions(ast: &Ast) -> Result<(), &'static str> {
     match ast {
         Ast::Repetition(repetition) => {
@@ -98,7 +98,8 @@ mod tests {
 
     #[test]
     fn invalid_patterns_get_the_messages_of_kafka() {
-        // As `kafka-consumer-groups.sh --validate-regex` of Apache Kafka 4.3.1 gave them.
+        // The expected results come from `kafka-consumer-groups.sh --validate-regex` in Apache
+        // Kafka 4.3.1.
         for (pattern, expected) in [
             ("a.*", Ok(())),
             ("(a|b)+?[[:alpha:]]{2,3}", Ok(())),

@@ -1,11 +1,12 @@
-//! Errors, with the classes that Kafka Streams gives them.
+//! The error type, whose kinds mirror the exception classes of Kafka Streams.
 
 use std::fmt;
 
-/// Result of everything in this crate that can fail.
+/// The result type of this crate.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// An error with the class that Kafka Streams throws in the same place, and its cause.
+/// An error with an optional cause. Its kind corresponds to the exception that Kafka Streams throws
+/// in the same situation.
 #[derive(Clone)]
 pub struct Error(Box<Inner>);
 
@@ -16,50 +17,50 @@ struct Inner {
     cause: Option<Error>,
 }
 
-/// Class of an error.
+/// The kind of an error, corresponding to a Java exception class.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ErrorKind {
     /// The topology cannot be built.
     Topology,
-    /// A setting has a value that is refused.
+    /// A setting is missing or invalid.
     Config,
-    /// Processing cannot go on.
+    /// A general error that prevents further processing.
     Streams,
-    /// A processor failed, and the handler for such failures chose to stop.
+    /// A processor failed and the processing exception handler chose to stop.
     FailedProcessing,
-    /// A value cannot be written as bytes, or bytes cannot be read.
+    /// Serialization or deserialization failed.
     Serialization,
     /// A store failed.
     ProcessorState,
-    /// A store of this kind does not offer the call.
+    /// The store is unavailable or does not support the operation.
     InvalidStateStore,
-    /// Topics that the application reads do not exist.
+    /// A source topic does not exist.
     MissingSourceTopic,
     /// Tasks cannot be assigned.
     TaskAssignment,
-    /// Another member has this one's tasks.
+    /// This member's tasks may have been reassigned to another member.
     TaskMigrated,
-    /// A task has to go back to its last commit.
+    /// A task must roll back to its last commit.
     TaskCorrupted,
-    /// Something took longer than `task.timeout.ms`.
+    /// An operation timed out. It is retried for up to `task.timeout.ms`.
     Timeout,
-    /// An argument is out of its range.
+    /// An argument is invalid.
     IllegalArgument,
-    /// A call came at a time at which it is not allowed.
+    /// The call is not allowed in the current state.
     IllegalState,
-    /// A value has another type than the one expected.
+    /// A value does not have the expected type.
     ClassCast,
-    /// A value is missing where one is needed.
+    /// A required value is null.
     NullPointer,
-    /// The operation is not offered.
+    /// The operation is not supported.
     UnsupportedOperation,
-    /// A topic would not take the record.
+    /// The destination topic would reject the record.
     InvalidRecord,
 }
 
 impl ErrorKind {
-    /// Name of the Java class, as it stands in the headers of a dead letter.
+    /// Returns the Java class name, as it appears in the headers of a dead-letter record.
     pub fn class(self) -> &'static str {
         match self {
             Self::Topology => "org.apache.kafka.streams.errors.TopologyException",
@@ -89,34 +90,34 @@ impl ErrorKind {
 }
 
 impl Error {
-    /// Error of a kind, without a cause.
+    /// Creates an error with no cause.
     pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
         Self(Box::new(Inner { kind, message: message.into(), cause: None }))
     }
 
-    /// The same error, caused by another.
+    /// Sets the cause of this error.
     #[must_use]
     pub fn caused_by(mut self, cause: Error) -> Self {
         self.0.cause = Some(cause);
         self
     }
 
-    /// Class of this error.
+    /// Returns the kind of this error.
     pub fn kind(&self) -> ErrorKind {
         self.0.kind
     }
 
-    /// Text of this error alone, without its causes.
+    /// Returns the message of this error, without its causes.
     pub fn message(&self) -> &str {
         &self.0.message
     }
 
-    /// Error that led to this one.
+    /// Returns the underlying error, if any.
     pub fn cause(&self) -> Option<&Error> {
         self.0.cause.as_ref()
     }
 
-    /// True for the class `StreamsException` and those that extend it.
+    /// Returns true for `StreamsException` and its subclasses.
     pub(crate) fn is_streams(&self) -> bool {
         matches!(
             self.0.kind,
@@ -135,7 +136,7 @@ impl Error {
         self.0.cause
     }
 
-    /// Error of bytes that cannot be read, or of a value that cannot be written.
+    /// Creates a serialization or deserialization error.
     pub fn serialization(message: impl Into<String>) -> Self {
         Self::new(ErrorKind::Serialization, message)
     }

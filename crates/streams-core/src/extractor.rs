@@ -1,4 +1,4 @@
-//! Extractors: which time a record is of.
+//! Timestamp extractors, which determine the event time of a record.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use crate::value::Value;
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ConsumedRecord {
-    /// Topic that it lay in.
+    /// The topic that the record was read from.
     pub topic: Arc<str>,
     /// Offset in its partition.
     pub offset: i64,
@@ -17,31 +17,32 @@ pub struct ConsumedRecord {
     pub key: Option<Value>,
     /// Value, or null.
     pub value: Option<Value>,
-    /// Timestamp that the record came with.
+    /// The record's embedded timestamp, in milliseconds since the Unix epoch.
     pub timestamp: i64,
-    /// Time at which it is read.
+    /// The wall-clock time when the record was read, in milliseconds since the Unix epoch.
     pub wall_clock: i64,
 }
 
-/// Says which time a record is of. A negative time drops the record.
+/// Determines the timestamp of a record. A negative result drops the record.
 pub trait TimestampExtractor: Send + Sync {
-    /// Time of a record. `partition_time` is the greatest time so far in its partition, or -1.
+    /// Returns the timestamp in milliseconds since the Unix epoch. `partition_time` is the highest
+    /// timestamp seen in the partition, or -1.
     fn extract(&self, record: &ConsumedRecord, partition_time: i64) -> Result<i64>;
 }
 
-/// An extractor that many sources share.
+/// A shared reference to a timestamp extractor.
 pub type TimestampExtractorRef = Arc<dyn TimestampExtractor>;
 
-/// The record's own timestamp; a negative one stops the application.
+/// Uses the embedded timestamp, and fails if it is negative.
 pub struct FailOnInvalidTimestamp;
 
-/// The record's own timestamp; a negative one drops the record.
+/// Uses the embedded timestamp, and drops the record if it is negative.
 pub struct LogAndSkipOnInvalidTimestamp;
 
-/// The record's own timestamp, or the partition's time if that is negative.
+/// Uses the embedded timestamp, or the partition time if the timestamp is negative.
 pub struct UsePartitionTimeOnInvalidTimestamp;
 
-/// The time at which the record is read.
+/// Uses the wall-clock time at which the record is read.
 pub struct WallclockTimestampExtractor;
 
 impl TimestampExtractor for FailOnInvalidTimestamp {
@@ -81,7 +82,7 @@ impl TimestampExtractor for WallclockTimestampExtractor {
     }
 }
 
-/// Kafka's own extractor with this class name.
+/// Returns the built-in extractor for a Kafka class name.
 pub(crate) fn builtin(class: &str) -> Option<TimestampExtractorRef> {
     let extractor: TimestampExtractorRef =
         match class.strip_prefix("org.apache.kafka.streams.processor.")? {

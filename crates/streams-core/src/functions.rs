@@ -1,6 +1,7 @@
-//! Functions that an application gives to the steps of a topology.
+//! Types of the user functions that DSL operations accept.
 //!
-//! All take keys and values that may be null, and may fail: an error reaches the handler for processing errors.
+//! Keys and values may be null. If a function fails, its error goes to the processing exception
+//! handler.
 
 use std::sync::Arc;
 
@@ -11,39 +12,42 @@ use crate::value::Value;
 /// A key or value that may be null.
 pub type Nullable<'a> = Option<&'a Value>;
 
-/// Test of a key and a value.
+/// Tests a key and a value.
 pub type Predicate = Arc<dyn Fn(Nullable<'_>, Nullable<'_>) -> Result<bool> + Send + Sync>;
 
-/// New key or value made of a key and a value.
+/// Maps a key and a value to a new key or value.
 pub type Mapper = Arc<dyn Fn(Nullable<'_>, Nullable<'_>) -> Result<Option<Value>> + Send + Sync>;
 
 /// A key and a value.
 pub type Pair = (Option<Value>, Option<Value>);
 
-/// New key and value made of a key and a value.
+/// Maps a key and a value to a new pair.
 pub type PairMapper = Arc<dyn Fn(Nullable<'_>, Nullable<'_>) -> Result<Pair> + Send + Sync>;
 
-/// Any number of pairs made of a key and a value.
+/// Maps a key and a value to zero or more pairs.
 pub type FlatMapper = Arc<dyn Fn(Nullable<'_>, Nullable<'_>) -> Result<Vec<Pair>> + Send + Sync>;
 
-/// Any number of values made of a key and a value.
+/// Maps a key and a value to zero or more values.
 pub type FlatValueMapper =
     Arc<dyn Fn(Nullable<'_>, Nullable<'_>) -> Result<Vec<Option<Value>>> + Send + Sync>;
 
-/// Something done for a key and a value, beside the stream.
+/// Performs a side effect for a key and a value.
 pub type Action = Arc<dyn Fn(Nullable<'_>, Nullable<'_>) -> Result<()> + Send + Sync>;
 
-/// New value made of a key and a value, with access to the stores of its step.
+/// Maps a key and a value to a new value, with access to the node's stores.
 pub type RowMapper = Arc<
     dyn Fn(&mut ProcessorContext<'_>, Nullable<'_>, Nullable<'_>) -> Result<Option<Value>>
         + Send
         + Sync,
 >;
 
-/// First aggregate of a key.
+/// Returns the initial aggregate of a key.
 pub type Initializer = Arc<dyn Fn() -> Result<Option<Value>> + Send + Sync>;
 
-/// Value made of a key and two values: left and right in a joiner, the record's value and the aggregate so far
-/// in an aggregator, the old and the new value in a reducer, two aggregates in a merger of sessions.
+/// Combines a key and two values into a new value. The two values are:
+/// - for a joiner, the left and the right value
+/// - for an aggregator, the record's value and the current aggregate
+/// - for a reducer, the current result and the new value
+/// - for a session merger, the two aggregates
 pub type Combiner =
     Arc<dyn Fn(Nullable<'_>, Nullable<'_>, Nullable<'_>) -> Result<Option<Value>> + Send + Sync>;

@@ -1,6 +1,7 @@
-//! Gates before topics: what the cluster would refuse is left out.
+//! Gates, which drop records that the broker would reject before they are sent.
 //!
-//! Without a gate a refused record stops its task for good, since the task meets it again after each start.
+//! Without a gate, a rejected record blocks its task permanently, because the task produces it
+//! again after every restart.
 
 use std::sync::Arc;
 
@@ -11,37 +12,38 @@ use crate::record::RecordMetadata;
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct LeavingRecord<'a> {
-    /// Bytes of the key; none for null.
+    /// Size of the serialized key in bytes, or `None` for null.
     pub key_bytes: Option<usize>,
-    /// Bytes of the value; none for null.
+    /// Size of the serialized value in bytes, or `None` for null.
     pub value_bytes: Option<usize>,
-    /// Milliseconds since 1970.
+    /// The record's timestamp, in milliseconds since the Unix epoch.
     pub timestamp: i64,
-    /// Time of the clock.
+    /// The current wall-clock time, in milliseconds since the Unix epoch.
     pub now: i64,
-    /// Origin of the record that led to it, where it is known.
+    /// Metadata of the input record that produced this record, if known.
     pub source: Option<&'a RecordMetadata>,
 }
 
-/// Decides about the records of one topic.
+/// Decides which records may be written to a topic.
 ///
-/// A record that does not pass is dropped; the gate tells of it. The change of a store does not happen if its changelog
-/// would not take it, so that both stay the same.
+/// A rejected record is dropped, and the gate is responsible for reporting it. If a changelog
+/// record is rejected, the store update is skipped too, so that the store and its changelog stay
+/// consistent.
 pub trait Gate: Send + Sync {
-    /// True if the topic takes the record.
+    /// Returns true if the topic would accept the record.
     fn takes(&self, record: &LeavingRecord<'_>) -> bool;
 
-    /// True if a record is left out that cannot be written as bytes; otherwise the error counts.
+    /// Returns true to drop a record that failed to serialize, or false to raise the error.
     fn leaves_out(&self, error: &Error, source: Option<&RecordMetadata>) -> bool;
 }
 
-/// A gate that many tasks share.
+/// A shared reference to a gate.
 pub type GateRef = Arc<dyn Gate>;
 
-/// Finds the gate of a topic by its name in the cluster.
+/// Returns the gate for a topic, given its full name in the cluster.
 pub type Gates = Arc<dyn Fn(&str) -> GateRef + Send + Sync>;
 
-/// Error that ends the work on a record whose change of a store was left out.
+/// Returns the error that aborts processing of a record after its store update was rejected.
 pub(crate) fn left_out(topic: &str) -> Error {
-    Error::new(ErrorKind::InvalidRecord, format!("topic {topic} would not take the record"))
+    Error::new(ErrorKind::InvalidRecord, format!("topic {topic} would reject the record"))
 }

@@ -1,4 +1,4 @@
-//! Handlers that decide about records which cannot be read, processed or written.
+//! Exception handlers for records that cannot be deserialized, processed or produced.
 
 use std::sync::Arc;
 
@@ -9,22 +9,22 @@ use crate::error::{Error, Result};
 use crate::record::{Header, Headers, RecordMetadata};
 use crate::task::ProducerRecord;
 
-/// Decides whether processing goes on after a record failed.
+/// Decides whether processing continues after a record fails.
 ///
-/// The same trait serves `deserialization.exception.handler`, `processing.exception.handler` and
+/// This trait is used for `deserialization.exception.handler`, `processing.exception.handler` and
 /// `production.exception.handler`.
 pub trait ErrorHandler: Send + Sync {
-    /// Answer to a failure.
+    /// Decides how to handle a failure.
     fn handle(&self, failure: &Failure<'_>) -> HandlerResponse;
 }
 
-/// A handler that many tasks share.
+/// A shared reference to an exception handler.
 pub type ErrorHandlerRef = Arc<dyn ErrorHandler>;
 
 /// A record that failed, and why.
 #[non_exhaustive]
 pub struct Failure<'a> {
-    /// Cause.
+    /// The error that occurred.
     pub error: &'a Error,
     /// Origin of the record that was being processed.
     pub source: RecordMetadata,
@@ -34,25 +34,25 @@ pub struct Failure<'a> {
     pub timestamp: i64,
     /// Name of the node that failed.
     pub node: &'a str,
-    /// Key as it lay in the source's topic.
+    /// The raw key from the source topic.
     pub raw_key: Option<Bytes>,
-    /// Value as it lay in the source's topic.
+    /// The raw value from the source topic.
     pub raw_value: Option<Bytes>,
-    /// Setting `errors.dead.letter.queue.topic.name`.
+    /// The value of `errors.dead.letter.queue.topic.name`, if set.
     pub dead_letter_topic: Option<Arc<str>>,
 }
 
-/// Answer of a handler, with records that it wants to be written.
+/// A handler's decision, with any dead-letter records to write.
 #[derive(Clone, Debug)]
 pub struct HandlerResponse {
-    /// True if the failed record is dropped and processing goes on.
+    /// True to drop the failed record and continue processing.
     pub resumes: bool,
-    /// Records for the dead letter topic.
+    /// Records to write to the dead-letter queue.
     pub dead_letters: Vec<ProducerRecord>,
 }
 
 impl HandlerResponse {
-    /// Drops the record and goes on.
+    /// Drops the record and continues.
     pub fn resume() -> Self {
         Self { resumes: true, dead_letters: Vec::new() }
     }
@@ -63,7 +63,7 @@ impl HandlerResponse {
     }
 }
 
-/// Has the handler for production errors decide about a record that the cluster refused.
+/// Calls the production exception handler for a record that the broker rejected.
 pub fn refused_record(
     config: &StreamsConfig,
     record: &ProducerRecord,
@@ -84,10 +84,11 @@ pub fn refused_record(
     }))
 }
 
-/// Handler that goes on, and keeps the record in the dead letter topic if there is one.
+/// Handler that continues processing. Writes the record to the dead-letter queue if one is
+/// configured.
 pub struct LogAndContinue;
 
-/// Handler that stops, and keeps the record in the dead letter topic if there is one.
+/// Handler that stops processing. Writes the record to the dead-letter queue if one is configured.
 pub struct LogAndFail;
 
 impl ErrorHandler for LogAndContinue {
@@ -106,7 +107,8 @@ impl ErrorHandler for LogAndFail {
 }
 
 impl Failure<'_> {
-    /// The source's record with headers that say what happened; none without a dead letter topic.
+    /// Builds a dead-letter record from the source record, with headers that describe the error.
+    /// Returns `None` if no dead-letter queue is configured.
     pub fn dead_letter(&self) -> Option<ProducerRecord> {
         let topic = self.dead_letter_topic.clone()?;
         let text = |text: &str| Some(Bytes::copy_from_slice(text.as_bytes()));
@@ -130,7 +132,7 @@ impl Failure<'_> {
     }
 }
 
-/// Kafka's own handler with this class name.
+/// Returns the built-in handler for a Kafka class name.
 pub(crate) fn builtin(class: &str) -> Option<ErrorHandlerRef> {
     let handler: ErrorHandlerRef = match class.strip_prefix("org.apache.kafka.streams.errors.")? {
         "LogAndContinueExceptionHandler" | "LogAndContinueProcessingExceptionHandler" => {

@@ -1,10 +1,10 @@
-//! Murmur3 with 128 bits, as Kafka Streams hashes the values of foreign-key joins.
+//! The 128-bit Murmur3 hash that Kafka Streams applies to values in foreign-key joins.
 
 const SEED: i64 = 104_729;
 const C1: i64 = 0x87c3_7b91_1142_53d5_u64.cast_signed();
 const C2: i64 = 0x4cf5_ad43_2745_937f;
 
-/// Hash of some bytes.
+/// Returns the hash as two 64-bit halves.
 pub(crate) fn murmur3(data: &[u8]) -> [i64; 2] {
     let (mut h1, mut h2) = (SEED, SEED);
     let mut blocks = data.chunks_exact(16);
@@ -30,7 +30,7 @@ pub(crate) fn murmur3(data: &[u8]) -> [i64; 2] {
     [h1, h2.wrapping_add(h1)]
 }
 
-/// Up to eight bytes as a number, the lowest first.
+/// Reads up to eight bytes as a little-endian integer.
 fn word(bytes: &[u8]) -> i64 {
     let mut word = [0; 8];
     word[..bytes.len()].copy_from_slice(bytes);

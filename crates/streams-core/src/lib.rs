@@ -1,18 +1,19 @@
-//! Pure. Kafka Streams for Rust: topologies of processors, streams and tables over Kafka's topics.
+//! Pure. The core of Kafka Streams for Rust: processor topologies, streams and tables, with no I/O.
 //!
 //! # Layout
-//! - [`typed`]: `StreamsBuilder`, `KStream`, `KTable` and the others: begin here
-//! - [`dsl`]: streams and tables of any type; `plan` holds their graph until it becomes a topology
-//! - [`topology`]: nodes and stores by name; `operators` are the steps that this crate brings
-//! - [`task`]: a topology at work: records in, records out
-//! - [`assignor`]: shares out the tasks to the members of the application's group
-//! - [`store`]: rows, windows and sessions with cache and changelog
-//! - [`gate`]: leaves out what a topic would refuse
-//! - [`metrics`]: rates and sizes of what happens
-//! - [`serde`], [`value`], [`record`]: keys and values, and their bytes
+//! - [`typed`]: `StreamsBuilder`, `KStream`, `KTable` and the rest of the typed API; start here
+//! - [`dsl`]: untyped streams and tables; `plan` holds their graph until it becomes a topology
+//! - [`topology`]: named nodes and stores; `operators` has the built-in processors
+//! - [`task`]: runs a topology on input records and collects its output
+//! - [`assignor`]: assigns tasks to the members of the application's group
+//! - [`store`]: key-value, window and session stores, with caching and changelogs
+//! - [`gate`]: drops records that a topic would reject
+//! - [`metrics`]: rates, totals and averages
+//! - [`serde`], [`value`], [`record`]: keys, values and their serialization
 //! - [`test_driver`]: runs a topology in a test
 //!
-//! All that a typed application names is at the root. Names that are there twice, such as `Record`, belong to [`typed`].
+//! Everything that a typed application needs is re-exported at the crate root. Where a name such as
+//! `Record` has a typed and an untyped form, the root exports the one from [`typed`].
 
 #![warn(missing_docs)]
 

@@ -1,9 +1,10 @@
-//! Metrics: what happens again and again, with its rate and size, and the form in which Kafka Streams shows it.
+//! Meters for the rate and size of events, and metrics in the form that Kafka Streams reports them.
 
-/// Length of a sample in milliseconds; rates and averages are those of the last two, as with Kafka's defaults.
+/// Sample length in milliseconds. Rates and averages cover the last two samples, as with Kafka's
+/// defaults.
 const SAMPLE: i64 = 30_000;
 
-/// A metric at one moment.
+/// A snapshot of a metric.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Metric {
@@ -11,9 +12,9 @@ pub struct Metric {
     pub group: &'static str,
     /// Name, such as `process-total`.
     pub name: String,
-    /// Subject, such as `thread-id`, with its name.
+    /// Name-value pairs that identify what is measured, such as `thread-id`.
     pub tags: Vec<(&'static str, String)>,
-    /// Value.
+    /// The value when the snapshot was taken.
     pub value: MetricValue,
 }
 
@@ -27,7 +28,7 @@ pub enum MetricValue {
 }
 
 impl Metric {
-    /// Metric with a number.
+    /// Creates a numeric metric.
     pub fn number(
         group: &'static str,
         name: impl Into<String>,
@@ -37,7 +38,7 @@ impl Metric {
         Self { group, name: name.into(), tags: tags.to_vec(), value: MetricValue::Number(value) }
     }
 
-    /// Metric with a text.
+    /// Creates a string metric.
     pub fn text(
         group: &'static str,
         name: impl Into<String>,
@@ -49,12 +50,12 @@ impl Metric {
     }
 }
 
-/// Events with a size each, such as their time in milliseconds or their bytes.
+/// Tracks events that each have a size, such as a duration in milliseconds or a byte count.
 #[derive(Clone, Copy, Debug)]
 pub struct Meter {
     events: u64,
     sum: f64,
-    /// Last and current sample.
+    /// The previous sample and the current sample.
     samples: [Sample; 2],
 }
 
@@ -62,7 +63,7 @@ pub struct Meter {
 struct Sample {
     began: i64,
     events: f64,
-    /// Number of calls, each of which may stand for many events.
+    /// Number of recordings, each of which may cover many events.
     calls: f64,
     sum: f64,
     least: f64,
@@ -77,18 +78,18 @@ impl Sample {
 }
 
 impl Meter {
-    /// Meter that begins at a time in milliseconds.
+    /// Creates a meter that starts at `now`, in milliseconds.
     pub fn new(now: i64) -> Self {
         Self { events: 0, sum: 0.0, samples: [Sample::new(now); 2] }
     }
 
-    /// Counts an event of a size.
+    /// Records one event of the given size.
     #[inline]
     pub fn record(&mut self, size: f64, now: i64) {
         self.record_many(1, size, now);
     }
 
-    /// Counts events that have a size together.
+    /// Records several events with a single size measurement.
     #[inline]
     pub fn record_many(&mut self, events: u64, size: f64, now: i64) {
         self.roll(now);
@@ -106,7 +107,7 @@ impl Meter {
         }
     }
 
-    /// Begins a new sample if the current one is over.
+    /// Starts a new sample if the current sample has expired.
     #[inline]
     fn roll(&mut self, now: i64) {
         let age = now - self.samples[1].began;
@@ -123,32 +124,32 @@ impl Meter {
         }
     }
 
-    /// Number of events so far.
+    /// Returns the total number of events.
     pub fn events(&self) -> u64 {
         self.events
     }
 
-    /// The same as a metric has it.
+    /// Returns the total number of events as a metric value.
     pub fn total(&self) -> f64 {
         number(self.events)
     }
 
-    /// Sum of the sizes so far.
+    /// Returns the sum of all recorded sizes.
     pub fn sum(&self) -> f64 {
         self.sum
     }
 
-    /// Events a second.
+    /// Returns the number of events per second.
     pub fn rate(&mut self, now: i64) -> f64 {
         self.per_second(now, |sample| sample.events)
     }
 
-    /// Sum of the sizes of a second.
+    /// Returns the recorded size per second.
     pub fn sum_rate(&mut self, now: i64) -> f64 {
         self.per_second(now, |sample| sample.sum)
     }
 
-    /// Average, least and greatest size; NaN without events.
+    /// Returns the average, minimum and maximum size, or NaN if there are no recent events.
     pub fn sizes(&mut self, now: i64) -> [f64; 3] {
         self.roll(now);
         let [last, current] = self.samples;
@@ -168,7 +169,7 @@ impl Meter {
     }
 }
 
-/// A count as a metric has it.
+/// Converts a count to a metric value.
 #[expect(clippy::cast_precision_loss, reason = "metrics are floating-point numbers")]
 pub fn number(count: u64) -> f64 {
     count as f64

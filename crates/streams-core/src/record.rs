@@ -1,4 +1,4 @@
-//! Records on their way through a topology.
+//! Records, with their headers and context, as they flow through a topology.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -8,22 +8,22 @@ use bytes::Bytes;
 use crate::error::{Error, Result};
 use crate::value::Value;
 
-/// A header: its key and its bytes, which may be null.
+/// A header key and its nullable value.
 pub type Header = (String, Option<Bytes>);
 
-/// Headers of a record. Clones share them: a change through one is seen through all.
+/// The headers of a record. Clones share the same list, so a change is visible through all of them.
 #[derive(Clone, Debug, Default)]
 pub struct Headers(Arc<SharedHeaders>);
 
 #[derive(Debug, Default)]
 struct SharedHeaders {
-    /// Number of pairs: most records have none, and need no lock to say so.
+    /// Number of headers. Lets the common empty case skip the lock.
     count: AtomicUsize,
     pairs: Mutex<Vec<Header>>,
 }
 
 impl Headers {
-    /// Headers with these pairs, in order.
+    /// Creates headers from key-value pairs, keeping their order.
     pub fn new(pairs: Vec<Header>) -> Self {
         let count = AtomicUsize::new(pairs.len());
         Self(Arc::new(SharedHeaders { count, pairs: Mutex::new(pairs) }))
@@ -43,7 +43,7 @@ impl Headers {
         self.0.count.load(Ordering::Acquire) == 0
     }
 
-    /// Adds a header at the end, even if its key is there already.
+    /// Appends a header, even if its key is already present.
     pub fn add(&self, key: impl Into<String>, value: Option<Bytes>) {
         self.change(|pairs| pairs.push((key.into(), value)));
     }
@@ -60,7 +60,7 @@ impl Headers {
         }
     }
 
-    /// Copy of the headers as they are now.
+    /// Returns a copy of the current headers.
     pub fn to_vec(&self) -> Vec<Header> {
         if self.is_empty() { Vec::new() } else { self.pairs().clone() }
     }
@@ -70,7 +70,7 @@ impl Headers {
         Arc::ptr_eq(&self.0, &other.0)
     }
 
-    /// Bytes that the headers take, as Kafka estimates them for its caches.
+    /// Returns the size in bytes, as Kafka estimates it for cache accounting.
     pub(crate) fn size(&self) -> usize {
         if self.is_empty() {
             return 0;
@@ -80,26 +80,26 @@ impl Headers {
     }
 }
 
-/// A record between two processors.
+/// A record passed between processors.
 #[derive(Clone, Debug)]
 pub struct Record {
     /// Key, or null.
     pub key: Option<Value>,
     /// Value, or null.
     pub value: Option<Value>,
-    /// Milliseconds since 1970.
+    /// Milliseconds since the Unix epoch.
     pub timestamp: i64,
-    /// Headers, shared by all records that were made of the same one.
+    /// Headers, shared by all records derived from the same input record.
     pub headers: Headers,
 }
 
 impl Record {
-    /// Record without headers.
+    /// Creates a record with no headers.
     pub fn new(key: Option<Value>, value: Option<Value>, timestamp: i64) -> Self {
         Self { key, value, timestamp, headers: Headers::default() }
     }
 
-    /// The record with another value.
+    /// Replaces the value.
     #[must_use]
     #[inline]
     pub fn with_value(mut self, value: Option<Value>) -> Self {
@@ -107,7 +107,7 @@ impl Record {
         self
     }
 
-    /// The record with another key.
+    /// Replaces the key.
     #[must_use]
     #[inline]
     pub fn with_key(mut self, key: Option<Value>) -> Self {
@@ -115,7 +115,7 @@ impl Record {
         self
     }
 
-    /// The record with another timestamp.
+    /// Replaces the timestamp.
     #[must_use]
     #[inline]
     pub fn with_timestamp(mut self, timestamp: i64) -> Self {
@@ -124,10 +124,10 @@ impl Record {
     }
 }
 
-/// Where the record that is being processed came from.
+/// The topic, partition and offset of the record being processed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordMetadata {
-    /// Topic; none in a punctuation.
+    /// Topic; `None` in a punctuation.
     pub topic: Option<Arc<str>>,
     /// Partition; -1 in a punctuation.
     pub partition: i32,
@@ -135,17 +135,17 @@ pub struct RecordMetadata {
     pub offset: i64,
 }
 
-/// Surroundings of the record that is being processed.
+/// The context of the record being processed.
 #[derive(Clone, Debug)]
 pub(crate) struct RecordContext {
     pub timestamp: i64,
     pub headers: Headers,
     pub metadata: RecordMetadata,
-    /// Bytes of the source's record, for the dead letter topic.
+    /// The raw source record, kept for the dead-letter queue.
     pub raw: Option<Arc<RawRecord>>,
 }
 
-/// Refuses timestamps that no topic takes.
+/// Rejects negative timestamps.
 pub(crate) fn check_timestamp(timestamp: i64) -> Result<()> {
     if timestamp < 0 {
         return Err(Error::argument(format!(
@@ -155,7 +155,7 @@ pub(crate) fn check_timestamp(timestamp: i64) -> Result<()> {
     Ok(())
 }
 
-/// Key and value of a record as they lay in its topic.
+/// The serialized key and value of a source record.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RawRecord {
     pub key: Option<Bytes>,
@@ -163,14 +163,14 @@ pub(crate) struct RawRecord {
 }
 
 impl RecordContext {
-    /// Context without a record: that of a punctuation.
+    /// Creates the context of a punctuation, which has no source record.
     pub fn of_punctuation(timestamp: i64) -> Self {
         let metadata = RecordMetadata { topic: None, partition: -1, offset: -1 };
         Self { timestamp, headers: Headers::default(), metadata, raw: None }
     }
 
-    /// The same context with copies of its record's bytes, which lie in the memory of a whole fetch. Caches keep contexts
-    /// for long.
+    /// Copies the raw record out of its fetch buffer, so that a long-lived cache entry does not
+    /// keep the whole buffer alive.
     pub fn for_cache(mut self) -> Self {
         let copy = |bytes: &Option<Bytes>| bytes.as_deref().map(Bytes::copy_from_slice);
         self.raw = self
@@ -179,7 +179,7 @@ impl RecordContext {
         self
     }
 
-    /// The same surroundings without the source's record.
+    /// Returns a copy without the raw source record.
     pub fn without_source(&self) -> Self {
         let Self { timestamp, headers, metadata, .. } = self;
         Self {
@@ -190,7 +190,7 @@ impl RecordContext {
         }
     }
 
-    /// Bytes that the context takes, as Kafka estimates them.
+    /// Returns the size in bytes, as Kafka estimates it.
     pub fn size(&self) -> usize {
         let topic = self.metadata.topic.as_ref().map_or(0, |topic| topic.len());
         8 + 8 + 4 + topic + self.headers.size()

@@ -1,4 +1,4 @@
-//! Topologies: sources, processors, sinks and stores, connected by their names.
+//! Topologies: graphs of sources, processors, sinks and stores, connected by name.
 
 mod copartition;
 mod describe;
@@ -30,15 +30,16 @@ pub use start::TaskOptions;
 pub(crate) use stores::global_source;
 pub use topics::{Changelog, FirstOffset, GlobalStore, SubtopologyTopics};
 
-/// Makes the processors of a node: one for each task.
+/// Creates a node's processor for each task.
 pub type ProcessorSupplier = Arc<dyn Fn() -> Box<dyn Processor> + Send + Sync>;
 
-/// Makes the steps of a node, the application's and this crate's own.
+/// Creates a node's operator, custom or built-in, for each task.
 pub(crate) type OperatorSupplier = Arc<dyn Fn() -> Box<dyn Operator> + Send + Sync>;
 
-/// A graph of processors between topics.
+/// A graph of processors that reads from and writes to topics.
 ///
-/// `StreamsBuilder` makes one out of streams and tables; its own methods add nodes by hand.
+/// Build one from streams and tables with `StreamsBuilder`, or add nodes directly with the methods
+/// of this type.
 #[derive(Clone, Default)]
 pub struct Topology {
     /// Nodes in the order in which they were added, parents first.
@@ -46,12 +47,12 @@ pub struct Topology {
     places: HashMap<String, usize>,
     stores: Vec<StoreEntry>,
     groups: Groups,
-    /// Topics of the application itself, with the number of partitions that they were given.
+    /// Repartition topics, with their explicit partition counts, if any.
     internal_topics: BTreeMap<String, Option<i32>>,
     global_topics: HashSet<String>,
     /// Names of sources whose topics must have the same number of partitions.
     copartitioned: Vec<HashSet<String>>,
-    /// Age of the oldest records to begin with, for topics that have one.
+    /// The duration-based offset reset of each topic that has one.
     reset_ages: BTreeMap<String, Duration>,
 }
 
@@ -108,13 +109,13 @@ impl SinkSpec {
 struct StoreEntry {
     spec: StoreSpec,
     is_global: bool,
-    /// Topic that serves as the changelog, if it is not one of the store's own.
+    /// The source topic that doubles as the store's changelog, if any.
     source_topic: Option<String>,
     users: Vec<String>,
 }
 
 impl Topology {
-    /// Topology without nodes.
+    /// Creates an empty topology.
     pub fn new() -> Self {
         Self::default()
     }
@@ -136,8 +137,8 @@ impl Topology {
         self.source(name, source)
     }
 
-    /// Has the application begin in a topic with the records that are no older than `age`, if it has no offset there yet:
-    /// Kafka's `AutoOffsetReset.byDuration`. This goes before the policy of the source.
+    /// Starts reading `topic` at records no older than `age` if there is no committed offset, like
+    /// Kafka's `AutoOffsetReset.byDuration`. Takes precedence over the source's policy.
     pub fn reset_offset_by_duration(&mut self, topic: &str, age: Duration) -> &mut Self {
         self.reset_ages.insert(topic.to_owned(), age);
         self
@@ -165,7 +166,7 @@ impl Topology {
         Ok(self)
     }
 
-    /// Adds a processor of the application.
+    /// Adds a custom processor. Fails if the name is taken or a parent is invalid.
     pub fn add_processor(
         &mut self,
         name: &str,
@@ -187,7 +188,7 @@ impl Topology {
         Ok(self)
     }
 
-    /// Adds a sink that writes to a topic, or to one that it chooses for each record.
+    /// Adds a sink that writes to a fixed topic or to a topic chosen for each record.
     pub fn add_sink(
         &mut self,
         name: &str,
@@ -198,7 +199,7 @@ impl Topology {
         self.sink(name, SinkSpec::new(topic.into(), produced), parents)
     }
 
-    /// The same with a partitioner.
+    /// Like `add_sink`, with a custom partitioner.
     pub fn add_partitioned_sink(
         &mut self,
         name: &str,
@@ -312,7 +313,7 @@ impl Topology {
         self.copartitioned.push(sources);
     }
 
-    /// Puts another source into the groups of one that was merged into it.
+    /// Replaces a merged source with its replacement in all copartition groups.
     pub(crate) fn replace_copartitioned(&mut self, replaced: &str, by: &str) {
         for group in self.copartitioned.iter_mut().filter(|group| group.contains(replaced)) {
             group.remove(replaced);
@@ -320,7 +321,7 @@ impl Topology {
         }
     }
 
-    /// Refuses joined repartition topics that were given different numbers of partitions.
+    /// Rejects copartitioned repartition topics whose explicit partition counts differ.
     pub(crate) fn check_copartitioned(&self) -> Result<()> {
         for group in &self.copartitioned {
             let topics =
@@ -349,7 +350,7 @@ pub(crate) fn operator_of(supplier: ProcessorSupplier) -> OperatorSupplier {
     Arc::new(move || Box::new(UserProcessor(Mutex::new(supplier()))))
 }
 
-/// Pattern that matches whole topics alone.
+/// Compiles a pattern so that it must match the whole topic name.
 fn compiled(pattern: &str) -> Result<Regex> {
     Regex::new(&format!("^(?:{pattern})$"))
         .map_err(|error| Error::topology(format!("Pattern {pattern}: {error}")))

@@ -1,4 +1,4 @@
-//! Keys and values of any type, cheap to clone.
+//! Type-erased keys and values that are cheap to clone.
 
 use std::any::{Any, type_name};
 use std::fmt;
@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use crate::error::{Error, ErrorKind, Result};
 
-/// A key or a value whose type only serdes and functions know.
+/// A type-erased key or value, whose concrete type only serdes and user functions know.
 ///
-/// Null is no value: wherever Kafka allows null, this crate takes an `Option<Value>`.
+/// A `Value` is never null. Wherever Kafka allows null, this crate uses `Option<Value>`.
 #[derive(Clone)]
 pub struct Value(Arc<dyn Content>);
 
@@ -49,25 +49,25 @@ impl PartialEq for Value {
 }
 
 impl Value {
-    /// Value that holds `content`.
+    /// Wraps `content`.
     #[inline]
     pub fn new<T: Any + Send + Sync + PartialEq>(content: T) -> Self {
         Self(Arc::new(content))
     }
 
-    /// Content, if it is of type `T`.
+    /// Returns the content, or `None` if it is not a `T`.
     #[inline]
     pub fn get<T: Any>(&self) -> Option<&T> {
-        // The content itself, not the Arc around it, which is a `Content` as well.
+        // Dereference first, because the `Arc` also implements `Content`.
         (*self.0).any().downcast_ref()
     }
 
-    /// Content to change in place, if it is of type `T` and no other value shares it.
+    /// Returns the content for modification, or `None` if it is shared or is not a `T`.
     pub fn get_mut<T: Any>(&mut self) -> Option<&mut T> {
         Arc::get_mut(&mut self.0)?.any_mut().downcast_mut()
     }
 
-    /// Content as a `T`; an error of class `ClassCastException` if it is of another type.
+    /// Returns the content, or a `ClassCast` error if it is not a `T`.
     #[inline]
     pub fn cast<T: Any>(&self) -> Result<&T> {
         self.get().ok_or_else(|| {
@@ -76,8 +76,8 @@ impl Value {
         })
     }
 
-    /// Content as a `T`, copied only if other values share it; an error of class `ClassCastException` if it is of
-    /// another type.
+    /// Takes the content, cloning it only if it is shared. Returns a `ClassCast` error if it is not
+    /// a `T`.
     #[inline]
     pub fn take<T: Any + Clone + Send + Sync>(self) -> Result<T> {
         self.cast::<T>()?;
@@ -85,7 +85,7 @@ impl Value {
         Ok(Arc::unwrap_or_clone(content.expect("the type was checked")))
     }
 
-    /// Name of the content's type.
+    /// Returns the name of the content's type.
     pub fn type_name(&self) -> &'static str {
         (*self.0).name()
     }
@@ -97,19 +97,19 @@ impl fmt::Debug for Value {
     }
 }
 
-/// Update of a row of a table: its new and, where the next operations need it, its old value.
+/// An update to a table row: the new value and, if downstream operations need it, the old value.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Change {
-    /// Value from now on; none if the row is deleted.
+    /// The new value, or `None` if the row was deleted.
     pub new: Option<Value>,
-    /// Value until now.
+    /// The previous value, or `None` if there was none or it is not needed.
     pub old: Option<Value>,
     /// False if a versioned table already has a newer value.
     pub is_latest: bool,
 }
 
 impl Change {
-    /// Update to the newest value of a row.
+    /// Creates an update to the latest version of a row.
     #[inline]
     pub fn latest(new: Option<Value>, old: Option<Value>) -> Self {
         Self { new, old, is_latest: true }
@@ -119,7 +119,7 @@ impl Change {
         Some(Value::new(self))
     }
 
-    /// Change in the value of a table's record.
+    /// Extracts the update from the value of a table record.
     pub(crate) fn of(value: Option<&Value>) -> Result<Change> {
         match value {
             Some(value) => value.cast::<Change>().cloned(),
@@ -133,7 +133,7 @@ impl Change {
 pub struct Stamped {
     /// The value.
     pub value: Value,
-    /// Milliseconds since 1970.
+    /// Milliseconds since the Unix epoch.
     pub timestamp: i64,
 }
 
@@ -142,6 +142,6 @@ pub struct Stamped {
 pub struct Row {
     /// The value.
     pub value: Value,
-    /// Milliseconds since 1970; none in stores of plain values.
+    /// Milliseconds since the Unix epoch, or `None` if the store is not timestamped.
     pub timestamp: Option<i64>,
 }

@@ -1,4 +1,4 @@
-//! Windows of time: how they are defined, and which of them a record falls into.
+//! Window definitions, and the assignment of timestamps to windows.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use crate::value::Value;
 
 /// A length of time, as a `Duration` or in milliseconds.
 pub trait Milliseconds {
-    /// The length in milliseconds; one that does not fit is the longest.
+    /// Returns the duration in milliseconds, saturating at `i64::MAX`.
     fn milliseconds(self) -> i64;
 }
 
@@ -23,22 +23,22 @@ impl Milliseconds for Duration {
     }
 }
 
-/// A span of time. Whether the end belongs to it depends on the kind of window.
+/// A time interval. The end is inclusive or exclusive depending on the kind of window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Window {
-    /// First millisecond.
+    /// Inclusive start, in milliseconds since the Unix epoch.
     pub start: i64,
-    /// End in milliseconds.
+    /// End, in milliseconds since the Unix epoch.
     pub end: i64,
 }
 
 impl Window {
-    /// Window of a length; one that would go beyond the end of time ends there.
+    /// Creates a window of `size` milliseconds. The end saturates at `i64::MAX`.
     pub fn of_size(start: i64, size: i64) -> Self {
         Self { start, end: start.saturating_add(size) }
     }
 
-    /// The window as one of a session, which may begin and end in the same millisecond.
+    /// Validates a session window, whose start and end may be equal.
     pub(crate) fn of_session(self) -> Result<Self> {
         if self.start < 0 {
             return Err(Error::argument("Window startMs time cannot be negative."));
@@ -51,7 +51,7 @@ impl Window {
         Ok(self)
     }
 
-    /// The window as one of a known size, which cannot be 0.
+    /// Validates a time window, which must not be empty.
     pub(crate) fn of_time(self) -> Result<Self> {
         let window = self.of_session()?;
         if window.start == window.end {
@@ -79,18 +79,21 @@ pub struct TimeWindows {
 }
 
 impl TimeWindows {
-    /// Tumbling windows that close as soon as a later record comes.
+    /// Creates tumbling windows that close as soon as stream time reaches their end. Fails unless
+    /// `size` is positive.
     pub fn of_size_with_no_grace(size: impl Milliseconds) -> Result<Self> {
         Self::of_size_and_grace(size, 0_i64)
     }
 
-    /// Tumbling windows that take late records for `grace` milliseconds after their end.
+    /// Creates tumbling windows that accept out-of-order records for `grace` after their end. Fails
+    /// if `size` is not positive or `grace` is negative.
     pub fn of_size_and_grace(size: impl Milliseconds, grace: impl Milliseconds) -> Result<Self> {
         let (size, grace) = (size.milliseconds(), grace.milliseconds());
         Self { size, advance: size, grace }.checked()
     }
 
-    /// The same windows, but a new one begins every `advance` milliseconds.
+    /// Starts a new window every `advance`. Fails unless `advance` is positive and at most the
+    /// window size.
     pub fn advance_by(self, advance: impl Milliseconds) -> Result<Self> {
         Self { advance: advance.milliseconds(), ..self }.checked()
     }
@@ -111,7 +114,7 @@ impl TimeWindows {
     }
 }
 
-/// Windows that hold all records which lie no further apart than a difference; both ends belong to them.
+/// Windows that group records within a maximum time difference. Both ends are inclusive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SlidingWindows {
     pub(crate) difference: i64,
@@ -119,12 +122,13 @@ pub struct SlidingWindows {
 }
 
 impl SlidingWindows {
-    /// Windows that close as soon as a later record comes.
+    /// Creates windows that close as soon as stream time passes their end.
     pub fn of_time_difference_with_no_grace(difference: impl Milliseconds) -> Result<Self> {
         Self::of_time_difference_and_grace(difference, 0_i64)
     }
 
-    /// Windows that take late records for `grace` milliseconds after their end.
+    /// Creates windows that accept out-of-order records for `grace` after their end. Fails if
+    /// either duration is negative.
     pub fn of_time_difference_and_grace(
         difference: impl Milliseconds,
         grace: impl Milliseconds,
@@ -136,7 +140,7 @@ impl SlidingWindows {
     }
 }
 
-/// Windows that last as long as records follow each other within a gap.
+/// Windows that grow as long as each record is within an inactivity gap of another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SessionWindows {
     pub(crate) gap: i64,
@@ -144,12 +148,13 @@ pub struct SessionWindows {
 }
 
 impl SessionWindows {
-    /// Sessions that close as soon as a later record comes.
+    /// Creates sessions that close as soon as stream time passes their end plus `gap`.
     pub fn of_inactivity_gap_with_no_grace(gap: impl Milliseconds) -> Result<Self> {
         Self::of_inactivity_gap_and_grace(gap, 0_i64)
     }
 
-    /// Sessions that take late records for `grace` milliseconds after their gap.
+    /// Creates sessions that accept out-of-order records for `grace` after the gap. Fails if either
+    /// duration is negative.
     pub fn of_inactivity_gap_and_grace(
         gap: impl Milliseconds,
         grace: impl Milliseconds,
@@ -170,19 +175,19 @@ pub struct UnlimitedWindows {
 }
 
 impl UnlimitedWindows {
-    /// Window from 1970 on.
+    /// Creates a window that starts at the Unix epoch.
     pub fn of() -> Self {
         Self::default()
     }
 
-    /// Window from a time on.
+    /// Sets the start, in milliseconds since the Unix epoch. Fails if it is negative.
     pub fn start_on(self, start: i64) -> Result<Self> {
         not_negative(start, "Window start time (startMs)")?;
         Ok(Self { start })
     }
 }
 
-/// How far apart two records may lie to be joined.
+/// The maximum time difference between two records that are joined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct JoinWindows {
     pub(crate) before: i64,
@@ -192,12 +197,13 @@ pub struct JoinWindows {
 }
 
 impl JoinWindows {
-    /// Window to both sides, for streams whose records come in order.
+    /// Creates a symmetric window with no grace period.
     pub fn of_time_difference_with_no_grace(difference: impl Milliseconds) -> Result<Self> {
         Self::of_time_difference_and_grace(difference, 0_i64)
     }
 
-    /// Window to both sides, for streams whose records come up to `grace` milliseconds late.
+    /// Creates a symmetric window that accepts records up to `grace` late. Fails if either duration
+    /// is negative.
     pub fn of_time_difference_and_grace(
         difference: impl Milliseconds,
         grace: impl Milliseconds,
@@ -206,18 +212,21 @@ impl JoinWindows {
         Self { before: difference, after: difference, grace, sends_early: false }.checked()
     }
 
-    /// The same window, but the other record may be older by `before` milliseconds.
+    /// Sets how much older the other stream's record may be. Fails if the window size would be
+    /// negative.
     pub fn before(self, before: impl Milliseconds) -> Result<Self> {
         Self { before: before.milliseconds(), ..self }.checked()
     }
 
-    /// The same window, but a record without a partner leaves at once, and again with its partner when that comes.
+    /// Emits an unmatched record immediately instead of when its window closes. A later match is
+    /// emitted as well.
     #[must_use]
     pub fn with_early_results(self) -> Self {
         Self { sends_early: true, ..self }
     }
 
-    /// The same window, but the other record may be newer by `after` milliseconds.
+    /// Sets how much newer the other stream's record may be. Fails if the window size would be
+    /// negative.
     pub fn after(self, after: impl Milliseconds) -> Result<Self> {
         Self { after: after.milliseconds(), ..self }.checked()
     }
@@ -233,17 +242,17 @@ impl JoinWindows {
     }
 }
 
-/// Windows that are known before their records come: fixed ones, or the one without an end.
+/// Windows whose boundaries do not depend on the records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FixedWindows {
     /// Tumbling and hopping windows.
     Time(TimeWindows),
-    /// The window without an end.
+    /// A single window that never ends.
     Unlimited(UnlimitedWindows),
 }
 
 impl FixedWindows {
-    /// Windows that hold a time, the earliest first.
+    /// Returns the windows that contain `timestamp`, earliest first.
     pub(crate) fn windows_for(&self, timestamp: i64) -> impl Iterator<Item = Window> + use<> {
         let (size, advance) = (self.size(), self.advance());
         let first = match self {
@@ -270,7 +279,7 @@ impl FixedWindows {
         }
     }
 
-    /// Time between the starts of two windows.
+    /// Returns the interval between consecutive window starts.
     pub(crate) fn advance(&self) -> i64 {
         match self {
             Self::Time(windows) => windows.advance,
@@ -279,13 +288,13 @@ impl FixedWindows {
     }
 }
 
-/// When a windowed aggregate sends its results.
+/// When a windowed aggregation emits its results.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum EmitStrategy {
-    /// Each update.
+    /// Emit every update.
     #[default]
     OnWindowUpdate,
-    /// Only the last result, once the window takes no more records.
+    /// Emit only the final result, when the window closes.
     OnWindowClose,
 }
 

@@ -1,4 +1,4 @@
-//! Wrapper around the processors of a topology, such as for logs or traces of one's own.
+//! Processor wrappers, which add behavior such as logging or tracing to every processor.
 
 use std::sync::Arc;
 
@@ -6,14 +6,16 @@ use crate::error::Result;
 use crate::record::Record;
 use crate::task::ProcessorContext;
 
-/// Processor that a [`ProcessorWrapper`] was called for.
+/// The processor that a [`ProcessorWrapper`] wraps.
 pub type NextProcessor<'a> = &'a mut dyn FnMut(&mut ProcessorContext<'_>, Record) -> Result<()>;
 
-/// Stands around every processor of a topology, those of streams and tables as well: Kafka's interface of this name.
+/// Wraps every processor in a topology, including DSL operators, like Kafka's interface of the same
+/// name.
 ///
-/// `StreamsConfig::register_processor_wrapper` gives it a name for `processor.wrapper.class`.
+/// Register it with `StreamsConfig::register_processor_wrapper` and select it with
+/// `processor.wrapper.class`.
 pub trait ProcessorWrapper: Send + Sync {
-    /// Called for each record that a processor is given. `next` is the processor itself.
+    /// Called for each record that a processor receives. Call `next` to run the processor.
     fn process(
         &self,
         processor: &str,
@@ -23,5 +25,5 @@ pub trait ProcessorWrapper: Send + Sync {
     ) -> Result<()>;
 }
 
-/// A wrapper that many tasks share.
+/// A shared reference to a processor wrapper.
 pub type ProcessorWrapperRef = Arc<dyn ProcessorWrapper>;

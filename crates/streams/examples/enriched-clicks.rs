@@ -1,7 +1,8 @@
-//! Adds to each click what is known of its user.
+//! Enriches each click with the user's profile.
 //!
-//! The users lie in a database, whose changes come as a topic. The application keeps them as a table beside the stream:
-//! a lookup is local, and the database is left alone. `cargo run --example enriched-clicks`
+//! The users are stored in a database whose changes are published to a topic. The application reads
+//! that topic as a table, so lookups are local and put no load on the database. Run with
+//! `cargo run --example enriched-clicks`.
 
 use ottla_streams::{Json, KStream, KTable, Result, StreamsBuilder, StreamsConfig, Topology};
 use serde::{Deserialize, Serialize};
@@ -22,13 +23,13 @@ struct User {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct EnrichedClick {
     page: String,
-    /// None if the user is not known, or not yet.
+    /// `None` if the user is not in the table (yet).
     user: Option<User>,
 }
 
 fn topology(config: &StreamsConfig) -> Result<Topology> {
     let builder = StreamsBuilder::new(config);
-    // Both topics have the user's id as key.
+    // Both topics are keyed by user ID.
     let users: KTable<String, Json<User>> = builder.table(USERS);
     let clicks: KStream<String, String> = builder.stream(CLICKS);
     clicks

@@ -1,7 +1,8 @@
-//! Counts the requests in an nginx log by operating system, in windows of two seconds.
+//! Counts the requests in an nginx log by operating system, in two-second windows.
 //!
-//! The lines come from the topic `access_log`, as text or as Kafka Connect writes them: in JSON, with the line as
-//! payload. Into an empty topic it writes a few of its own. `cargo run --example os-check`
+//! The lines are read from the topic `access_log`, either as plain text or in Kafka Connect's JSON
+//! envelope. If the topic is empty, the example writes a few sample lines. Run with
+//! `cargo run --example os-check`.
 
 use std::time::Duration;
 
@@ -15,7 +16,8 @@ const INPUT: &str = "access_log";
 const OUTPUT: &str = "os-check";
 const WINDOW: Duration = Duration::from_secs(2);
 
-/// Names in user agents, and the system that each stands for. Android calls itself Linux as well, and iOS Mac OS.
+/// User agent substrings and the operating systems they identify. Order matters: Android user
+/// agents also contain "Linux", and iOS user agents also contain "Mac OS".
 const SYSTEMS: [(&str, &str); 6] = [
     ("Android", "android"),
     ("iPhone", "ios"),

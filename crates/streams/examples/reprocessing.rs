@@ -1,8 +1,9 @@
-//! Corrects results by running a second version of an application beside the first.
+//! Corrects results by running a second version of an application alongside the first.
 //!
-//! Version 1 counts the views of a page apart for each query string, which is a mistake. Version 2 has another
-//! `application.id`, so it begins with the first record that the topic still holds, and writes to a topic of its own.
-//! When it has caught up, readers move to the new topic, and version 1 is stopped. `cargo run --example reprocessing`
+//! Version 1 has a bug: it counts the views of a page separately for each query string. Version 2
+//! has a different `application.id`, so it starts at the earliest retained record, and it writes to
+//! a separate topic. Once it has caught up, consumers switch to the new topic and version 1 is
+//! stopped. Run with `cargo run --example reprocessing`.
 
 use ottla_streams::{KStream, Result, StreamsBuilder, StreamsConfig, Topology};
 
@@ -11,7 +12,7 @@ mod cluster;
 
 const INPUT: &str = "page-views";
 
-/// Name of a version, both as `application.id` and as topic of its results.
+/// Returns the name that a version uses for both its `application.id` and its output topic.
 fn name_of(version: u32) -> String {
     format!("views-by-page-v{version}")
 }

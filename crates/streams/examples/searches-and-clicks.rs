@@ -1,6 +1,7 @@
-//! Joins what users searched for with the results that they clicked on.
+//! Joins users' searches with the results they clicked on.
 //!
-//! A click belongs to a search of the same user in the minute before it. `cargo run --example searches-and-clicks`
+//! A click matches the same user's searches from the preceding minute. Run with
+//! `cargo run --example searches-and-clicks`.
 
 use std::time::Duration;
 
@@ -22,11 +23,11 @@ struct ClickedSearch {
 
 fn topology(config: &StreamsConfig) -> Result<Topology> {
     let builder = StreamsBuilder::new(config);
-    // Both topics have the user's id as key.
+    // Both topics are keyed by user ID.
     let searches: KStream<String, String> = builder.stream(SEARCHES);
     let clicks: KStream<String, String> = builder.stream(CLICKS);
     let minute = Duration::from_secs(60);
-    // Records that come up to ten seconds late still find each other.
+    // Records that arrive up to ten seconds late are still joined.
     let windows = JoinWindows::of_time_difference_and_grace(minute, Duration::from_secs(10))?;
     searches
         .join(

@@ -1,9 +1,10 @@
-//! An instance of an application on `ottla-streams`, the twin of `Instance.java`. It prints its states, and closes on
-//! SIGTERM (Ctrl-C on Windows).
+//! An `ottla-streams` application instance, equivalent to `Instance.java`. It prints its state
+//! transitions and shuts down on SIGTERM (Ctrl-C on Windows).
 //!
 //! - `TOPOLOGY KEY=VALUE...` runs an instance with these settings
 //! - `describe TOPOLOGY KEY=VALUE...` prints the topology
-//! - `feed TOPIC KEY=VALUE...` writes input: to a topic, or with `judged` to all topics of that topology
+//! - `feed TOPIC KEY=VALUE...` writes input to a topic; `feed judged` writes to all input topics of
+//!   the `judged` topology
 
 mod instance;
 

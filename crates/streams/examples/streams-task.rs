@@ -1,11 +1,11 @@
-//! A task of X1's applications without a cluster, for a profile that counts instructions:
+//! Runs one task of a benchmark X1 application without a cluster, to profile instruction counts:
 //!
 //! ```text
 //! valgrind --tool=callgrind --collect-atstart=no --toggle-collect='*measured*' streams-task APPLICATION RECORDS
 //! ```
 //!
-//! The instructions by the number of records are the task's share of a record: consumer, producer and the database on disk
-//! are not in them.
+//! Dividing the instruction count by the number of records gives the task's cost per record. This
+//! excludes the consumer, the producer and the on-disk database.
 
 extern crate ottla_streams_core as ottla_streams;
 
@@ -23,11 +23,11 @@ use ottla_streams::task::{InputRecord, Task};
 use ottla_streams::topology::TaskOptions;
 use ottla_streams::{Result, StreamsBuilder, StreamsConfig};
 
-/// Keys of one of four partitions.
+/// Number of keys in one of the four partitions.
 const KEYS: usize = 25_000;
-/// Records that a task is given at a time, and processes before the producer has its turn.
+/// Number of records that the task receives and processes before its output is collected.
 const FETCHED: usize = 250;
-/// Records of a task between two commits: what half a second brings.
+/// Number of records between commits: about half a second of input.
 const COMMITTED: usize = 20_000;
 const CACHES: &str = "2621440";
 
@@ -69,7 +69,8 @@ fn run(application: &str, records: usize) -> Result<usize> {
     measured(&mut task, &disk, &rest)
 }
 
-/// Records as `feed` of the instances writes them, in the memory of fetches.
+/// Returns the records that `streams-instance feed` would write. Key and value share a buffer, as
+/// they do in a fetch response.
 fn input(topic: &str, records: usize) -> Vec<InputRecord> {
     let topic: Arc<str> = topic.into();
     let record = |record: usize| {
@@ -88,7 +89,7 @@ fn input(topic: &str, records: usize) -> Vec<InputRecord> {
     (0..records).map(record).collect()
 }
 
-/// Changelog of counts by key.
+/// Returns the changelog records of a count by key.
 fn changelog(records: usize) -> Vec<InputRecord> {
     let mut input = input("changelog", records);
     for (number, record) in input.iter_mut().enumerate() {
@@ -103,7 +104,7 @@ fn measured(task: &mut Task, disk: &Disk, input: &[InputRecord]) -> Result<usize
     feed(task, disk, input)
 }
 
-/// Has a task process records in turns as a stream thread does. Returns the number of records that it writes.
+/// Processes records in batches, as a stream thread does. Returns the number of output records.
 fn feed(task: &mut Task, disk: &Disk, input: &[InputRecord]) -> Result<usize> {
     let (mut written, mut produced, mut uncommitted) = (0, Vec::new(), 0);
     for records in input.chunks(FETCHED) {
@@ -148,7 +149,7 @@ fn restored(task: &mut Task, disk: &Disk, changelog: &[InputRecord]) -> Result<u
     Ok(0)
 }
 
-/// Rows behind the stores, as the database on disk has them.
+/// In-memory stand-in for the on-disk database that backs the stores.
 #[derive(Clone, Default)]
 struct Disk(Arc<Mutex<BTreeMap<Bytes, Bytes>>>);
 

@@ -1,8 +1,8 @@
-//! Finds the ten stocks whose price has changed most on a day.
+//! Finds the ten stocks with the largest price change of the day.
 //!
-//! No instance sees all trades, so there are two stages. The first one follows each stock, on as many instances as
-//! there are partitions. Its results are few, and go through a topic with a single partition to the second stage, which
-//! ranks them. `cargo run --example top-movers`
+//! No instance sees all trades, so there are two stages. The first stage tracks each stock, on up
+//! to one instance per partition. Its output is small and goes through a single-partition topic to
+//! the second stage, which ranks the stocks. Run with `cargo run --example top-movers`.
 
 use std::time::Duration;
 
@@ -44,7 +44,7 @@ fn topology(config: &StreamsConfig) -> Result<Topology> {
         })
         .to_stream()
         .filter_non_null()
-        // The key of the second stage is the day, by its first millisecond.
+        // The second stage is keyed by the timestamp of the start of the day.
         .map(|stock, prices| {
             let first = prices.first.unwrap_or(prices.last);
             let change = (prices.last - first) / first * 100.0;

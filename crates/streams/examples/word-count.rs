@@ -1,6 +1,6 @@
-//! Counts words: the first program of Kafka's own tutorial, with its topics.
+//! The word count application from the Kafka Streams tutorial, with the same topic names.
 //!
-//! `cargo run --example word-count`
+//! Run with `cargo run --example word-count`.
 
 use ottla_streams::{KStream, Materialized, Result, StreamsBuilder, StreamsConfig, Topology};
 

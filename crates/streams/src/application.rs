@@ -1,4 +1,4 @@
-//! An instance of an application: what its threads share.
+//! State shared by all threads of an application instance.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -25,21 +25,21 @@ use crate::state_dir::StateDirectory;
 use crate::streams::ExceptionResponse;
 use crate::thread::ThreadHandle;
 
-/// Time for which the number of a topic's partitions is taken to be the same.
+/// How long a topic's partition count is cached.
 const METADATA_AGE: Duration = Duration::from_secs(60);
 
-/// Called after each change of state, with the new and the old one.
+/// Called after each state transition with the new state and the old state.
 pub(crate) type StateListener = Box<dyn Fn(State, State) + Send + Sync>;
-/// Decides what happens after an error that ended a thread.
+/// Decides what to do when a thread dies with an error.
 pub(crate) type UncaughtHandler = Box<dyn Fn(&Error) -> ExceptionResponse + Send + Sync>;
 
 pub(crate) struct Application {
     pub topology: Topology,
     pub config: StreamsConfig,
     pub settings: Settings,
-    /// Identity of the instance, from which the names of its clients are made.
+    /// Identifies the instance. The default client IDs are derived from it.
     pub process_id: ProcessId,
-    /// Local state; none without stores on disk, and once the instance is closed.
+    /// The state directory. `None` if there are no persistent stores or the instance is closed.
     pub directory: Mutex<Option<Arc<StateDirectory>>>,
     pub client_id: String,
     pub admin: Admin,
@@ -49,24 +49,24 @@ pub(crate) struct Application {
     pub listener: Mutex<Option<StateListener>>,
     pub uncaught: Mutex<Option<UncaughtHandler>>,
     pub listeners: Listeners,
-    /// Reason for which this instance, as the group's leader, could not assign the tasks.
+    /// The reason why this instance, as group leader, failed to assign the tasks.
     pub assignment_error: Mutex<Option<Error>>,
-    /// Time since when a source topic has been missing at every assignment.
+    /// Start of the current run of assignments in which a source topic was missing.
     pub source_missing_since: Mutex<Option<Instant>>,
     pub sources: Mutex<KnownSources>,
-    /// True while no records are processed although the threads run.
+    /// True while processing is paused. The threads keep running.
     pub is_paused: AtomicBool,
-    /// True once a thread has had an assignment.
+    /// True once any thread has received an assignment.
     has_joined: AtomicBool,
     state: watch::Sender<State>,
-    /// Error that ended the instance, or a thread of it.
+    /// The last error that terminated the instance or one of its threads.
     last_error: Mutex<Option<Error>>,
-    /// Error after which a thread tries again.
+    /// The error that a thread is currently retrying after.
     hindrance: Mutex<Option<Error>>,
     failed_threads: AtomicU64,
-    /// True once a handler chose to end all instances.
+    /// True once the uncaught exception handler has chosen to shut down all instances.
     ends_all: AtomicBool,
-    /// True if the threads stay members of the group when they end.
+    /// True if the threads do not leave the group on shutdown.
     remains_in_group: AtomicBool,
 }
 
@@ -129,7 +129,7 @@ impl Application {
         self.is_paused.load(Ordering::Relaxed)
     }
 
-    /// Takes note that the group has assigned tasks to a thread.
+    /// Records that a thread has received an assignment.
     pub fn joined(&self) {
         self.has_joined.store(true, Ordering::Relaxed);
     }
@@ -142,7 +142,7 @@ impl Application {
         self.ends_all.load(Ordering::Relaxed)
     }
 
-    /// Has the threads stay members of the group when they end, until their sessions time out.
+    /// Keeps the threads in the group after shutdown, until their sessions time out.
     pub fn remain_in_group(&self) {
         self.remains_in_group.store(true, Ordering::Relaxed);
     }
@@ -151,7 +151,7 @@ impl Application {
         self.remains_in_group.load(Ordering::Relaxed)
     }
 
-    /// Tells whether the application reads or writes a topic.
+    /// Returns a predicate that tests whether the application reads or writes a topic.
     pub fn used_topics(&self) -> Result<impl Fn(&str) -> bool> {
         let mut topics: BTreeSet<Arc<str>> = BTreeSet::new();
         for part in self.topology.topics(&self.config)? {
@@ -166,8 +166,9 @@ impl Application {
         })
     }
 
-    /// Number of a topic's partitions, for the application's partitioners. Called by the stream threads, which must not
-    /// wait inside the runtime: another thread does it for topics that are not known yet.
+    /// Returns a function that looks up a topic's partition count for custom partitioners. Stream
+    /// threads call it from inside the runtime, where they cannot use `block_on`, so a cache miss
+    /// is resolved on a helper thread.
     pub fn partition_count(&self) -> PartitionCount {
         let (cluster, runtime) = (self.admin.cluster().clone(), self.runtime.clone());
         let known: Mutex<HashMap<String, (i32, Instant)>> = Mutex::default();
@@ -198,7 +199,8 @@ impl Application {
         })
     }
 
-    /// State that a thread can offer: its own tasks, and those on disk that no thread of this instance has.
+    /// Returns the offset sums that a thread reports: those of its own tasks, and those of on-disk
+    /// tasks that no thread of this instance owns.
     pub fn offset_sums(&self, thread: &ThreadHandle) -> BTreeMap<TaskId, i64> {
         let used = |thread: &Arc<ThreadHandle>| thread.tasks.lock().ids();
         let used: BTreeSet<_> = self.threads.lock().iter().flat_map(used).collect();
@@ -215,27 +217,27 @@ impl Application {
         sums
     }
 
-    /// Takes note of an error that ended a thread.
+    /// Records an error that terminated a thread.
     pub fn note(&self, error: &Error) {
         *self.last_error.lock() = Some(error.clone());
     }
 
-    /// Last error that ended a thread.
+    /// Returns the last error that terminated a thread.
     pub fn last_error(&self) -> Option<Error> {
         self.last_error.lock().clone()
     }
 
-    /// Takes note of an error after which a thread tries again, or that it works.
+    /// Records an error that a thread will retry after. `None` clears the error.
     pub fn hinder(&self, error: Option<&Error>) {
         *self.hindrance.lock() = error.cloned();
     }
 
-    /// Last error after which a thread tries again, until it works.
+    /// Returns the last retriable error, or `None` once a retry has succeeded.
     pub fn hindrance(&self) -> Option<Error> {
         self.hindrance.lock().clone()
     }
 
-    /// Number of threads that ended with an error.
+    /// Returns the number of threads that died with an error.
     pub fn failed_threads(&self) -> u64 {
         self.failed_threads.load(Ordering::Relaxed)
     }
@@ -248,7 +250,7 @@ impl Application {
         self.state.subscribe()
     }
 
-    /// Goes to another state, if Kafka allows the step.
+    /// Transitions to `next`. Returns false if Kafka's state machine does not allow the transition.
     pub fn become_state(&self, next: State) -> bool {
         let mut last = None;
         self.state.send_if_modified(|state| {
@@ -283,7 +285,7 @@ impl Application {
         Ok(())
     }
 
-    /// Takes note of a thread's new state.
+    /// Updates the instance's state after a thread has changed state.
     pub fn thread_changed(&self) {
         let states: Vec<ThreadState> =
             self.threads.lock().iter().map(|thread| thread.state()).collect();
@@ -294,7 +296,7 @@ impl Application {
 }
 
 impl Application {
-    /// Ends all threads; the instance goes to `last` once they have ended.
+    /// Stops all threads. The instance transitions to `last` once they have exited.
     pub fn stop_threads(this: &Arc<Self>, last: State) {
         let threads = this.threads.lock().clone();
         threads.iter().for_each(|thread| thread.stop());
@@ -308,7 +310,8 @@ impl Application {
         });
     }
 
-    /// Deletes local state of tasks that left this instance, again and again until it closes.
+    /// Periodically deletes the local state of tasks that have migrated away, until the instance
+    /// closes.
     pub fn clean_regularly(this: &Arc<Self>) {
         let (application, delay) = (Arc::downgrade(this), this.settings.cleanup_delay);
         let mut states = this.states();
@@ -321,20 +324,20 @@ impl Application {
                 let directory =
                     application.upgrade().and_then(|this| this.directory.lock().clone());
                 let Some(directory) = directory else { return };
-                // Fails only if the runtime ends.
+                // Fails only if the runtime is shutting down.
                 let _ = tokio::task::spawn_blocking(move || directory.clean(delay)).await;
             }
         });
     }
 
-    /// Ends this instance after another one, or this one, asked for the end of all.
+    /// Shuts this instance down because some instance requested an application-wide shutdown.
     pub fn end_with_all(this: &Arc<Self>) {
         if this.become_state(State::PendingError) {
             Self::stop_threads(this, State::Error);
         }
     }
 
-    /// Has the handler decide about an error that ended a thread.
+    /// Passes a thread's fatal error to the uncaught exception handler and acts on the response.
     pub fn thread_failed(this: &Arc<Self>, thread: &ThreadHandle, error: &Error) {
         this.failed_threads.fetch_add(1, Ordering::Relaxed);
         this.note(error);
@@ -346,7 +349,7 @@ impl Application {
         if response == ExceptionResponse::ShutdownApplication {
             this.ends_all.store(true, Ordering::Relaxed);
         }
-        // To end all instances takes a thread as well: it tells the group's leader.
+        // An application-wide shutdown also needs a new thread, to notify the group leader.
         if response != ExceptionResponse::ShutdownClient && this.state().is_running_or_rebalancing()
         {
             match ThreadHandle::start(this) {

@@ -1,4 +1,4 @@
-//! Errors of the clients as those of Kafka Streams.
+//! Converts client errors to Kafka Streams errors.
 
 use std::collections::BTreeSet;
 
@@ -6,12 +6,12 @@ use ottla_client::{Error as ClientError, ErrorCode, ErrorKind as ClientErrorKind
 use ottla_streams_core::assignor::JVM_MEMBERS;
 use ottla_streams_core::{Error, ErrorKind};
 
-/// Error of class `StreamsException`.
+/// Creates the equivalent of a `StreamsException`.
 pub(crate) fn streams(message: impl Into<String>) -> Error {
     Error::new(ErrorKind::Streams, message)
 }
 
-/// Failure of a client. Its kind is `Timeout` if another attempt may succeed.
+/// Converts a client error. The kind is `Timeout` if a retry may succeed.
 pub(crate) fn failed(error: &ClientError) -> Error {
     if error.code() == Some(ErrorCode::InconsistentGroupProtocol) {
         return streams(JVM_MEMBERS).caused_by(streams(error.to_string()));
@@ -27,7 +27,7 @@ pub(crate) fn failed(error: &ClientError) -> Error {
     let kind = if is_migration(error) {
         ErrorKind::TaskMigrated
     } else if matches!(error, ClientError::Resolve { .. }) {
-        // Kafka refuses to start with such a `bootstrap.servers`.
+        // Kafka Streams fails at startup if `bootstrap.servers` cannot be resolved.
         ErrorKind::Config
     } else if is_temporary(error) {
         ErrorKind::Timeout
@@ -37,21 +37,22 @@ pub(crate) fn failed(error: &ClientError) -> Error {
     Error::new(kind, error.to_string())
 }
 
-/// Failure that stands in the way of a task's records. If another attempt may succeed, the task goes back to its last
-/// commit, and the records come again.
+/// Converts a client error that affects a task's records. If a retry may succeed, the task rolls
+/// back to its last commit and reprocesses the records.
 pub(crate) fn failed_records(message: impl Into<String>, error: &ClientError) -> Error {
     let cause = failed(error);
     let kind = match cause.kind() {
         ErrorKind::TaskMigrated => return cause,
-        // Names that led to the cluster before are missing in an outage.
+        // Host names that resolved earlier can stop resolving during an outage.
         ErrorKind::Timeout | ErrorKind::Config => ErrorKind::TaskCorrupted,
         _ => ErrorKind::Streams,
     };
     Error::new(kind, message).caused_by(cause)
 }
 
-/// True for errors which say that another member may have this one's tasks by now, or that the coordinator has ended the
-/// transaction in an outage: `InvalidTxnState` is its answer to a commit after `transaction.timeout.ms`.
+/// Returns true if another member may now own this member's tasks, or if the coordinator aborted
+/// the transaction during an outage. A commit after `transaction.timeout.ms` fails with
+/// `InvalidTxnState`.
 fn is_migration(error: &ClientError) -> bool {
     matches!(error, ClientError::CommitFailed)
         || matches!(
@@ -69,7 +70,7 @@ fn is_migration(error: &ClientError) -> bool {
         )
 }
 
-/// True for failures of the network, time-outs, and codes that a later attempt may not meet.
+/// Returns true for network failures, timeouts and retriable error codes.
 fn is_temporary(error: &ClientError) -> bool {
     match error {
         ClientError::TransactionFailed { cause, .. }
@@ -105,7 +106,7 @@ mod tests {
             addresses: "kafka:9092".to_owned(),
             source: std::sync::Arc::new(std::io::ErrorKind::NotFound.into()),
         };
-        // error, its kind, the kind for the records that it concerns
+        // (error, kind from `failed`, kind from `failed_records`)
         let cases = [
             (expired(), ErrorKind::Timeout, ErrorKind::TaskCorrupted),
             (timeout(), ErrorKind::Timeout, ErrorKind::TaskCorrupted),
@@ -125,7 +126,8 @@ mod tests {
                 ErrorKind::Streams,
             ),
             (ErrorCode::MessageTooLarge.into(), ErrorKind::Streams, ErrorKind::Streams),
-            // Another instance has the name of this one: to join again would fence that one in turn.
+            // Another instance has the same instance ID. Rejoining would fence that instance in
+            // turn.
             (ErrorCode::FencedInstanceId.into(), ErrorKind::Streams, ErrorKind::Streams),
             (unresolved, ErrorKind::Config, ErrorKind::TaskCorrupted),
         ];

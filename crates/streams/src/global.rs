@@ -1,4 +1,5 @@
-//! Global stores: every instance holds all of their topics, for all of its tasks.
+//! Global stores. Every instance reads all partitions of their topics and shares the stores among
+//! its tasks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -23,17 +24,17 @@ use crate::task_timeout::TaskTimeout;
 use crate::thread::input;
 use crate::topics::CREATION_PATIENCE;
 
-/// Folder of the global stores beside those of the tasks.
+/// Name of the global stores' directory, next to the task directories.
 pub(crate) const FOLDER: &str = "global";
-/// Longest time that a poll waits for records, and the pause after a failure.
+/// Poll timeout, also used as the retry backoff.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Rows of the global stores, for reading.
+/// The contents of the global stores, shared with readers.
 pub(crate) struct GlobalStores {
     stores: Vec<GlobalStore>,
     memory: BTreeMap<Arc<str>, SharedRows>,
     state: Mutex<Option<Arc<TaskState>>>,
-    /// True once all topics were read to their ends.
+    /// True once all topics have been read up to their end offsets.
     is_ready: watch::Sender<bool>,
 }
 
@@ -55,7 +56,7 @@ impl GlobalStores {
         self.stores.iter().any(|store| *store.name == *name)
     }
 
-    /// True if a store on disk holds the records of this topic.
+    /// Returns true if `topic` populates a persistent store.
     fn is_on_disk(&self, topic: &str) -> bool {
         self.stores.iter().any(|store| store.is_on_disk && *store.topic == *topic)
     }
@@ -66,7 +67,7 @@ impl GlobalStores {
         let _ = self.is_ready.subscribe().wait_for(|is_ready| *is_ready).await;
     }
 
-    /// Ids of the topics, as far as the brokers tell them.
+    /// Returns the topic IDs, omitting topics for which the brokers report no ID.
     fn topic_ids(&self, image: &MetadataImage) -> TopicIds {
         let topics = self.stores.iter().filter_map(|store| image.topic(&store.topic));
         let ids = topics.map(|topic| (Arc::clone(&topic.name), topic.topic_id));
@@ -96,7 +97,7 @@ impl GlobalStores {
         Ok(())
     }
 
-    /// Gives a task the rows of all global stores.
+    /// Gives a task access to all global stores.
     pub fn lend_to(&self, task: &mut Task) {
         let state = self.state.lock().clone();
         for store in &self.stores {
@@ -109,10 +110,10 @@ impl GlobalStores {
     }
 }
 
-/// Rows that are copied at a time: a reader may want only the first ones.
+/// Number of rows copied at a time, since a reader may only need the first few.
 const BATCH: usize = 500;
 
-/// Rows in memory that many tasks read.
+/// In-memory rows shared by multiple tasks.
 #[derive(Clone, Default)]
 struct SharedRows(Arc<RwLock<BTreeMap<Bytes, Bytes>>>);
 
@@ -146,7 +147,7 @@ impl StoredRows for SharedRows {
             has_ended = found.len() < BATCH;
             if let Some((last, _)) = found.last() {
                 from = Bound::Excluded(last.clone());
-                // A range that ends where it begins would make the map panic.
+                // `BTreeMap::range` can panic if the start and end bounds are equal.
                 has_ended |= matches!(&to, Bound::Included(to) | Bound::Excluded(to) if to <= last);
             }
             Some(found)
@@ -159,7 +160,7 @@ impl StoredRows for SharedRows {
     }
 }
 
-/// Consumer of the topics. It waits for a cluster that is away.
+/// Consumer for the global topics. Retries while the cluster is unavailable.
 struct Reader<'a> {
     application: &'a Arc<Application>,
     consumer: Consumer,
@@ -174,7 +175,7 @@ impl<'a> Reader<'a> {
         Ok(Self { application, consumer, task_timeout: TaskTimeout::default() })
     }
 
-    /// Repeats a request until it succeeds, or fails for good.
+    /// Retries a request until it succeeds or fails permanently.
     async fn ask<T>(
         &mut self,
         mut request: impl AsyncFnMut(&mut Consumer) -> std::result::Result<T, ClientError>,
@@ -193,7 +194,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Partitions of all topics.
+    /// Returns the partitions of all global topics.
     async fn partitions(&mut self) -> Result<Vec<TopicPartition>> {
         let application = self.application;
         let topics: BTreeSet<_> =
@@ -220,7 +221,7 @@ struct GlobalThread<'a> {
     reader: Reader<'a>,
     task: Task,
     topics: TopicIds,
-    /// Metadata that were looked through for topics which are there again.
+    /// The metadata image that was last checked for recreated topics.
     seen: Arc<MetadataImage>,
 }
 
@@ -298,11 +299,11 @@ impl<'a> GlobalThread<'a> {
         self.reader.ask(async |consumer| consumer.position(partition).await).await
     }
 
-    /// Takes the next records into the stores.
+    /// Polls once and applies the records to the stores.
     async fn step(&mut self) -> Result<()> {
         let mut records = self.reader.ask(async |consumer| consumer.poll(PAUSE).await).await?;
         let renewed = self.begin_renewed()?;
-        // They follow an offset of the old topic.
+        // These records were fetched from an offset that belonged to the old topic.
         records.retain(|record| !renewed.contains_key(&record.topic));
         if records.is_empty() {
             return Ok(());
@@ -330,7 +331,7 @@ impl<'a> GlobalThread<'a> {
 }
 
 impl GlobalThread<'_> {
-    /// Has the stores begin anew whose topics were deleted and created again. Returns these topics.
+    /// Resets the stores whose topics were deleted and recreated. Returns those topics.
     fn begin_renewed(&mut self) -> Result<TopicIds> {
         let (consumer, application) = (&mut self.reader.consumer, self.reader.application);
         let image = consumer.cluster().metadata();
@@ -346,7 +347,7 @@ impl GlobalThread<'_> {
         let mut partitions = consumer.assignment();
         partitions.retain(|partition| renewed.contains_key(&partition.topic));
         for topic in renewed.keys() {
-            tracing::warn!(%topic, "the topic was deleted and created again: its global stores begin anew");
+            tracing::warn!(%topic, "the topic was deleted and created again; rebuilding its global stores");
             application.global.forget(topic)?;
         }
         consumer.seek_to_beginning(&partitions).map_err(|error| failed(&error))?;
@@ -361,8 +362,8 @@ impl GlobalThread<'_> {
     }
 }
 
-/// Opens the stores on disk. Returns the positions in their topics up to which they have the records. Rows that do not
-/// belong to these topics, since one was deleted and created again, are deleted.
+/// Opens the persistent stores and returns the offsets at which to resume reading. Deletes the
+/// local state if it does not match the topics, which happens when a topic was recreated.
 fn open_state(
     application: &Application,
     topics: &TopicIds,
@@ -384,7 +385,7 @@ fn open_state(
             Ok(state) => state,
             Err(OpenError::Locked) => return Err(streams("the global state directory is locked")),
             Err(OpenError::Damaged(error)) => {
-                tracing::warn!(%error, "local state of global stores is damaged: it is deleted and restored");
+                tracing::warn!(%error, "local state of global stores is damaged; deleting and restoring it");
                 delete()?;
                 continue;
             }
@@ -404,7 +405,8 @@ fn open_state(
             return Ok(positions);
         }
         tracing::warn!(
-            "local state does not belong to the topics of global stores: it is deleted and restored"
+            "local state does not belong to the topics of global stores; deleting and \
+             restoring it"
         );
         drop(state);
         delete()?;
@@ -412,7 +414,7 @@ fn open_state(
 }
 
 impl Application {
-    /// Closes the instance: a global thread cannot be replaced.
+    /// Shuts the instance down, because the global thread cannot be replaced.
     fn global_thread_failed(this: &Arc<Self>, error: &Error) {
         tracing::error!(?error, "global stream thread failed");
         this.note(error);

@@ -1,7 +1,7 @@
-//! An instance as its threads describe it to the brokers of a streams group: its topology and its identity.
+//! Builds the topology and identity that a thread sends when it joins a streams group.
 //!
-//! The brokers let a member in only if its topology equals the group's, list by list. So each value and each order here is
-//! that of Kafka Streams for the JVM.
+//! The group coordinator only admits a member whose topology equals the group's, including the
+//! order of every list. All values and orderings here therefore match Kafka Streams for the JVM.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use ottla_streams_core::{Error, ErrorKind, Result, StreamsConfig, Topology};
 use crate::application::Application;
 use crate::settings::Settings;
 
-/// Refuses an application that cannot be in a streams group.
+/// Rejects an application that cannot use the streams group protocol.
 pub(crate) fn check(topology: &Topology, settings: &Settings) -> Result<()> {
     if !topology.source_patterns()?.is_empty() {
         let message = "Pattern subscriptions are not supported with the STREAMS protocol.";
@@ -26,7 +26,7 @@ pub(crate) fn check(topology: &Topology, settings: &Settings) -> Result<()> {
     endpoint(settings).map(drop)
 }
 
-/// Description with which a thread joins.
+/// Returns the member configuration that a thread joins with.
 pub(crate) fn config(application: &Application) -> Result<StreamsMemberConfig> {
     let topology = group_topology(&application.topology, &application.config)?;
     let mut member = StreamsMemberConfig::new(topology, application.process_id.to_string());
@@ -60,12 +60,12 @@ fn group_topology(topology: &Topology, config: &StreamsConfig) -> Result<GroupTo
         replication_factor: i16::try_from(replication_factor).unwrap_or(-1),
     };
     let mut subtopologies: Vec<_> = parts.iter().map(|part| whole.subtopology(part)).collect();
-    // As text: 10 comes before 2.
+    // Sorted as strings, so 10 comes before 2.
     subtopologies.sort_by(|one, other| one.subtopology_id.cmp(&other.subtopology_id));
     Ok(GroupTopology { subtopologies, ..GroupTopology::default() })
 }
 
-/// Facts of all subtopologies, which the description of each needs.
+/// Topology-wide information needed to describe each subtopology.
 struct WholeTopology<'a> {
     repartitions: BTreeSet<&'a Arc<str>>,
     configs: BTreeMap<Arc<str>, BTreeMap<String, String>>,
@@ -101,7 +101,7 @@ impl WholeTopology<'_> {
         }
     }
 
-    /// An internal topic; without `partitions` the brokers work their number out.
+    /// Describes an internal topic. If `partitions` is `None`, the coordinator derives the count.
     fn topic(&self, name: &str, partitions: Option<i32>) -> TopicInfo {
         let configs = self.configs.get(name).into_iter().flatten().map(|(key, value)| KeyValue {
             key: key.clone(),
@@ -118,7 +118,7 @@ impl WholeTopology<'_> {
     }
 }
 
-/// Places in a list of those topics of a group that it has.
+/// Returns the indexes in `list` of the topics in `group`, skipping topics that are not listed.
 fn places(group: &[Arc<str>], list: &[&Arc<str>]) -> Vec<i16> {
     let places = group.iter().filter_map(|topic| list.iter().position(|listed| *listed == topic));
     places.filter_map(|place| i16::try_from(place).ok()).collect()

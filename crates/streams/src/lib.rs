@@ -1,7 +1,7 @@
-//! Kafka Streams for Rust: topologies of processors, streams and tables over Kafka's topics.
+//! Kafka Streams for Rust: processor topologies, streams and tables over Kafka topics.
 //!
-//! Topologies, their tasks and stores, and the driver for tests are `ottla-streams-core`, re-exported here. This crate
-//! runs them on a cluster: [`KafkaStreams`].
+//! Topologies, tasks, state stores and the test driver are re-exported from `ottla-streams-core`.
+//! This crate adds [`KafkaStreams`], which runs a topology against a cluster.
 //!
 //! ```no_run
 //! use std::time::Duration;
@@ -24,15 +24,18 @@
 //! ```
 //!
 //! # Layout
-//! - `streams`, `state`: the public type, its states
-//! - `queries`, `metadata`, `meters`: stores of a running instance, its threads and tasks, its metrics
-//! - `settings`, `warnings`, `errors`: Kafka's keys, those without effect, failures of the clients
-//! - `task_assignor`: tasks of each member of a classic group; `group_member`: topology and identity for a streams group
-//! - `task_timeout`: outages of the cluster, and the limit for operations that do not succeed
-//! - `topics`: repartition topics and changelogs in the cluster; `sources`: topics as they were at the beginning
+//! - `streams`, `state`: the `KafkaStreams` type and its states
+//! - `queries`, `metadata`, `meters`: interactive queries, thread and task metadata, metrics
+//! - `settings`, `warnings`, `errors`: configuration, warnings about ignored settings, conversion
+//!   of client errors
+//! - `task_assignor`: task assignment for the classic group protocol
+//! - `group_member`: topology and identity for the streams group protocol
+//! - `task_timeout`: cluster outages and the timeout for operations that keep failing
+//! - `topics`: repartition and changelog topics in the cluster
+//! - `sources`: detection of changes to source topics
 //! - `global`: global stores
-//! - `listeners`: callbacks for the progress of restored stores
-//! - `state_dir`: stores on disk
+//! - `listeners`: callbacks for restoration progress
+//! - `state_dir`: persistent stores
 //! - `thread`: stream threads, which run the tasks
 
 #![warn(missing_docs)]
@@ -65,16 +68,16 @@ pub use settings::KEY_PREFIXES;
 pub use state::State;
 pub use streams::{CloseOptions, ExceptionResponse, KafkaStreams};
 
-// The topologies of the integration tests, which unit tests use too, name the crate as its users do.
+// Unit tests reuse the integration tests' topologies, which import the crate by its public name.
 #[cfg(test)]
 extern crate self as ottla_streams;
 
-/// Compiles the examples of the manual's page.
+/// Compiles the examples in `docs/streams.md`.
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/streams.md")]
 struct StreamsPage;
 
-/// Compiles and runs the examples of the manual's first steps.
+/// Compiles and runs the examples in `docs/streams-first-steps.md`.
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/streams-first-steps.md")]
 struct FirstStepsPage;

@@ -1,18 +1,19 @@
-//! Listeners of the stores that are filled from their changelogs.
+//! Listeners for the progress of state restoration and standby updates.
 
 use std::sync::Arc;
 
 use ottla_client::TopicPartition;
 use parking_lot::RwLock;
 
-/// Told about stores of active tasks that are being restored: Kafka's interface of this name.
+/// Receives restoration progress for the stores of active tasks, like Kafka's interface of the same
+/// name.
 ///
-/// Calls come from the stream threads, which wait for them.
+/// The methods are called on the stream threads and block them.
 pub trait StateRestoreListener: Send + Sync {
-    /// A store begins to be restored, from one offset of its changelog to another.
+    /// Called when restoration of a store starts, with the range of changelog offsets to restore.
     fn on_restore_start(&self, _changelog: &TopicPartition, _store: &str, _start: i64, _end: i64) {}
 
-    /// Records were restored; the next one has the offset `next`.
+    /// Called after a batch of records is restored. `next` is the offset of the next record.
     fn on_batch_restored(
         &self,
         _changelog: &TopicPartition,
@@ -22,21 +23,21 @@ pub trait StateRestoreListener: Send + Sync {
     ) {
     }
 
-    /// A store is restored.
+    /// Called when a store is fully restored.
     fn on_restore_end(&self, _changelog: &TopicPartition, _store: &str, _records: u64) {}
 
-    /// A store is not restored any further here: its task has moved.
+    /// Called when restoration stops early because the task has migrated.
     fn on_restore_suspended(&self, _changelog: &TopicPartition, _store: &str, _records: u64) {}
 }
 
-/// Told about stores of standby tasks: Kafka's interface of this name.
+/// Receives progress for the stores of standby tasks, like Kafka's interface of the same name.
 ///
-/// Calls come from the stream threads, which wait for them.
+/// The methods are called on the stream threads and block them.
 pub trait StandbyUpdateListener: Send + Sync {
-    /// A store begins to follow its changelog, from an offset on.
+    /// Called when a store starts following its changelog, with the starting offset.
     fn on_update_start(&self, _changelog: &TopicPartition, _store: &str, _start: i64) {}
 
-    /// Records were taken over; the next one has the offset `next`.
+    /// Called after a batch of records is loaded. `next` is the offset of the next record.
     fn on_batch_loaded(
         &self,
         _changelog: &TopicPartition,
@@ -46,7 +47,7 @@ pub trait StandbyUpdateListener: Send + Sync {
     ) {
     }
 
-    /// A store does not follow its changelog any more.
+    /// Called when a store stops following its changelog.
     fn on_update_suspended(
         &self,
         _changelog: &TopicPartition,
@@ -56,13 +57,13 @@ pub trait StandbyUpdateListener: Send + Sync {
     }
 }
 
-/// Reason for which a standby task ends.
+/// The reason why a standby task stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SuspendReason {
     /// The task has moved to another instance.
     Migrated,
-    /// The task becomes active here.
+    /// The task was promoted to active on this instance.
     Promoted,
 }
 

@@ -1,4 +1,4 @@
-//! Metadata of an instance: its threads and their tasks, the lag of its stores, and the instances that have a key.
+//! Runtime metadata: threads and their tasks, store lag, and the instances that host a key.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,49 +28,50 @@ pub struct ThreadMetadata {
     pub standby_tasks: BTreeSet<TaskId>,
 }
 
-/// An instance of the application, by its `application.server`, with what it has.
+/// An application instance, identified by its `application.server`, with the stores and partitions
+/// it hosts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StreamsMetadata {
     /// Address in `application.server`.
     pub host_info: HostInfo,
-    /// Stores that its active tasks write, and global ones.
+    /// Stores of the instance's active tasks, plus the global stores.
     pub state_store_names: BTreeSet<String>,
-    /// Partitions that its active tasks read.
+    /// Input partitions of the instance's active tasks.
     pub topic_partitions: BTreeSet<TopicPartition>,
-    /// Stores of which it has copies.
+    /// Stores for which the instance hosts standby replicas.
     pub standby_state_store_names: BTreeSet<String>,
-    /// Partitions that its standby tasks would read.
+    /// Input partitions of the instance's standby tasks.
     pub standby_topic_partitions: BTreeSet<TopicPartition>,
 }
 
-/// Instances that have the row of a key.
+/// The instances that host a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct KeyQueryMetadata {
-    /// Instance whose task writes the row.
+    /// The instance that runs the active task.
     pub active_host: HostInfo,
-    /// Instances that have a copy, perhaps an older one.
+    /// Instances with a standby replica, which may be stale.
     pub standby_hosts: BTreeSet<HostInfo>,
     /// Partition of the key.
     pub partition: i32,
-    /// Topic that it is a partition of: the first one that fills the store.
+    /// The topic that `partition` refers to: the store's first source topic.
     pub topic: String,
 }
 
-/// Distance of a store from the end of its changelog.
+/// How far a store lags behind its changelog.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LagInfo {
-    /// Offset up to which the store has the changelog.
+    /// Offset up to which the changelog has been applied to the store.
     pub current_offset_position: i64,
-    /// End of the changelog.
+    /// End offset of the changelog.
     pub end_offset_position: i64,
-    /// Records between the two.
+    /// Difference between the end offset and the current offset.
     pub offset_lag: i64,
 }
 
-/// Threads that are alive.
+/// Returns the metadata of the live threads.
 pub(crate) fn of_threads(application: &Application) -> Vec<ThreadMetadata> {
     let threads = application.threads.lock().clone();
     let alive = threads.iter().filter(|thread| thread.is_alive());
@@ -81,7 +82,7 @@ pub(crate) fn of_threads(application: &Application) -> Vec<ThreadMetadata> {
     metadata.collect()
 }
 
-/// Lag of each store by its partition. Stores of running tasks have none.
+/// Returns the lag by store and partition. Stores of running tasks have zero lag.
 pub(crate) async fn lags(
     application: &Application,
 ) -> Result<BTreeMap<String, BTreeMap<i32, LagInfo>>> {
@@ -104,7 +105,7 @@ pub(crate) async fn lags(
     Ok(lags)
 }
 
-/// Partitions of each instance that has an address: those of active and those of standby tasks.
+/// Returns the active and the standby partitions of each instance that sets `application.server`.
 fn by_host(application: &Application) -> [BTreeMap<HostInfo, Vec<Partition>>; 2] {
     let threads = application.threads.lock().clone();
     let info = threads.iter().find(|thread| thread.is_alive());
@@ -112,7 +113,7 @@ fn by_host(application: &Application) -> [BTreeMap<HostInfo, Vec<Partition>>; 2]
     [info.partitions_by_host, info.standby_partitions_by_host]
 }
 
-/// All instances that have an address.
+/// Returns all instances that set `application.server`.
 pub(crate) fn of_instances(application: &Application) -> Result<Vec<StreamsMetadata>> {
     let subtopologies = application.topology.topics(&application.config)?;
     let stores_of = |partitions: &BTreeSet<TopicPartition>| -> BTreeSet<String> {
@@ -147,8 +148,9 @@ pub(crate) fn of_instances(application: &Application) -> Result<Vec<StreamsMetad
     Ok(metadata.collect())
 }
 
-/// First topic that fills a store; one of the application itself only if there is no other. All of them are partitioned
-/// alike, and the application's own follow the others.
+/// Returns the first source topic of a store, using a repartition topic only if there is no
+/// external topic. The source topics are copartitioned, and repartition topics follow the
+/// partitioning of the external topics.
 fn input_of(application: &Application, store: &str) -> Result<Arc<str>> {
     let subtopologies = application.topology.topics(&application.config)?;
     let owner = subtopologies
@@ -168,7 +170,7 @@ fn input_of(application: &Application, store: &str) -> Result<Arc<str>> {
     })
 }
 
-/// Instances that have a key of a store; none while the group has not assigned its partition.
+/// Returns the instances that host a key of a store, or `None` while its partition is unassigned.
 pub(crate) async fn of_key(
     application: &Application,
     store: &str,
@@ -179,7 +181,7 @@ pub(crate) async fn of_key(
     of_bytes(application, topic, &bytes).await
 }
 
-/// The same for a key in the form that the topic has.
+/// Like `of_key`, but serializes the key as it appears in the source topic.
 pub(crate) async fn of_input_key(
     application: &Application,
     store: &str,
@@ -206,7 +208,7 @@ async fn of_bytes(
     Ok(of_partition(&by_host(application), &wanted))
 }
 
-/// Instances that have each partition of a store.
+/// Returns the instances that host each partition of a store.
 pub(crate) fn of_partitions(
     application: &Application,
     store: &str,
@@ -218,7 +220,7 @@ pub(crate) fn of_partitions(
     Ok(assigned.into_iter().filter_map(|wanted| of_partition(&hosts, wanted)).collect())
 }
 
-/// Instances that have a partition; none if no active one has an address.
+/// Returns the instances that host a partition, or `None` if no active host is known.
 fn of_partition(
     [active, standby]: &[BTreeMap<HostInfo, Vec<Partition>>; 2],
     wanted: &Partition,

@@ -1,4 +1,4 @@
-//! Metrics with the names and groups of Kafka Streams.
+//! Instance and thread metrics, using the same names and groups as Kafka Streams.
 
 use std::fmt;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ const CLIENT: &str = "stream-metrics";
 const THREAD: &str = "stream-thread-metrics";
 const UPDATER: &str = "stream-state-updater-metrics";
 
-/// Part of a thread's loop, such as its polls.
+/// Meters for one phase of a thread's loop, such as polling.
 pub(crate) struct Activity(Mutex<[Meter; 3]>);
 
 impl Activity {
@@ -26,12 +26,12 @@ impl Activity {
         Self(Mutex::new([Meter::new(now); 3]))
     }
 
-    /// Number of events so far.
+    /// Returns the total number of events.
     pub fn events(&self) -> u64 {
         self.0.lock()[0].events()
     }
 
-    /// Takes note of so many events, with the records and the time that they took together.
+    /// Records `events` events with their combined record count and duration.
     pub fn record(&self, events: u64, records: u64, taken: Duration, now: i64) {
         let [latency, size, time] = &mut *self.0.lock();
         let milliseconds = taken.as_secs_f64() * 1000.0;
@@ -49,11 +49,11 @@ pub(crate) struct ThreadMeters {
     pub commit: Activity,
     pub task_created: Activity,
     pub task_closed: Activity,
-    /// Stores of active tasks, read from their changelogs.
+    /// Changelog reads that restore active tasks.
     pub restore: Activity,
-    /// Reads for standby tasks.
+    /// Changelog reads that update standby tasks.
     pub update: Activity,
-    /// Writes of what was read to disk.
+    /// Disk writes of restored state.
     pub checkpoint: Activity,
     started: i64,
 }
@@ -76,7 +76,7 @@ impl ThreadMeters {
     }
 }
 
-/// All metrics of an instance.
+/// Returns all metrics of an instance.
 pub(crate) fn read(application: &Application) -> Vec<Metric> {
     let now = application.admin.cluster().now_ms();
     let threads = application.threads.lock().clone();
@@ -99,8 +99,8 @@ pub(crate) fn read(application: &Application) -> Vec<Metric> {
     metrics
 }
 
-/// Metrics of the part of a thread that Kafka Streams gives a thread of its own: it keeps stores up to date that lack
-/// records of their changelogs.
+/// Adds the state updater metrics. Kafka Streams restores stores on a separate state updater
+/// thread, whereas here the stream thread does that work.
 fn read_updater(thread: &ThreadHandle, is_paused: bool, now: i64, metrics: &mut Vec<Metric>) {
     let tags = [("thread-id", thread.name().replace("-StreamThread-", "-StateUpdater-"))];
     let mut add = |name: &str, value| metrics.push(Metric::number(UPDATER, name, &tags, value));
@@ -169,7 +169,7 @@ fn read_thread(thread: &ThreadHandle, now: i64, metrics: &mut Vec<Metric>) {
     metrics.extend(thread.tasks.lock().metrics(&tags));
 }
 
-/// Numbers of an instance for a registry of Prometheus' metrics.
+/// Exports an instance's numeric metrics to a Prometheus registry.
 pub(crate) struct StreamsCollector(pub Arc<Application>);
 
 impl fmt::Debug for StreamsCollector {
@@ -187,7 +187,7 @@ impl Collector for StreamsCollector {
                 numbers.push((name.replace('-', "_"), metric, value));
             }
         }
-        // The values of a family stand together.
+        // The samples of a metric family must be adjacent.
         numbers.sort_by(|(one, ..), (other, ..)| one.cmp(other));
         for family in numbers.chunk_by(|(one, ..), (other, ..)| one == other) {
             let (name, metric, _) = &family[0];

@@ -1,4 +1,4 @@
-//! Settings of a running application, read from Kafka's keys.
+//! Parses and validates the runtime settings of an application.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ use ottla_streams_core::{Error, ErrorKind, Result, StreamsConfig};
 
 use crate::warnings::{ClientWarnings, left_to_the_brokers};
 
-/// Prefixes of keys that are meant for one of the clients, or for internal topics, alone.
+/// Prefixes that restrict a setting to one kind of client or to internal topics.
 pub const KEY_PREFIXES: [&str; 7] = [
     "main.consumer.",
     "restore.consumer.",
@@ -23,14 +23,14 @@ pub const KEY_PREFIXES: [&str; 7] = [
     "topic.",
 ];
 
-/// Kafka's internal key for the time between two looks for closed windows.
+/// Kafka's internal setting for the interval between checks for closed windows.
 const EMIT_INTERVAL: &str = "__emit.interval.ms.kstreams.windowed.aggregation__";
 
-/// Settings of an application, checked.
+/// The validated settings of an application.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     pub application_id: String,
-    /// Setting `client.id`; none has it made of the application's and the process's id.
+    /// `client.id`. If `None`, it is derived from the application ID and the process ID.
     pub client_id: Option<String>,
     pub threads: usize,
     pub exactly_once: bool,
@@ -40,41 +40,41 @@ pub(crate) struct Settings {
     pub poll: Duration,
     /// Setting `ottla.repartition.keep.order`.
     pub keeps_order: bool,
-    /// Records of a partition that wait at most before it is paused.
+    /// Number of buffered records at which a partition is paused.
     pub buffered_records: usize,
-    /// Bytes that the caches of all threads hold together.
+    /// Total size of the record caches across all threads.
     pub cache_bytes: usize,
     pub task_timeout: Duration,
-    /// Least milliseconds between two looks for windows that have closed.
+    /// Minimum interval between checks for closed windows, in milliseconds.
     pub emit_interval: i64,
-    /// Time between two deletions of processed records in repartition topics.
+    /// Interval at which processed records are purged from repartition topics.
     pub purge_interval: Duration,
     pub state_dir: PathBuf,
     pub cleanup_delay: Duration,
-    /// Age at which the state of a task is deleted at the start; none for not at all.
+    /// Task state older than this is deleted at startup. `None` disables the deletion.
     pub state_age_max: Option<Duration>,
-    /// True if the group of the operating system's user may write the state.
+    /// True if the state directory is group-writable.
     pub lets_group_write: bool,
-    /// Bytes of changes that wait for the disk at most before a thread commits early.
+    /// A thread commits early when its unwritten store changes exceed this size.
     pub unwritten_bytes: usize,
-    /// Time between two summaries in the log; none for no summaries.
+    /// Interval between summary log lines. `None` disables them.
     pub summary_interval: Option<Duration>,
-    /// Setting `replication.factor`; none leaves it to the broker.
+    /// `replication.factor`. `None` uses the broker's default.
     pub replication_factor: Option<i16>,
-    /// Configuration that all internal topics get.
+    /// Topic configuration applied to all internal topics.
     pub topic_configs: BTreeMap<String, String>,
     pub assignment: AssignmentConfig,
-    /// Setting `application.server`: the address at which others find this instance's stores.
+    /// `application.server`: the address that this instance advertises for interactive queries.
     pub endpoint: Option<String>,
     pub client_tags: BTreeMap<String, String>,
-    /// True if metrics are kept that take time themselves: `metrics.recording.level` is not `INFO`.
+    /// True if the more expensive metrics are recorded (`metrics.recording.level` is not `INFO`).
     pub measures_all: bool,
     pub admin: ClientConfig,
     pub consumer: ConsumerConfig,
     pub restore_consumer: ConsumerConfig,
     pub global_consumer: ConsumerConfig,
     pub producer: ProducerConfig,
-    /// Warnings about settings without effect.
+    /// Warnings about settings that have no effect.
     pub warnings: Vec<String>,
 }
 
@@ -113,7 +113,7 @@ impl Settings {
         let global = consumer("global.consumer.")?;
         let mut warnings = warnings.finish(config);
         if has_streams_group {
-            // A member of a streams group has its id and its epoch in the way of this protocol.
+            // Streams groups handle member IDs and epochs the same way as the consumer protocol.
             main.group_protocol = GroupProtocol::Consumer;
             warnings.extend(left_to_the_brokers(config));
         }
@@ -216,7 +216,8 @@ fn words(config: &StreamsConfig, key: &str) -> Vec<String> {
     words.filter(|word| !word.is_empty()).map(str::to_owned).collect()
 }
 
-/// Values whose keys have one of these prefixes, later prefixes over earlier ones.
+/// Returns the settings with one of the prefixes, with the prefix removed. Later prefixes take
+/// precedence.
 fn prefixed(config: &StreamsConfig, prefixes: &[&str]) -> BTreeMap<String, String> {
     let mut values = BTreeMap::new();
     for prefix in prefixes {
@@ -229,7 +230,8 @@ fn prefixed(config: &StreamsConfig, prefixes: &[&str]) -> BTreeMap<String, Strin
     values
 }
 
-/// Properties of a client: those for all clients, then those with its own prefixes.
+/// Returns a client's properties: the defaults, overridden by unprefixed and then by prefixed
+/// settings.
 fn properties(
     config: &StreamsConfig,
     defaults: &[(&str, &str)],
@@ -290,7 +292,7 @@ fn producer(
     }
     let mut values = properties(config, &defaults, &["producer."]);
     values.remove("transactional.id");
-    // Unlike that of consumers, it counts with its prefix alone: Kafka's producers have no such key.
+    // Kafka's producer has no such setting, so it only applies with the `producer.` prefix.
     values.remove("allow.auto.create.topics");
     let creates = config.get("producer.allow.auto.create.topics").map(str::trim);
     if exactly_once {

@@ -1,7 +1,7 @@
-//! Topics that an application reads, as they were when it began.
+//! Remembers which source topics and partitions existed when the application started.
 //!
-//! A partition that is new since then has no record from before, so it is read from the first one, whatever
-//! `auto.offset.reset` says of the others.
+//! A partition created later contains only records written after startup, so it is read from the
+//! beginning regardless of `auto.offset.reset`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,16 +9,17 @@ use std::sync::Arc;
 use ottla_client::cluster::MetadataImage;
 use ottla_client::{TopicPartition, Uuid};
 
-/// Topics with their ids and numbers of partitions.
+/// The ID and partition count of each topic when it was first seen.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct KnownSources {
     topics: BTreeMap<Arc<str>, (Uuid, usize)>,
-    /// True if all topics of the cluster were seen: one that is missing came later.
+    /// True if all topics in the cluster were recorded, so any unknown topic was created later.
     is_whole: bool,
 }
 
 impl KnownSources {
-    /// Takes note of topics that are not known yet. `is_whole` says that the metadata have all of the cluster.
+    /// Records topics that are not known yet. `is_whole` means that `image` covers the whole
+    /// cluster.
     pub fn note(&mut self, image: &MetadataImage, is_whole: bool) {
         if self.is_whole {
             return;
@@ -30,7 +31,7 @@ impl KnownSources {
         self.is_whole = is_whole;
     }
 
-    /// True for a partition that was created later, perhaps with its topic.
+    /// Returns true if the partition or its topic was created after the topics were recorded.
     pub fn is_new(&self, partition: &TopicPartition, image: &MetadataImage) -> bool {
         let Some(topic) = image.topic(&partition.topic) else { return false };
         let Some((id, partitions)) = self.topics.get(&partition.topic) else {
@@ -74,7 +75,7 @@ mod tests {
         let found = [("a", 1), ("a", 2), ("b", 0), ("c", 0), ("gone", 0)]
             .map(|(topic, partition)| is_new(&known, &later, topic, partition));
         assert_eq!(found, [false, true, true, false, false]);
-        // With all topics of the cluster before it, another one is new as well.
+        // Once all topics in the cluster are known, any other topic is new too.
         known.note(&first, true);
         known.note(&later, true);
         assert!(is_new(&known, &later, "c", 0));

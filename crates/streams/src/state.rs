@@ -1,4 +1,4 @@
-//! States of an application's instance, and of its threads.
+//! Lifecycle states of an instance and of its threads.
 
 use std::fmt;
 
@@ -23,7 +23,7 @@ pub enum State {
 }
 
 impl State {
-    /// True if Kafka allows the step from this state to `next`.
+    /// Returns true if Kafka Streams allows the transition from this state to `next`.
     pub fn can_become(self, next: State) -> bool {
         match self {
             Self::Created => matches!(next, Self::Rebalancing | Self::PendingShutdown),
@@ -45,12 +45,12 @@ impl State {
         matches!(self, Self::Running | Self::Rebalancing)
     }
 
-    /// True once the instance has ended.
+    /// Returns true once the instance has shut down.
     pub fn has_completed_shutdown(self) -> bool {
         matches!(self, Self::NotRunning | Self::Error)
     }
 
-    /// State that follows from those of the threads; none if it stays.
+    /// Derives the next state from the thread states. Returns `None` if it is unchanged.
     pub(crate) fn after_threads(self, threads: &[ThreadState]) -> Option<State> {
         if !self.is_running_or_rebalancing() {
             return None;

@@ -1,4 +1,4 @@
-//! The public type.
+//! `KafkaStreams`, the entry point for running a topology.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,18 +22,18 @@ use crate::queries::{
 use crate::state::State;
 use crate::thread::ThreadHandle;
 
-/// Answer of an uncaught exception handler: what happens after an error that ended a stream thread.
+/// The action that an uncaught exception handler chooses after a stream thread dies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExceptionResponse {
-    /// A new thread takes over.
+    /// Start a new thread in place of the failed thread.
     ReplaceThread,
-    /// This instance closes, with [`State::Error`].
+    /// Shut down this instance, leaving it in [`State::Error`].
     ShutdownClient,
-    /// All instances of the application close.
+    /// Shut down all instances of the application.
     ShutdownApplication,
 }
 
-/// Way to close an instance: Kafka's class of this name.
+/// Options for closing an instance, like Kafka's class of the same name.
 #[derive(Clone, Copy, Debug)]
 pub struct CloseOptions {
     timeout: Duration,
@@ -41,42 +41,45 @@ pub struct CloseOptions {
 }
 
 impl CloseOptions {
-    /// Closes as [`KafkaStreams::close`] does: the tasks move to other instances at once.
+    /// Creates options that behave like [`KafkaStreams::close`]: tasks are reassigned immediately.
     pub fn timeout(timeout: Duration) -> Self {
         Self { timeout, remains_in_group: false }
     }
 
-    /// Stays a member of the group, whose other instances do not take over before `session.timeout.ms`: for an instance
-    /// that starts again soon, with a `group.instance.id` of its own.
+    /// Stays in the group, so that tasks are not reassigned until `session.timeout.ms` expires. Use
+    /// this for an instance that has a `group.instance.id` and will restart soon.
     #[must_use]
     pub fn remain_in_group(self) -> Self {
         Self { remains_in_group: true, ..self }
     }
 }
 
-/// Runs a topology on a cluster, together with all other instances that have the same `application.id`.
+/// Runs a topology on a cluster, together with all other instances that have the same
+/// `application.id`.
 ///
-/// Must be created inside a tokio runtime, which the clients use; the topology runs on threads of its own.
+/// Must be created inside a tokio runtime, which the clients use. The topology runs on dedicated
+/// threads.
 pub struct KafkaStreams {
     application: Arc<Application>,
 }
 
 impl KafkaStreams {
-    /// Instance that is not started yet.
+    /// Creates an instance without starting it. Fails if the configuration is invalid, there is no
+    /// tokio runtime, or the state directory cannot be locked.
     pub fn new(topology: &Topology, config: StreamsConfig) -> Result<Self> {
         let application = Application::new(topology.clone(), config)?;
         Ok(Self { application: Arc::new(application) })
     }
 
-    /// Continues after an earlier instance of the application in this process, which has ended. What was created since that one
-    /// began, such as a topic that was deleted and is there again, is read from its first record, also with
-    /// `auto.offset.reset=latest`.
+    /// Makes this instance the successor of `earlier`, a stopped instance of the same application.
+    /// Partitions created since `earlier` started, including those of recreated topics, are read
+    /// from the beginning even with `auto.offset.reset=latest`.
     pub fn go_on_after(&self, earlier: &Self) {
         let sources = earlier.application.sources.lock().clone();
         *self.application.sources.lock() = sources;
     }
 
-    /// Starts the threads. An instance starts once.
+    /// Starts the threads. Fails if the instance was already started or closed.
     pub fn start(&self) -> Result<()> {
         if !self.application.become_state(State::Rebalancing) {
             return Err(Error::new(
@@ -97,7 +100,7 @@ impl KafkaStreams {
         Ok(())
     }
 
-    /// Deletes the local state of this instance. Not possible while it runs.
+    /// Deletes the local state of this instance. Fails while the instance is running.
     pub fn clean_up(&self) -> Result<()> {
         if !(self.state() == State::Created || self.state().has_completed_shutdown()) {
             return Err(Error::new(ErrorKind::IllegalState, "Cannot clean up while running."));
@@ -105,7 +108,7 @@ impl KafkaStreams {
         self.application.clean_up()
     }
 
-    /// Ends the threads, which commit first. False if that took longer than `timeout`.
+    /// Commits and stops all threads. Returns false if shutdown did not finish within `timeout`.
     pub async fn close(&self, timeout: Duration) -> bool {
         let application = &self.application;
         let mut states = application.states();
@@ -116,7 +119,7 @@ impl KafkaStreams {
         tokio::time::timeout(timeout, closed).await.is_ok_and(|found| found.is_ok())
     }
 
-    /// The same with options.
+    /// Like `close`, with options.
     pub async fn close_with(&self, options: CloseOptions) -> bool {
         if options.remains_in_group {
             self.application.remain_in_group();
@@ -124,13 +127,13 @@ impl KafkaStreams {
         self.close(options.timeout).await
     }
 
-    /// Stops processing without leaving the group, until [`resume`](Self::resume). Stores are restored all the same, and can be
-    /// read.
+    /// Pauses processing until [`resume`](Self::resume), without leaving the group. Stores are
+    /// still restored and can be queried.
     pub fn pause(&self) {
         self.application.is_paused.store(true, Ordering::Relaxed);
     }
 
-    /// Continues after [`pause`](Self::pause).
+    /// Resumes processing after [`pause`](Self::pause).
     pub fn resume(&self) {
         self.application.is_paused.store(false, Ordering::Relaxed);
     }
@@ -140,18 +143,22 @@ impl KafkaStreams {
         self.application.is_paused()
     }
 
-    /// A store of this instance, to be read while it runs, without types.
+    /// Returns an untyped read-only view of a local store. Fails if the store does not exist or the
+    /// instance is not running.
     pub fn store(&self, name: &str) -> Result<ReadOnlyStore> {
         self.store_with(name)
     }
 
-    /// The same with a choice of its partitions and copies.
+    /// Like `store`, with parameters that select a partition or allow stale reads.
     pub fn store_with(&self, parameters: impl Into<StoreQueryParameters>) -> Result<ReadOnlyStore> {
         ReadOnlyStore::new(Arc::clone(&self.application), parameters.into())
     }
 
-    /// A store of this instance with types, to be read while it runs, such as
-    /// `let counts: ReadOnlyKeyValueStore<String, i64> = streams.get_store("counts")?`.
+    /// Returns a typed read-only view of a local store, as in `let counts:
+    /// ReadOnlyKeyValueStore<String, i64> = streams.get_store("counts")?`.
+    ///
+    /// Fails if the store does not exist or is of a different kind, or if the instance is not
+    /// running.
     pub fn get_store<S: QueryableStore>(
         &self,
         parameters: impl Into<StoreQueryParameters>,
@@ -171,8 +178,8 @@ impl KafkaStreams {
         }
     }
 
-    /// Asks the partitions of a store that are on this instance. Each answers for itself, with the position in the input
-    /// that its answer stands for.
+    /// Runs a query against the local partitions of a store. Returns a result for each partition
+    /// and the input position that the results reflect.
     pub fn query<Q: Query>(
         &self,
         request: &StateQueryRequest<Q>,
@@ -180,23 +187,23 @@ impl KafkaStreams {
         queries::answer(&self.application, request)
     }
 
-    /// Metrics of this instance, with Kafka's names and groups.
+    /// Returns the metrics of this instance, with the same names and groups as in Kafka Streams.
     pub fn metrics(&self) -> Vec<Metric> {
         meters::read(&self.application)
     }
 
-    /// Adds the same metrics to a registry for Prometheus, as gauges such as
+    /// Registers the numeric metrics with a Prometheus registry, as gauges such as
     /// `kafka_streams_stream_thread_metrics_process_rate`.
     pub fn register_metrics(&self, registry: &mut Registry) {
         registry.register_collector(Box::new(StreamsCollector(Arc::clone(&self.application))));
     }
 
-    /// Instances of the application that have an `application.server`, with their stores and partitions.
+    /// Returns the instances that set `application.server`, with their stores and partitions.
     pub fn metadata_for_all_streams_clients(&self) -> Result<Vec<StreamsMetadata>> {
         metadata::of_instances(&self.application)
     }
 
-    /// The instances among them that have a store.
+    /// Returns the instances that host an active or standby replica of `store`.
     pub fn streams_metadata_for_store(&self, store: &str) -> Result<Vec<StreamsMetadata>> {
         let mut instances = self.metadata_for_all_streams_clients()?;
         instances.retain(|instance| {
@@ -206,20 +213,20 @@ impl KafkaStreams {
         Ok(instances)
     }
 
-    /// Stream threads of this instance, with their tasks.
+    /// Returns the stream threads of this instance and their tasks.
     pub fn metadata_for_local_threads(&self) -> Vec<ThreadMetadata> {
         metadata::of_threads(&self.application)
     }
 
-    /// Distance of each local store from the end of its changelog, by name and partition.
+    /// Returns the changelog lag of each local store, by store name and partition.
     pub async fn all_local_store_partition_lags(
         &self,
     ) -> Result<BTreeMap<String, BTreeMap<i32, LagInfo>>> {
         metadata::lags(&self.application).await
     }
 
-    /// Instances that have a key of a store, by their `application.server`. None while no instance has it, or if the
-    /// instances have no such setting.
+    /// Returns the instances that host `key` of `store`. Returns `None` if the key's partition is
+    /// unassigned or its instance does not set `application.server`.
     pub async fn query_metadata_for_key(
         &self,
         store: &str,
@@ -228,8 +235,8 @@ impl KafkaStreams {
         metadata::of_key(&self.application, store, key).await
     }
 
-    /// The same for a store whose keys have other bytes than those of the topic that fills it: the partition is that of
-    /// the key in the topic.
+    /// Like `query_metadata_for_key`, for a store that serializes keys differently from its source
+    /// topic. The partition is computed from the topic's serialization.
     pub async fn query_metadata_for_input_key(
         &self,
         store: &str,
@@ -238,18 +245,19 @@ impl KafkaStreams {
         metadata::of_input_key(&self.application, store, key).await
     }
 
-    /// Instances that have each partition of a store. Partitions of instances without `application.server` are missing.
+    /// Returns the instances that host each partition of `store`. Omits partitions whose instance
+    /// does not set `application.server`.
     pub fn query_metadata_for_partitions(&self, store: &str) -> Result<Vec<KeyQueryMetadata>> {
         metadata::of_partitions(&self.application, store)
     }
 
-    /// Current state.
+    /// Returns the current state.
     pub fn state(&self) -> State {
         self.application.state()
     }
 
-    /// Time for which the instance has been running without being up to date: its stores lack what was written to its topics
-    /// before it started, or before it took tasks over. None once they have it, and while it is paused.
+    /// Returns how long the instance has been catching up on input that was written before it
+    /// started or received new tasks. Returns `None` if it has caught up or is paused.
     pub fn catching_up_for(&self) -> Option<Duration> {
         if self.is_paused() {
             return None;
@@ -259,12 +267,14 @@ impl KafkaStreams {
         live.filter_map(|thread| thread.behind_since()).map(|since| since.elapsed()).max()
     }
 
-    /// Reason for which the instance does not run, although it continues trying: an outage, say, or a topic that is gone.
+    /// Returns the error that keeps the instance from running while it retries, such as an outage
+    /// or a missing topic. Returns `None` unless the instance is rebalancing.
     pub fn hindrance(&self) -> Option<Error> {
         self.application.hindrance().filter(|_| self.state() == State::Rebalancing)
     }
 
-    /// Waits until the instance is in a state. If it ends before, the result is the error that ended it.
+    /// Waits until the instance reaches `state`. If it shuts down first, returns the error that
+    /// stopped it.
     pub async fn wait_for(&self, state: State) -> Result<()> {
         let mut states = self.application.states();
         let found = states.wait_for(|now| *now == state || now.has_completed_shutdown()).await;
@@ -273,11 +283,12 @@ impl KafkaStreams {
             _ => Err(self
                 .application
                 .last_error()
-                .unwrap_or_else(|| streams(format!("the instance ended before it was {state}")))),
+                .unwrap_or_else(|| streams(format!("the instance shut down before reaching state {state}")))),
         }
     }
 
-    /// Sets what is called after each change of state, with the new and the old one.
+    /// Sets a listener that is called with the new and the old state after each transition. Fails
+    /// after `start`.
     pub fn set_state_listener(
         &self,
         listener: impl Fn(State, State) + Send + Sync + 'static,
@@ -287,7 +298,8 @@ impl KafkaStreams {
         Ok(())
     }
 
-    /// Sets what decides after an error that ended a thread. Without a handler, the instance closes.
+    /// Sets the handler that decides what to do when a stream thread dies. By default, the instance
+    /// shuts down. Fails after `start`.
     pub fn set_uncaught_exception_handler(
         &self,
         handler: impl Fn(&Error) -> ExceptionResponse + Send + Sync + 'static,
@@ -297,7 +309,7 @@ impl KafkaStreams {
         Ok(())
     }
 
-    /// Sets the listener for stores that are restored.
+    /// Sets the listener for state restoration. Fails after `start`.
     pub fn set_global_state_restore_listener(
         &self,
         listener: impl StateRestoreListener + 'static,
@@ -307,7 +319,7 @@ impl KafkaStreams {
         Ok(())
     }
 
-    /// Sets the listener for the stores of standby tasks.
+    /// Sets the listener for standby updates. Fails after `start`.
     pub fn set_standby_update_listener(
         &self,
         listener: impl StandbyUpdateListener + 'static,
@@ -327,7 +339,7 @@ impl KafkaStreams {
         }
     }
 
-    /// Starts one more thread and returns its name; none unless the instance is running.
+    /// Starts an additional thread and returns its name, or `None` if the instance is not running.
     pub fn add_stream_thread(&self) -> Result<Option<String>> {
         if !self.state().is_running_or_rebalancing() {
             return Ok(None);
@@ -337,7 +349,8 @@ impl KafkaStreams {
         Ok(Some(thread.name().to_owned()))
     }
 
-    /// Ends a thread and returns its name; none if there is none to end. Its tasks move to the other threads.
+    /// Stops a thread and returns its name, or `None` if no thread is running. Its tasks are
+    /// reassigned.
     pub async fn remove_stream_thread(&self) -> Option<String> {
         if !self.state().is_running_or_rebalancing() {
             return None;

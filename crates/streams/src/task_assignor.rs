@@ -1,4 +1,5 @@
-//! The group's assignor: members share tasks, and the leader creates the topics that they need.
+//! The partition assignor for the classic group protocol. The group leader creates the internal
+//! topics and distributes tasks among the members.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -30,7 +31,7 @@ pub(crate) struct TaskAssignor {
     pub thread: Arc<ThreadHandle>,
 }
 
-/// Assignment of a thread as it came from the leader.
+/// A thread's assignment, as received from the group leader.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ReceivedAssignment {
     pub partitions: Vec<Partition>,
@@ -84,8 +85,9 @@ impl PartitionAssignor for TaskAssignor {
 }
 
 impl TaskAssignor {
-    /// Shares all tasks among the members; an error reaches them as a code. While the cluster does not answer, the result
-    /// is an error after which the members join again.
+    /// Assigns all tasks to the members. A fatal failure is sent to them as an error code in the
+    /// assignment. If the cluster is unavailable, returns a retriable error so that the members
+    /// rejoin.
     async fn share(
         &self,
         members: Vec<AssignorMember>,
@@ -133,7 +135,8 @@ impl TaskAssignor {
         }
     }
 
-    /// True for a missing source topic that may just have been created: brokers hear of it one after the other.
+    /// Returns true if a missing source topic may have just been created and its metadata is still
+    /// propagating.
     fn may_pass(&self, error: &Error) -> bool {
         let mut since = self.application.source_missing_since.lock();
         error.kind() == ErrorKind::MissingSourceTopic
@@ -151,7 +154,7 @@ impl TaskAssignor {
             ..self.application.settings.assignment.clone()
         };
         if config.racks.strategy != RackAwareStrategy::None {
-            // A process whose threads say different things has no rack.
+            // A process whose threads report different racks is treated as having no rack.
             let racks = racks.into_iter().filter(|(_, racks)| racks.len() == 1);
             let racks =
                 racks.filter_map(|(process, racks)| Some((process, racks.into_iter().next()??)));
@@ -165,7 +168,7 @@ impl TaskAssignor {
         Ok(config)
     }
 
-    /// Tasks of the topology, with the ends of their changelogs; creates the topics that are missing.
+    /// Creates any missing internal topics and returns the tasks with their changelog end offsets.
     async fn group_tasks(&self) -> Result<GroupedTasks> {
         let application = &self.application;
         let subtopologies = application.topology.topics(&application.config)?;
@@ -180,7 +183,7 @@ impl TaskAssignor {
         Ok(tasks)
     }
 
-    /// Ends of all changelogs; none if they cannot be fetched.
+    /// Returns the end offsets of all changelogs, or `None` if they cannot be fetched.
     async fn ends(&self, tasks: &GroupedTasks) -> Option<BTreeMap<Partition, i64>> {
         let changelogs = tasks.tasks.values().flat_map(|task| &task.changelogs);
         let queries = changelogs.map(|(topic, partition)| {
@@ -201,7 +204,8 @@ impl TaskAssignor {
     }
 }
 
-/// Racks of the replicas of each partition; those without a rack for each replica are left out.
+/// Returns the replica racks of each partition. Omits a partition if any of its replicas has no
+/// rack.
 fn racks_of_partitions(image: &MetadataImage) -> BTreeMap<Partition, BTreeSet<String>> {
     let mut found = BTreeMap::new();
     for (topic, metadata) in &image.topics {

@@ -1,7 +1,7 @@
-//! `task.timeout.ms`: the limit for operations that do not succeed.
+//! Enforces `task.timeout.ms`, the time limit for retrying failed operations.
 //!
-//! An outage ends no application, however long it takes: the time counts only while all brokers that the application needs
-//! are there.
+//! An outage never terminates an application, however long it lasts. The timer only runs while all
+//! brokers that the application needs are available.
 
 use ottla_client::cluster::{MetadataImage, Topics};
 use ottla_streams_core::{Error, ErrorKind, Result};
@@ -10,24 +10,25 @@ use tokio::time::Instant;
 use crate::application::Application;
 use crate::errors::streams;
 
-/// Time for which the operations of a thread have failed.
+/// Tracks how long a thread's operations have been failing.
 #[derive(Default)]
 pub(crate) struct TaskTimeout {
-    /// Time of the first failure since the last progress, while the brokers were there.
+    /// Time of the first failure since the last progress or outage.
     failing_since: Option<Instant>,
 }
 
 impl TaskTimeout {
-    /// Takes note of progress.
+    /// Resets the timer after progress.
     pub fn clear(&mut self) {
         self.failing_since = None;
     }
 
-    /// Succeeds if the operation that failed may be tried again; otherwise the result is the error that ends the thread.
+    /// Returns `Ok` if the failed operation may be retried, or else the error that terminates the
+    /// thread.
     pub async fn check(&mut self, error: Error, application: &Application) -> Result<()> {
         match error.kind() {
             ErrorKind::Timeout => {}
-            // Names that led to the cluster before are missing in an outage.
+            // Host names that resolved earlier can stop resolving during an outage.
             ErrorKind::Config if application.has_joined() => {}
             _ => return Err(error),
         }
@@ -44,14 +45,15 @@ impl TaskTimeout {
             return Ok(());
         }
         let message = format!(
-            "No progress within {} ms while the brokers answered. Adjust `task.timeout.ms` if needed.",
+            "No progress within {} ms although the brokers were available. Adjust \
+             `task.timeout.ms` if needed.",
             failing.as_millis()
         );
         Err(streams(message).caused_by(error))
     }
 }
 
-/// True if a broker answers, and each partition that the application needs has a leader.
+/// Returns true if a broker responds and every partition that the application needs has a leader.
 async fn is_whole(application: &Application) -> bool {
     match application.admin.cluster().refresh_once(Topics::All).await {
         Ok(image) => application.used_topics().is_ok_and(|is_used| has_leaders(&image, is_used)),
@@ -84,7 +86,7 @@ mod tests {
             image.topics.insert(topic.name.clone(), topic);
             image
         };
-        // topic, whether it is internal, leader, whether the cluster is whole
+        // (topic, is internal, leader, is the cluster available)
         let cases = [
             ("in", false, Some(1), true),
             ("in", false, None, false),

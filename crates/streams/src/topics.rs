@@ -1,4 +1,4 @@
-//! Topics of the application in the cluster: repartition topics and changelogs are created, others have to exist.
+//! Creates the application's repartition and changelog topics. All other topics must already exist.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,10 +12,10 @@ use ottla_streams_core::{Error, ErrorKind, Result};
 use crate::errors::{failed, streams};
 use crate::settings::Settings;
 
-/// Time for the brokers to hear of a topic that was just created.
+/// Time allowed for a new topic's metadata to reach all brokers.
 pub(crate) const CREATION_PATIENCE: Duration = Duration::from_secs(2);
 
-/// All tasks, with the internal topics that they need created.
+/// Creates any missing internal topics and returns all tasks.
 pub(crate) async fn prepare(
     admin: &Admin,
     subtopologies: &[SubtopologyTopics],
@@ -57,8 +57,8 @@ fn check_partitions(topic: &InternalTopic, actual: i32) -> Result<()> {
     )))
 }
 
-/// Creates topics. A topic that another instance creates at the same time counts as created; one that is still being
-/// deleted is tried again until `max.poll.interval.ms` is half over, as in Kafka.
+/// Creates topics, tolerating concurrent creation by another instance. A topic that is still being
+/// deleted is retried for half of `max.poll.interval.ms`, as in Kafka Streams.
 async fn create(admin: &Admin, mut waiting: Vec<NewTopic>, settings: &Settings) -> Result<()> {
     let limit = settings.consumer.poll_interval_max / 2;
     let deadline = tokio::time::Instant::now() + limit;
@@ -100,7 +100,7 @@ async fn create(admin: &Admin, mut waiting: Vec<NewTopic>, settings: &Settings) 
     Ok(())
 }
 
-/// Offsets of partitions. The last one is that after all records, also those of open transactions.
+/// Lists offsets with `read_uncommitted`, so the latest offset includes open transactions.
 pub(crate) async fn offsets(
     admin: &Admin,
     queries: &[(TopicPartition, OffsetSpec)],
@@ -119,7 +119,8 @@ async fn exists(admin: &Admin, topic: &str) -> Result<bool> {
     Ok(partition_counts(admin).await?.contains_key(topic))
 }
 
-/// Request for a topic. The configuration of changelogs is complete, that of repartition topics gives way to the settings.
+/// Builds the creation request for a topic. `topic.` settings override the defaults of a
+/// repartition topic. A changelog's configuration already includes them.
 fn new_topic(topic: &InternalTopic, is_repartition: bool, settings: &Settings) -> NewTopic {
     let mut configs = topic.configs.clone();
     if is_repartition {

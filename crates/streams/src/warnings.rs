@@ -1,4 +1,4 @@
-//! Warnings about settings that have no effect, so that none is ignored in silence.
+//! Warnings about settings that have no effect, so that no setting is silently ignored.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,8 @@ use ottla_settings::Effect;
 use ottla_streams_core::StreamsConfig;
 use ottla_streams_core::config::keys::{KEYS, find};
 
-/// Keys that a streams group leaves to the brokers, each with the group's key that takes its place, if there is one.
+/// Settings that the brokers control in a streams group, each with the equivalent group setting, if
+/// any.
 const LEFT_TO_THE_BROKERS: [(&str, Option<&str>); 11] = [
     ("acceptable.recovery.lag", None),
     ("heartbeat.interval.ms", Some("streams.heartbeat.interval.ms")),
@@ -23,7 +24,7 @@ const LEFT_TO_THE_BROKERS: [(&str, Option<&str>); 11] = [
     ("task.assignor.class", Some("streams.assignor.name")),
 ];
 
-/// Warnings of the clients about their properties.
+/// Configuration warnings collected from the clients.
 #[derive(Default)]
 pub(crate) struct ClientWarnings {
     unknown: Option<BTreeSet<String>>,
@@ -31,7 +32,7 @@ pub(crate) struct ClientWarnings {
 }
 
 impl ClientWarnings {
-    /// Takes the warnings of a client. A key is unknown if no client knows it.
+    /// Adds a client's warnings. A setting is unknown only if no client recognizes it.
     pub fn add(&mut self, warnings: &[Warning]) {
         let mut unknown = BTreeSet::new();
         for warning in warnings {
@@ -50,7 +51,7 @@ impl ClientWarnings {
         });
     }
 
-    /// All that a user should know about the settings.
+    /// Returns all warnings to log.
     pub fn finish(self, config: &StreamsConfig) -> Vec<String> {
         let own = KEYS.iter().filter_map(|key| match key.effect {
             Effect::None(reason) if key.asks(config.get(key.name)?) => Some((key.name, reason)),
@@ -74,7 +75,8 @@ impl ClientWarnings {
     }
 }
 
-/// Warnings about settings of the classic protocol that differ from their defaults, for `group.protocol=streams`.
+/// Returns warnings for classic protocol settings that have non-default values under
+/// `group.protocol=streams`.
 pub(crate) fn left_to_the_brokers(config: &StreamsConfig) -> Vec<String> {
     let warnings = config.settings().filter_map(|(key, value)| {
         let prefixes = ["consumer.", "main.consumer."];

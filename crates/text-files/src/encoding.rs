@@ -1,4 +1,5 @@
-//! UTF-8 and UTF-16, with and without a byte-order mark, and the Latin-1 of older editors.
+//! Decodes UTF-8 and UTF-16, with or without a byte order mark, and the Latin-1 that older editors
+//! write.
 
 use std::borrow::Cow;
 
@@ -11,13 +12,13 @@ const WINDOWS_1252: [char; 32] = [
     '\u{90}', '‘', '’', '“', '”', '•', '–', '—', '˜', '™', 'š', '›', 'œ', '\u{9d}', 'ž', 'Ÿ',
 ];
 
-/// Text of a file, without its byte-order mark and with `\n` at the end of every line.
+/// Decodes a file, removing any byte order mark and normalizing line endings to `\n`.
 ///
-/// UTF-16 is recognized by its mark, or by the zero byte of a first ASCII character. Lines that are not UTF-8 are
-/// read as Windows-1252, the superset of Latin-1.
+/// UTF-16 is detected by its byte order mark or by the zero byte of a leading ASCII character.
+/// Lines that are not valid UTF-8 are decoded as Windows-1252, a superset of Latin-1.
 ///
 /// # Errors
-/// Refuses UTF-32, broken UTF-16 and zero characters, which binary and damaged files have.
+/// Rejects UTF-32, invalid UTF-16, and NUL characters, which indicate a binary or corrupt file.
 pub fn decode(bytes: &[u8]) -> Result<String, Mistake> {
     let text = match bytes {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
@@ -33,7 +34,7 @@ pub fn decode(bytes: &[u8]) -> Result<String, Mistake> {
     match text.split_once('\0') {
         None => Ok(text),
         Some((before, _)) => {
-            Err(Mistake::after(before, "a zero character; the file is damaged or not a text file"))
+            Err(Mistake::after(before, "unexpected NUL character; the file is damaged or not a text file"))
         }
     }
 }
@@ -51,13 +52,13 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, Mistake> {
 }
 
 fn damaged_utf16(before: &str) -> Mistake {
-    Mistake::after(before, "half a character; the file is damaged UTF-16, save it as UTF-8")
+    Mistake::after(before, "incomplete character; the file is damaged UTF-16, save it as UTF-8")
 }
 
 fn utf8_or_latin1(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
         Ok(text) => text.to_owned(),
-        // By lines, because editors with different encodings leave both in one file.
+        // Decode line by line, because a file saved by different editors can mix encodings.
         Err(_) => bytes.split_inclusive(|&byte| matches!(byte, b'\n' | b'\r')).map(line).collect(),
     }
 }

@@ -1,8 +1,9 @@
-//! JSON that people save to files and send: in UTF-8, UTF-16 or UTF-32, with and without a byte-order mark.
+//! Converts JSON files and request bodies to UTF-8 from UTF-8, UTF-16 or UTF-32, with or without a
+//! byte order mark.
 
 use std::borrow::Cow;
 
-/// Bytes that tell an encoding.
+/// Number of bytes needed to detect the encoding.
 const TELLING_BYTES: usize = 4;
 
 #[derive(Clone, Copy)]
@@ -13,9 +14,11 @@ enum Encoding {
 }
 
 impl Encoding {
-    /// Encoding of text that begins with these bytes, and the length of its byte-order mark.
+    /// Detects the encoding from the first bytes and returns it with the length of the byte order
+    /// mark.
     ///
-    /// JSON begins with an ASCII character, so that zeros tell the encoding of text without a mark.
+    /// JSON starts with an ASCII character, so the pattern of zero bytes identifies the encoding if
+    /// there is no mark.
     fn of(text: &[u8]) -> (Self, usize) {
         match text {
             [0, 0, 0xfe, 0xff, ..] => (Self::Utf32(u32::from_be_bytes), 4),
@@ -31,7 +34,7 @@ impl Encoding {
         }
     }
 
-    /// Text in UTF-8. Damaged characters become U+FFFD.
+    /// Converts to UTF-8, replacing invalid UTF-16 and UTF-32 with U+FFFD.
     fn to_utf8(self, text: &[u8]) -> Cow<'_, [u8]> {
         let decoded: String = match self {
             Self::Utf8 => return Cow::Borrowed(text),
@@ -53,13 +56,13 @@ impl Encoding {
         Cow::Owned(decoded.into_bytes())
     }
 
-    /// Length of the part of a text that ends with a whole character.
+    /// Returns the length of the prefix that can be converted without splitting a character.
     fn whole(self, text: &[u8]) -> usize {
         match self {
             Self::Utf8 => text.len(),
             Self::Utf16(unit) => {
                 let (units, _) = text.as_chunks::<2>();
-                // The first half of a character waits for the second.
+                // Hold back a trailing high surrogate until its low surrogate arrives.
                 let is_half =
                     units.last().is_some_and(|last| matches!(unit(*last), 0xd800..=0xdbff));
                 2 * (units.len() - usize::from(is_half))
@@ -69,31 +72,31 @@ impl Encoding {
     }
 }
 
-/// Character in place of the bytes that are left at the end of a text.
+/// Returns U+FFFD if there are leftover bytes.
 fn damaged(rest: &[u8]) -> Option<char> {
     (!rest.is_empty()).then_some(char::REPLACEMENT_CHARACTER)
 }
 
-/// JSON in UTF-8 and without a byte-order mark, of JSON in any encoding that it may have.
+/// Converts JSON in any Unicode encoding to UTF-8 without a byte order mark.
 ///
-/// Bytes that are no JSON at all are answered too, for the parser to refuse.
+/// This never fails. Invalid input is left for the JSON parser to reject.
 #[must_use]
 pub fn json_as_utf8(json: &[u8]) -> Cow<'_, [u8]> {
     let (encoding, mark) = Encoding::of(json);
     encoding.to_utf8(&json[mark..])
 }
 
-/// JSON that comes in pieces, made UTF-8 as [`json_as_utf8`] does it.
+/// The streaming form of [`json_as_utf8`], for JSON that arrives in chunks.
 #[derive(Default)]
 pub struct JsonPieces {
-    /// None until enough bytes have come to tell.
+    /// `None` until there are enough bytes to detect the encoding.
     encoding: Option<Encoding>,
-    /// Beginning of a character, or of the text.
+    /// Buffered bytes: an incomplete character, or the start of the input.
     rest: Vec<u8>,
 }
 
 impl JsonPieces {
-    /// Text up to the last whole character of a further piece.
+    /// Converts the next chunk, buffering any bytes that cannot be converted yet.
     pub fn add<'p>(&mut self, piece: &'p [u8]) -> Cow<'p, [u8]> {
         if let Some(Encoding::Utf8) = self.encoding {
             return Cow::Borrowed(piece);
@@ -114,7 +117,7 @@ impl JsonPieces {
         Cow::Owned(text)
     }
 
-    /// Text that is left after the last piece.
+    /// Converts the bytes that are still buffered after the last chunk.
     pub fn end(&mut self) -> Vec<u8> {
         let rest = std::mem::take(&mut self.rest);
         match self.encoding {
@@ -130,7 +133,7 @@ mod tests {
 
     const JSON: &str = "{\"city\": \"Zürich 😀\"}\n{}\n";
 
-    /// JSON in every encoding.
+    /// Returns `json` in every supported encoding.
     fn saved(json: &str) -> Vec<Vec<u8>> {
         let marked = format!("\u{feff}{json}");
         let encoded = |text: &str| {

@@ -1,12 +1,14 @@
-//! Pure. Text files that people write, in the encodings that editors, shells and spreadsheets save.
+//! Pure. Reads hand-edited text files in the encodings that editors, shells and spreadsheets
+//! produce.
 //!
-//! Callers read the bytes; [`decode`] makes text with `\n` line ends of them, for every format alike.
+//! The caller reads the bytes, and [`decode`] converts them to a string with `\n` line endings,
+//! whatever the file format.
 //!
 //! # Layout
-//! - `encoding`: bytes to text
-//! - `json`: JSON in any encoding
-//! - [`properties`]: Java's `.properties`
-//! - `mistake`: position and cause of a refusal
+//! - `encoding`: decodes bytes to text
+//! - `json`: JSON in any Unicode encoding
+//! - [`properties`]: Java's `.properties` format
+//! - `mistake`: parse errors with their position
 
 mod encoding;
 mod json;

@@ -1,6 +1,6 @@
 use std::fmt;
 
-/// A refusal, with the position of its cause. Lines and columns count from 1, columns in characters.
+/// A parse error with its position. Lines and columns start at 1, and columns count characters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mistake {
     pub line: usize,
@@ -9,7 +9,7 @@ pub struct Mistake {
 }
 
 impl Mistake {
-    /// A mistake at the end of `before`, the text in front of it.
+    /// Creates an error positioned at the end of `before`, the text that precedes it.
     #[must_use]
     pub fn after(before: &str, cause: impl Into<String>) -> Self {
         let line = before.split('\n').count();

@@ -1,6 +1,6 @@
-//! The `.properties` format, as `java.util.Properties` reads it: `key=value`, `key:value` or `key value` lines,
-//! comments that begin with `#` or `!`, a backslash at the end of a line that goes on, and `\n`, `\t`, `\uXXXX`
-//! escapes.
+//! Parses the `.properties` format as `java.util.Properties` does: `key=value`, `key:value` or
+//! `key value` lines, comments that start with `#` or `!`, line continuations with a trailing
+//! backslash, and `\n`, `\t` and `\uXXXX` escapes.
 
 use crate::Mistake;
 
@@ -23,11 +23,11 @@ struct Spot {
     column: usize,
 }
 
-/// Entries of a text that [`decode`](crate::decode) returned, in file order. Keys may repeat: in Java the last one
-/// counts.
+/// Parses the output of [`decode`](crate::decode) and returns the entries in file order. Keys may
+/// repeat, in which case Java uses the last value.
 ///
 /// # Errors
-/// Refuses `\u` without the four digits of a character, as Java does.
+/// Rejects a malformed `\u` escape, as Java does.
 pub fn parse(text: &str) -> Result<Vec<Property>, Mistake> {
     let mut properties = Vec::new();
     let mut lines = text.split('\n').enumerate();
@@ -48,7 +48,7 @@ pub fn parse(text: &str) -> Result<Vec<Property>, Mistake> {
     Ok(properties)
 }
 
-/// Characters of a line behind its indentation.
+/// Returns the characters of a line after its indentation.
 fn spots(index: usize, line: &str) -> Vec<Spot> {
     let all = line.chars().enumerate().map(|(at, character)| Spot {
         character,
@@ -72,7 +72,7 @@ fn ends_with_continuation(line: &[Spot]) -> bool {
     line.iter().rev().take_while(|spot| spot.character == '\\').count() % 2 == 1
 }
 
-/// Key and value. The key ends at the first separator or blank that has no backslash before it.
+/// Splits a line into key and value. The key ends at the first unescaped separator or whitespace.
 fn split(line: &[Spot]) -> (&[Spot], &[Spot]) {
     let mut is_escaped = false;
     let end = line.iter().position(|spot| {
@@ -114,7 +114,8 @@ fn unescape(mut rest: &[Spot]) -> Result<String, Mistake> {
     Ok(plain)
 }
 
-/// Character of a `\uXXXX`, or of two that form a surrogate pair, and the length of the escape.
+/// Decodes a `\uXXXX` escape or a surrogate pair. Returns the character and the number of input
+/// characters consumed.
 fn unicode(rest: &[Spot]) -> Option<(char, usize)> {
     let units = [code_unit(rest), rest.get(ESCAPE_LEN..).and_then(code_unit)];
     units[0]?;
@@ -125,7 +126,7 @@ fn unicode(rest: &[Spot]) -> Option<(char, usize)> {
 fn code_unit(rest: &[Spot]) -> Option<u16> {
     let escape: String = rest.get(..ESCAPE_LEN)?.iter().map(|spot| spot.character).collect();
     let digits = escape.strip_prefix("\\u")?;
-    // Parsing alone would take a sign.
+    // `from_str_radix` would also accept a sign.
     let is_hexadecimal = digits.bytes().all(|digit| digit.is_ascii_hexdigit());
     u16::from_str_radix(digits, 16).ok().filter(|_| is_hexadecimal)
 }

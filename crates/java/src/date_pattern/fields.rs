@@ -1,14 +1,14 @@
-//! The day that fields name together, as `java.util.GregorianCalendar` has it.
+//! Resolves parsed date fields to a day, following the rules of `java.util.GregorianCalendar`.
 
 use crate::calendar::{days, weekday_until};
 
 /// Part of a date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Field {
-    /// 0 before the first year, 1 from there on.
+    /// 0 for BC and 1 for AD.
     Era,
     Year,
-    /// The year that weeks belong to.
+    /// The week-based year.
     WeekYear,
     Month,
     Day,
@@ -17,11 +17,11 @@ pub(super) enum Field {
     Weekday,
     WeekOfYear,
     WeekOfMonth,
-    /// The second Monday of a month has 2.
+    /// The occurrence of a weekday in its month, such as 2 for the second Monday.
     WeekdayInMonth,
 }
 
-/// Parts of a date in the order in which they were read: where they contradict each other, the last ones count.
+/// Date fields in the order in which they were parsed. Later fields win in a conflict.
 #[derive(Clone, Debug, Default)]
 pub(super) struct DateFields(Vec<(Field, i64)>);
 
@@ -34,7 +34,7 @@ impl DateFields {
         self.0.iter().rev().find(|(known, _)| *known == field).map(|(_, number)| *number)
     }
 
-    /// Place of a field in the order, from 1; 0 for one that is missing.
+    /// Returns the 1-based position at which a field was last set, or 0 if it is unset.
     fn stamp(&self, field: Field) -> usize {
         self.0.iter().rposition(|(known, _)| *known == field).map_or(0, |place| place + 1)
     }
@@ -48,7 +48,7 @@ impl DateFields {
         self.get(Field::Month).unwrap_or(1)
     }
 
-    /// Days since 1970.
+    /// Resolves the fields to days since the Unix epoch.
     pub(super) fn days(&self) -> i64 {
         let weekday = self.get(Field::Weekday);
         let week = self.get(Field::WeekOfYear).unwrap_or(1);
@@ -74,7 +74,8 @@ impl DateFields {
         }
     }
 
-    /// The field that says which day of its year or month it is: the last one that does so, where need be with a weekday.
+    /// Returns the field that determines the day: the most recently set field that identifies one,
+    /// alone or with the weekday.
     fn naming(&self) -> Field {
         let with_weekday = |field| match (self.stamp(field), self.stamp(Field::Weekday)) {
             (0, _) | (_, 0) => 0,
@@ -95,7 +96,8 @@ impl DateFields {
         ];
         let last = |fields: &[(usize, Field)]| {
             let found = fields.iter().filter(|(stamp, _)| *stamp > 0);
-            // Those that share a weekday have the same stamp.
+            // Fields that are combined with the same weekday can tie, so compare their own stamps
+            // too.
             let last = found.max_by_key(|(stamp, field)| (*stamp, self.stamp(*field)));
             last.map(|(_, field)| *field)
         };

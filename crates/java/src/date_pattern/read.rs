@@ -1,33 +1,35 @@
-//! Moments of texts.
+//! Parses dates and times.
 
 use super::fields::{DateFields, Field};
 use super::{Class, ERAS, Item, MONTHS, Pattern, WEEKDAYS};
 use crate::calendar::{DAY_MS, days_in_month};
 
-/// Numbers of two digits up to this one are years from 2000 on for `SimpleDateFormat`, which takes those within 80 years
-/// before and 20 after its clock: there is none here.
+/// Two-digit years up to this value are in the 2000s. `SimpleDateFormat` uses a window from 80
+/// years ago to 20 years from now, but this crate has no clock.
 const CENTURY_ENDS: i64 = 46;
 
-/// A time that a text shows.
+/// A parsed date and time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Parsed<'t> {
-    /// Milliseconds since 1970 on the clocks of the zone. Parts that the text lacks are those of 1970-01-01T00:00.
+    /// Local time in milliseconds since 1970-01-01T00:00, which also supplies the defaults for
+    /// missing fields.
     pub local_ms: i64,
-    /// The time zone that the text names, if any.
+    /// The time zone in the input, if any.
     pub zone: Option<Zone<'t>>,
 }
 
-/// Time zone that a text names.
+/// A parsed time zone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Zone<'t> {
     /// Milliseconds ahead of UTC.
     Offset(i64),
-    /// Such as `Europe/Berlin`.
+    /// A zone name, such as `Europe/Berlin`.
     Named(&'t str),
 }
 
 impl Parsed<'_> {
-    /// Milliseconds since 1970, in UTC unless the text has an offset; `None` if it names a zone.
+    /// Returns milliseconds since the Unix epoch, assuming UTC if the input has no offset. Returns
+    /// `None` for a named zone.
     pub fn utc_ms(&self) -> Option<i64> {
         match self.zone {
             None => Some(self.local_ms),
@@ -38,10 +40,10 @@ impl Parsed<'_> {
 }
 
 impl Pattern {
-    /// Reads a text; `SimpleDateFormat` ignores what follows the pattern.
+    /// Parses a string. `SimpleDateFormat` patterns ignore trailing text.
     ///
     /// # Errors
-    /// Java's message about a text that does not fit.
+    /// Returns Java's error message if the string does not match.
     pub fn parse<'t>(&self, text: &'t str) -> Result<Parsed<'t>, String> {
         let mut fields = Fields::default();
         let rest = self.read(&self.items, text, &mut fields);
@@ -57,7 +59,7 @@ impl Pattern {
         }
     }
 
-    /// Reads the items from a text; returns what is left of it.
+    /// Parses `items` from the start of `text` and returns the remaining input.
     fn read<'t>(
         &self,
         items: &[Item],
@@ -164,10 +166,10 @@ impl Pattern {
         match letter {
             'y' => fields.date.set(Field::Year, year),
             'u' if is_simple => fields.date.set(Field::Weekday, number % 7),
-            // Java has no `r`; earlier releases did.
+            // Java does not support `r`, but earlier releases did.
             'u' | 'r' => fields.date.set(Field::Year, year),
             'M' | 'L' => fields.date.set(Field::Month, number),
-            // A quarter names no day.
+            // The quarter is not used to resolve the date.
             'Q' | 'q' => {}
             'd' => fields.date.set(Field::Day, number),
             'D' => fields.date.set(Field::DayOfYear, number),
@@ -180,7 +182,7 @@ impl Pattern {
             'S' => fields.ms = format!("{digits:0<3}")[..3].parse().ok()?,
             'n' => fields.ms = number / 1_000_000,
             'A' => fields.ms_of_day = Some(number),
-            // DateTimeFormatter does not find a day by its week.
+            // Week-based fields are not resolved for `DateTimeFormatter` patterns.
             _ if !is_simple => return None,
             'Y' => fields.date.set(Field::WeekYear, year),
             'w' => fields.date.set(Field::WeekOfYear, number),
@@ -191,7 +193,7 @@ impl Pattern {
     }
 }
 
-/// Parts of a time as a text has them.
+/// The fields parsed so far.
 #[derive(Clone, Debug, Default)]
 struct Fields<'t> {
     date: DateFields,
@@ -221,14 +223,14 @@ impl Fields<'_> {
     }
 }
 
-/// Digits that `DateTimeFormatter` takes for a number, of those that there are.
+/// Returns how many of the `available` digits `DateTimeFormatter` consumes for a field.
 fn width((letter, count): (char, usize), following: &[Item], available: usize) -> Option<usize> {
     let is_fixed = |letter: char, count: usize| match count {
         _ if letter == 'S' => true,
         2 => "MLdHhkKmsyu".contains(letter),
         _ => count == 3 && letter == 'D',
     };
-    // Fields of a fixed width behind this one take their digits first.
+    // Reserve digits for the fixed-width fields that directly follow.
     let reserved = following.iter().map_while(|item| match item {
         Item::Field(letter, count) if is_fixed(*letter, *count) => Some(*count),
         _ => None,
@@ -247,7 +249,7 @@ fn is_in_range(letter: char, number: i64) -> bool {
         'd' => 1..=31,
         'D' => 1..=366,
         'H' => 0..=23,
-        // DateTimeFormatter takes 0 for 24 and for 12.
+        // `DateTimeFormatter` accepts 0 in place of 24 and 12.
         'k' => 0..=24,
         'h' => 0..=12,
         'K' => 0..=11,
@@ -258,7 +260,8 @@ fn is_in_range(letter: char, number: i64) -> bool {
     range.contains(&number)
 }
 
-/// Number of the name that a text begins with, in its long or short form, and the text behind it.
+/// Matches a full or abbreviated name at the start of `text`. Returns its index and the remaining
+/// input.
 fn named<'t>(text: &'t str, names: &[&str]) -> Option<(i64, &'t str)> {
     names.iter().zip(0..).find_map(|(name, number)| {
         [name.len(), name.len().min(3)].into_iter().find_map(|length| {
@@ -268,7 +271,8 @@ fn named<'t>(text: &'t str, names: &[&str]) -> Option<(i64, &'t str)> {
     })
 }
 
-/// Reads `Z`, `UTC`, `+01`, `+0130`, `+01:30`, `GMT+1` or a name such as `Europe/Berlin`, and returns the text behind it.
+/// Parses `Z`, `UTC`, `+01`, `+0130`, `+01:30`, `GMT+1` or a name such as `Europe/Berlin`. Returns
+/// the zone and the remaining input, or `None` if there is no zone.
 pub fn read_zone(text: &str) -> Option<(Zone<'_>, &str)> {
     let behind = text.strip_prefix("UTC").or_else(|| text.strip_prefix("GMT"));
     if let Some((offset_ms, rest)) = read_offset(behind.unwrap_or(text), behind.is_some()) {
@@ -284,7 +288,8 @@ pub fn read_zone(text: &str) -> Option<(Zone<'_>, &str)> {
     is_name.then_some((Zone::Named(name), rest))
 }
 
-/// Reads hours with two digits, or with one if they may be short, and minutes and seconds if there are any.
+/// Parses a signed offset: two-digit hours (or one digit if `is_short`), then optional minutes and
+/// seconds.
 fn read_offset(text: &str, is_short: bool) -> Option<(i64, &str)> {
     let mut rest = text.strip_prefix(['+', '-'])?;
     let mut seconds = 0;

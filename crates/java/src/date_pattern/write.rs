@@ -1,30 +1,30 @@
-//! Texts of moments.
+//! Formats dates and times.
 
 use super::{ERAS, Item, MONTHS, Pattern, WEEKDAYS};
 use crate::calendar::DateTime;
 
-/// A moment, and what the clocks of a zone make of it.
+/// An instant and the time zone to format it in.
 #[derive(Clone, Copy, Debug)]
 pub struct ZonedTime<'a> {
-    /// Milliseconds since 1970 in UTC.
+    /// Milliseconds since the Unix epoch.
     pub ms: i64,
     /// Milliseconds that the zone is ahead of UTC.
     pub offset_ms: i64,
-    /// Such as `Europe/Berlin`; none for zones that are no more than an offset.
+    /// The zone ID, such as `Europe/Berlin`, or `None` for a fixed offset.
     pub zone_id: Option<&'a str>,
-    /// Such as `CET`.
+    /// The zone abbreviation, such as `CET`.
     pub zone_name: &'a str,
 }
 
 impl ZonedTime<'static> {
-    /// A moment in UTC.
+    /// Creates a UTC time from milliseconds since the Unix epoch.
     pub const fn utc(ms: i64) -> Self {
         Self { ms, offset_ms: 0, zone_id: Some("UTC"), zone_name: "UTC" }
     }
 }
 
 impl Pattern {
-    /// Text of a moment.
+    /// Formats a time with this pattern.
     pub fn format(&self, time: &ZonedTime<'_>) -> String {
         let local = DateTime::from_ms(time.ms.saturating_add(time.offset_ms));
         let mut text = String::new();
@@ -56,7 +56,7 @@ impl Pattern {
             4.. => name.to_owned(),
             _ => name[..3].to_owned(),
         };
-        // Years before the first count back from it.
+        // Year 0 is 1 BC, year -1 is 2 BC, and so on.
         let (era, year_of_era) = if year > 0 { (1, year) } else { (0, 1 - year) };
         let number = match letter {
             'G' => return ERAS[era].to_owned(),
@@ -118,7 +118,7 @@ impl Pattern {
     }
 }
 
-/// Text of an offset, such as `Z`, `+01` or `+01:00`.
+/// Formats an offset, such as `Z`, `+01` or `+01:00`.
 fn offset_text(letter: char, count: usize, offset_ms: i64) -> String {
     let sign = if offset_ms < 0 { '-' } else { '+' };
     let minutes = offset_ms.abs() / 60_000;

@@ -1,4 +1,4 @@
-//! The size of a JSON text in values, which decides how much memory it takes once parsed.
+//! Counts the values in a JSON document, to estimate how much memory parsing it would take.
 
 /// Estimates the number of values in a JSON text without parsing it. An empty array or object counts twice.
 #[must_use]

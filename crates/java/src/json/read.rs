@@ -1,4 +1,4 @@
-//! JSON as values, in one pass over its text.
+//! A single-pass JSON parser.
 
 use std::collections::HashSet;
 
@@ -6,18 +6,18 @@ use indexmap::IndexMap;
 
 use super::Json;
 
-/// Most arrays and objects around a value.
+/// Maximum nesting depth.
 const DEPTH_MAX: usize = 500;
 
-/// Most members whose names are compared with each other: a few comparisons cost less than hashes.
+/// Objects up to this size are checked for duplicate names pairwise, which is cheaper than hashing.
 const COMPARED_MAX: usize = 16;
 
-/// Reads a text from its start on.
+/// A recursive descent parser.
 pub(super) struct Reader<'t> {
     text: &'t [u8],
     at: usize,
     depth: usize,
-    /// Value of a number with these digits.
+    /// Converts a number literal to a value.
     number: fn(&str) -> Json,
 }
 
@@ -26,7 +26,7 @@ impl<'t> Reader<'t> {
         Self { text, at: 0, depth: 0, number }
     }
 
-    /// Reads the only value of the text.
+    /// Parses one value and rejects trailing text.
     pub fn only(mut self) -> Result<Json, String> {
         let value = self.value()?;
         self.skip_blanks();
@@ -68,7 +68,7 @@ impl<'t> Reader<'t> {
         }
     }
 
-    /// True if a byte was next, which is read then.
+    /// Consumes `byte` if it is next, and returns whether it did.
     fn takes(&mut self, byte: u8) -> bool {
         let is_next = self.text.get(self.at) == Some(&byte);
         self.at += usize::from(is_next);
@@ -116,7 +116,7 @@ impl<'t> Reader<'t> {
     fn number(&mut self) -> Result<Json, String> {
         let start = self.at;
         self.takes(b'-');
-        // Nothing follows a zero in front.
+        // A leading zero cannot be followed by more digits.
         if !self.takes(b'0') {
             self.digits()?;
         }
@@ -158,7 +158,7 @@ impl<'t> Reader<'t> {
         }
     }
 
-    /// Reads the character that stands behind a backslash.
+    /// Parses the escape sequence after a backslash.
     fn escaped(&mut self) -> Result<char, String> {
         let character = match self.text.get(self.at) {
             Some(byte @ (b'"' | b'\\' | b'/')) => char::from(*byte),
@@ -174,7 +174,8 @@ impl<'t> Reader<'t> {
         Ok(character)
     }
 
-    /// Reads a character from its number, or from two halves. Of one half Java makes a question mark in UTF-8.
+    /// Parses a Unicode escape or a surrogate pair. A lone surrogate becomes `?`, as when Java
+    /// encodes it in UTF-8.
     fn unicode(&mut self) -> Result<char, String> {
         let first = self.unit()?;
         let behind = self.at;
@@ -189,7 +190,7 @@ impl<'t> Reader<'t> {
         Ok(char::from_u32(first).unwrap_or('?'))
     }
 
-    /// Reads `u` and four digits.
+    /// Parses `u` and four hexadecimal digits.
     fn unit(&mut self) -> Result<u32, String> {
         let mut unit = 0;
         for _ in 0..4 {
@@ -206,7 +207,7 @@ fn utf8(text: &[u8]) -> Result<&str, String> {
     str::from_utf8(text).map_err(|error| error.to_string())
 }
 
-/// Of a name given twice the last value counts, at the place of the first.
+/// Removes duplicate names, keeping the last value at the position of the first.
 fn without_repeated(members: Vec<(String, Json)>) -> Vec<(String, Json)> {
     let is_repeated = if members.len() <= COMPARED_MAX {
         let mut names = members.iter().map(|(name, _)| name).enumerate();

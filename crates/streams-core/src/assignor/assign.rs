@@ -1,4 +1,9 @@
-//! The steps of an assignment, from processes to the bytes of each member.
+//! Computes an assignment: distributes tasks to processes, then to their threads, and builds each
+//! member's user data.
+//!
+//! A task moves between members in two rebalances. While another member still owns its partitions,
+//! the task is withheld from its new owner, which triggers a follow-up rebalance. Two members are
+//! therefore never assigned the same partition.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,21 +23,25 @@ use crate::task::TaskId;
 pub struct AssignmentConfig {
     /// `num.standby.replicas`.
     pub num_standby_replicas: usize,
-    /// `max.warmup.replicas`: replicas beyond the standby ones that restore the state of tasks which are to move.
+    /// `max.warmup.replicas`: the maximum number of extra replicas that restore the state of tasks
+    /// about to move.
     pub max_warmup_replicas: usize,
-    /// `acceptable.recovery.lag`: records that may be missing for a client to count as caught up.
+    /// `acceptable.recovery.lag`: the maximum lag, in records, at which a client is considered
+    /// caught up.
     pub acceptable_recovery_lag: i64,
-    /// `probing.rebalance.interval.ms`: time until the next look at the warm-up replicas.
+    /// `probing.rebalance.interval.ms`: the delay before a rebalance checks on the warm-up
+    /// replicas.
     pub probing_rebalance_interval_ms: i64,
-    /// `rack.aware.assignment.tags`: client tags in which the replicas of a task shall differ.
+    /// `rack.aware.assignment.tags`: the client tags across which a task's replicas are spread.
     pub rack_aware_assignment_tags: Vec<String>,
-    /// True if tasks stay with their last owners, whatever state others have: Kafka's `StickyTaskAssignor`.
+    /// True if tasks stay with their previous owners regardless of lag, as with Kafka's
+    /// `StickyTaskAssignor`.
     pub is_sticky: bool,
     /// Racks of clients and partitions.
     pub racks: RackAwareness,
     /// Process of the group's leader, which starts the probing rebalance.
     pub leader: ProcessId,
-    /// Time of the clock, in milliseconds since 1970.
+    /// The current time, in milliseconds since the Unix epoch.
     pub now_ms: i64,
 }
 
@@ -52,20 +61,20 @@ impl Default for AssignmentConfig {
     }
 }
 
-/// Result for the whole group.
+/// The assignment of the whole group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Assignment {
     /// Assignment of each member, by member id.
     pub members: BTreeMap<String, MemberAssignment>,
-    /// Whether another rebalance follows, at once for tasks that change their owner, or later for those that wait for
-    /// their state. The members learn the time from their [`AssignmentInfo`].
+    /// Whether a follow-up rebalance is needed: immediately for tasks that change owner, or later
+    /// for tasks that are warming up. Members find the time in their [`AssignmentInfo`].
     pub needs_rebalance: bool,
 }
 
 /// Assignment of a member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberAssignment {
-    /// Partitions of its active tasks, sorted.
+    /// The input partitions of the member's active tasks, sorted.
     pub partitions: Vec<Partition>,
     /// User data for the member.
     pub info: AssignmentInfo,
@@ -80,7 +89,8 @@ pub fn assign(
     assign_with(tasks, clients, config, None).expect("Kafka's own assignors do not fail")
 }
 
-/// The same with an assignor of the application, if there is one.
+/// Like `assign`, with an optional custom assignor. Fails if that assignor fails or returns an
+/// invalid assignment.
 pub fn assign_with(
     tasks: &GroupedTasks,
     clients: &[ClientState],
@@ -134,7 +144,7 @@ pub fn assign_with(
     Ok(assignment)
 }
 
-/// Gives all members the same error and no tasks.
+/// Returns an assignment that gives every member `error_code` and no tasks.
 pub fn refuse(clients: &[ClientState], error_code: i32) -> Assignment {
     let info = AssignmentInfo { error_code, ..versions(clients) };
     let members = clients.iter().flat_map(|client| &client.members);
@@ -155,8 +165,8 @@ struct Distribution<'a> {
 }
 
 impl Distribution<'_> {
-    /// Adds the assignments of a client's members. One of them starts the rebalance at `probing`, unless another one
-    /// starts earlier.
+    /// Adds the assignments of a client's members. One member is scheduled to trigger a rebalance
+    /// at `probing`, unless an immediate rebalance is already scheduled.
     fn add_client(
         &self,
         state: &ClientState,
@@ -179,7 +189,8 @@ impl Distribution<'_> {
         }
     }
 
-    /// Assignment of a member, and whether a task is withheld from it because another member owns its partitions.
+    /// Returns a member's assignment, and whether any task was withheld because another member
+    /// still owns its partitions.
     fn member(
         &self,
         id: &str,
@@ -196,7 +207,7 @@ impl Distribution<'_> {
         }
         keys.sort();
         let (partitions_read, active_tasks) = keys.into_iter().unzip();
-        // A withheld task restores its state meanwhile.
+        // A withheld task runs as a standby in the meantime.
         let standby = thread.standby.iter().chain(withheld.intersection(self.stateful));
         let standby_tasks = standby.map(|task| (*task, partitions(task).clone())).collect();
         let info = AssignmentInfo { active_tasks, standby_tasks, ..self.common.clone() };
@@ -204,13 +215,13 @@ impl Distribution<'_> {
     }
 }
 
-/// Owned partitions of a client's members, with their member ids.
+/// Returns the partitions that a client's members own, with the owner's member ID.
 fn owned(state: &ClientState) -> impl Iterator<Item = (&Partition, &str)> {
     let members = state.members.iter();
     members.flat_map(|member| member.owned.iter().map(|key| (key, member.id.as_str())))
 }
 
-/// An empty assignment with the versions that the members have in common.
+/// Returns an empty assignment with the highest versions that all members support.
 fn versions(clients: &[ClientState]) -> AssignmentInfo {
     let members = || clients.iter().flat_map(|client| &client.members);
     let used = members().map(|member| member.subscription.version).min();

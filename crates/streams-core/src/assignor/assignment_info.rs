@@ -1,4 +1,4 @@
-//! User data of assignments: the tasks of a member, from the leader.
+//! The assignment user data, in which the group leader sends a member its tasks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use super::{HostInfo, Partition, error_code};
 use crate::error::{Error, ErrorKind, Result};
 use crate::task::TaskId;
 
-/// Time of the next rebalance where none is planned.
+/// Encodes that no follow-up rebalance is scheduled.
 const NEVER: i64 = i64::MAX;
 
 /// Partitions of the tasks that run at each host.
@@ -20,21 +20,23 @@ type PartitionsByHost = BTreeMap<HostInfo, Vec<Partition>>;
 /// User data of a member's assignment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AssignmentInfo {
-    /// Version of these bytes: the lowest of the group's subscriptions.
+    /// Encoding version, which is the lowest version among the group's subscriptions.
     pub version: i32,
-    /// Newest version that all members know.
+    /// Highest version that all members support.
     pub common_version: i32,
     /// Task of each assigned partition, in the order of the partitions.
     pub active_tasks: Vec<TaskId>,
-    /// Standby tasks, with the partitions that their active ones read.
+    /// Standby tasks with their input partitions.
     pub standby_tasks: BTreeMap<TaskId, Vec<Partition>>,
-    /// Partitions of the active tasks at each `application.server`, to find the instance that has a key.
+    /// Partitions of the active tasks at each `application.server`, used to route interactive
+    /// queries.
     pub partitions_by_host: PartitionsByHost,
     /// Partitions of the standby tasks at each `application.server`.
     pub standby_partitions_by_host: PartitionsByHost,
     /// One of [`error_code`].
     pub error_code: i32,
-    /// Time at which this member shall start the next rebalance, in milliseconds since 1970; 0 is at once.
+    /// When this member must trigger the next rebalance, in milliseconds since the Unix epoch. 0
+    /// means immediately and `None` means never.
     pub next_rebalance_ms: Option<i64>,
 }
 
@@ -54,7 +56,7 @@ impl Default for AssignmentInfo {
 }
 
 impl AssignmentInfo {
-    /// The bytes that Kafka Streams writes for it.
+    /// Encodes the assignment in the Kafka Streams format.
     pub fn encode(&self) -> Bytes {
         let mut encoder = Encoder::default();
         encoder.int(self.version);
@@ -85,7 +87,7 @@ impl AssignmentInfo {
         encoder.0.freeze()
     }
 
-    /// Reads an assignment.
+    /// Decodes an assignment. Fails on corrupt data or an unsupported version.
     pub fn decode(bytes: &Bytes) -> Result<Self> {
         let (version, common_version, mut decoder) = versions(bytes)?;
         version::check(version)?;
@@ -106,7 +108,8 @@ impl AssignmentInfo {
         })
     }
 
-    /// Active tasks with their partitions, from the partitions of the same assignment.
+    /// Groups the assigned `partitions` by active task. Fails if their count differs from that of
+    /// `active_tasks`.
     pub fn tasks(&self, partitions: &[Partition]) -> Result<BTreeMap<TaskId, Vec<Partition>>> {
         if partitions.len() != self.active_tasks.len() {
             return Err(Error::new(
@@ -126,7 +129,7 @@ impl AssignmentInfo {
     }
 }
 
-/// A task, and that its topology has no name.
+/// Writes a task ID followed by an empty topology name.
 fn named_task(encoder: &mut Encoder, task: TaskId) {
     encoder.task(task);
     encoder.int(0);

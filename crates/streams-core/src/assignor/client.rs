@@ -1,4 +1,4 @@
-//! Processes of the application: the state that they have, and the tasks that they get.
+//! The assignor's view of each process: its local state and the tasks assigned to it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,23 +10,24 @@ use crate::task::TaskId;
 pub struct Member {
     /// Member id.
     pub id: String,
-    /// Partitions that it owns.
+    /// The partitions that the member currently owns.
     pub owned: Vec<Partition>,
-    /// User data of its subscription.
+    /// The member's subscription user data.
     pub subscription: SubscriptionInfo,
 }
 
 /// A process of the application, with its stream threads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientState {
-    /// Its id.
+    /// The process ID that all its threads report.
     pub process_id: ProcessId,
-    /// Its threads, by member id.
+    /// The threads, sorted by member ID.
     pub members: Vec<Member>,
 }
 
 impl ClientState {
-    /// Groups members by their process. Members with a version that is newer than ours count as one process.
+    /// Groups members by process. All members with an unsupported, newer version are treated as one
+    /// process.
     pub fn of_members(members: Vec<Member>) -> Vec<ClientState> {
         let mut clients: BTreeMap<ProcessId, Vec<Member>> = BTreeMap::new();
         for member in members {
@@ -40,23 +41,23 @@ impl ClientState {
     }
 }
 
-/// Role of a copy of a task.
+/// The role of a task replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
     Active,
     Standby,
 }
 
-/// A process while tasks are assigned.
+/// The working state of a process during assignment.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Client {
     pub threads: usize,
     pub tags: BTreeMap<String, String>,
     /// Lag of each stateful task: records to restore, or [`RUNNING`], or [`UNKNOWN_OFFSET_SUM`].
     pub lags: BTreeMap<TaskId, i64>,
-    /// Tasks whose active copy ran here.
+    /// Tasks that were active on this process.
     pub previous_active: BTreeSet<TaskId>,
-    /// Tasks with state here.
+    /// Tasks for which this process has local state.
     pub known_tasks: BTreeSet<TaskId>,
     pub active: BTreeSet<TaskId>,
     pub standby: BTreeSet<TaskId>,
@@ -67,7 +68,7 @@ impl Client {
         let mut sums: BTreeMap<TaskId, i64> = BTreeMap::new();
         for member in &state.members {
             for (task, sum) in &member.subscription.task_offset_sums {
-                // A thread that runs the task knows better than one that read a checkpoint.
+                // A report from the thread running the task overrides one read from a checkpoint.
                 sums.entry(*task)
                     .and_modify(|known| {
                         *known = if *known == RUNNING { RUNNING } else { *sum };
@@ -109,7 +110,7 @@ impl Client {
         }
     }
 
-    /// Whether it has a copy of the task, of any role.
+    /// Returns true if the task is assigned here as active or standby.
     pub fn has(&self, task: TaskId) -> bool {
         self.active.contains(&task) || self.standby.contains(&task)
     }
@@ -122,17 +123,17 @@ impl Client {
         self.active.len() + self.standby.len()
     }
 
-    /// Tasks a thread.
+    /// Returns the number of tasks per thread.
     pub fn load(&self) -> f64 {
         self.load_with(self.task_count())
     }
 
-    /// Active tasks a thread.
+    /// Returns the number of active tasks per thread.
     pub fn active_load(&self) -> f64 {
         self.load_with(self.active.len())
     }
 
-    /// Load with another number of tasks.
+    /// Returns the load that the client would have with `tasks` tasks.
     pub fn load_with(&self, tasks: usize) -> f64 {
         tasks as f64 / self.threads as f64
     }
@@ -141,25 +142,25 @@ impl Client {
 fn lag(offset_sum: i64, end_offset_sum: i64) -> i64 {
     match offset_sum {
         RUNNING | UNKNOWN_OFFSET_SUM => offset_sum,
-        // The changelog was created again, or truncated: all of it must be read.
+        // The changelog was recreated or truncated, so it must be restored in full.
         sum if sum > end_offset_sum => end_offset_sum,
         sum => end_offset_sum - sum,
     }
 }
 
-/// Clients that may take a task, the least loaded first.
+/// A pool of clients from which the least loaded is chosen first.
 pub(super) struct Candidates {
     load: fn(&Client) -> f64,
     available: BTreeSet<usize>,
 }
 
 impl Candidates {
-    /// All clients, by this load.
+    /// Creates a pool of all clients, ranked by `load`.
     pub fn new(clients: &[Client], load: fn(&Client) -> f64) -> Self {
         Self { load, available: (0..clients.len()).collect() }
     }
 
-    /// Takes out the least loaded client that fits.
+    /// Removes and returns the least loaded client that satisfies `fits`.
     pub fn take(&mut self, clients: &[Client], fits: impl Fn(usize) -> bool) -> Option<usize> {
         let fitting = self.available.iter().copied().filter(|client| fits(*client));
         let least = fitting.min_by(|one, other| {
@@ -170,7 +171,7 @@ impl Candidates {
         Some(least)
     }
 
-    /// Puts a client back.
+    /// Returns a client to the pool.
     pub fn put(&mut self, client: usize) {
         self.available.insert(client);
     }

@@ -1,4 +1,4 @@
-//! Numbers, texts and lists as Java's data streams have them.
+//! Encodes and decodes numbers, strings and lists in the format of Java's data streams.
 
 use std::sync::Arc;
 
@@ -21,14 +21,15 @@ impl Encoder {
         self.int(i32::try_from(count).unwrap_or(i32::MAX));
     }
 
-    /// A text after its length in 16 bits. Longer ones are cut: names of topics and hosts are short.
+    /// Writes a string with a 16-bit length prefix. Longer strings are truncated, but topic and
+    /// host names always fit.
     pub fn text(&mut self, text: &str) {
         let length = u16::try_from(text.len()).unwrap_or(u16::MAX);
         self.0.put_u16(length);
         self.0.put_slice(&text.as_bytes()[..usize::from(length)]);
     }
 
-    /// Bytes after their length in 32 bits.
+    /// Writes bytes with a 32-bit length prefix.
     pub fn bytes(&mut self, bytes: &[u8]) {
         self.count(bytes.len());
         self.0.put_slice(bytes);
@@ -88,13 +89,14 @@ impl<'a> Decoder<'a> {
         as_text(self.take(usize::from(length))?)
     }
 
-    /// Bytes after their length in 32 bits.
+    /// Reads bytes with a 32-bit length prefix.
     pub fn bytes(&mut self) -> Result<&'a [u8]> {
         let length = self.int()?;
         self.take(usize::try_from(length).map_err(|_| corrupted())?)
     }
 
-    /// A list after its length. The list grows as it is read, so a wrong length allocates nothing.
+    /// Reads a length-prefixed list. Does not preallocate, so a corrupt length cannot cause a large
+    /// allocation.
     pub fn list<T>(&mut self, mut item: impl FnMut(&mut Self) -> Result<T>) -> Result<Vec<T>> {
         let count = self.int()?;
         if count < 0 {
@@ -128,7 +130,8 @@ pub(super) fn corrupted() -> Error {
     Error::new(ErrorKind::Serialization, "Corrupted user data byte[].")
 }
 
-/// Both versions at the start of subscriptions and assignments: that of the bytes, and the newest that is known.
+/// Reads the encoding version and the highest supported version that start every subscription and
+/// assignment.
 pub(super) fn versions(bytes: &Bytes) -> Result<(i32, i32, Decoder<'_>)> {
     let mut decoder = Decoder(bytes);
     Ok((decoder.int()?, decoder.int()?, decoder))

@@ -1,4 +1,4 @@
-//! Assignors of the application itself (KIP-924).
+//! Custom task assignors (KIP-924).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,15 +8,16 @@ use super::{GroupedTasks, ProcessId};
 use crate::error::{Error, ErrorKind, Result};
 use crate::task::TaskId;
 
-/// Shares out the tasks of an application in a way of its own: Kafka's interface of this name.
+/// A custom strategy for assigning tasks to processes, like Kafka's interface of the same name.
 ///
-/// `StreamsConfig::register_task_assignor` gives it a name for `task.assignor.class`. The group's leader calls it.
+/// Register it with `StreamsConfig::register_task_assignor` and select it with
+/// `task.assignor.class`. It runs on the group leader.
 pub trait TaskAssignor: Send + Sync {
-    /// Chooses the processes of all tasks.
+    /// Assigns tasks to processes. Every task must be active on exactly one process.
     fn assign(&self, state: &ApplicationState<'_>) -> Result<Vec<ProcessAssignment>>;
 }
 
-/// An assignor that settings can name.
+/// A shared reference to a custom assignor.
 pub type TaskAssignorRef = Arc<dyn TaskAssignor>;
 
 /// Tasks and processes of an application.
@@ -29,24 +30,24 @@ pub struct ApplicationState<'a> {
     pub processes: BTreeMap<ProcessId, ProcessState>,
 }
 
-/// A process that tasks can go to.
+/// A process that tasks can be assigned to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ProcessState {
-    /// Number of its stream threads.
+    /// Number of stream threads.
     pub threads: usize,
-    /// Its `client.tag.` settings.
+    /// The process's `client.tag.` settings.
     pub tags: BTreeMap<String, String>,
-    /// Active tasks that it has run until now.
+    /// Tasks that were active on the process before this rebalance.
     pub previous_active_tasks: BTreeSet<TaskId>,
-    /// Records that its state lacks, by task.
+    /// Number of changelog records that the process would have to restore, by task.
     pub lags: BTreeMap<TaskId, i64>,
 }
 
 /// Tasks of a process.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProcessAssignment {
-    /// The process.
+    /// The process that receives the tasks.
     pub process_id: ProcessId,
     /// Tasks that process records.
     pub active_tasks: BTreeSet<TaskId>,
@@ -54,7 +55,7 @@ pub struct ProcessAssignment {
     pub standby_tasks: BTreeSet<TaskId>,
 }
 
-/// Has the application's assignor fill the clients, and refuses what cannot be carried out.
+/// Runs a custom assignor, validates its result, and applies it to `clients`.
 pub(super) fn assign(
     assignor: &dyn TaskAssignor,
     tasks: &GroupedTasks,
@@ -87,19 +88,19 @@ pub(super) fn assign(
         if let Some(task) =
             chosen.standby_tasks.iter().find(|task| !tasks.tasks[task].is_stateful())
         {
-            return Err(refused(format!("task {task} has no state for a standby task")));
+            return Err(refused(format!("task {task} is stateless and cannot have a standby")));
         }
         clients[place].active.extend(chosen.active_tasks);
         clients[place].standby.extend(chosen.standby_tasks);
     }
     match tasks.tasks.keys().find(|task| !active.contains(task)) {
-        Some(task) => Err(refused(format!("task {task} has no process"))),
+        Some(task) => Err(refused(format!("task {task} is not assigned to any process"))),
         None => Ok(()),
     }
 }
 
 fn refused(why: String) -> Error {
-    Error::new(ErrorKind::TaskAssignment, format!("the task assignor's answer is invalid: {why}"))
+    Error::new(ErrorKind::TaskAssignment, format!("the task assignor returned an invalid assignment: {why}"))
 }
 
 #[cfg(test)]
@@ -109,7 +110,7 @@ mod tests {
         Assignment, AssignmentConfig, GroupedTask, Member, SubscriptionInfo, assign_with,
     };
 
-    /// Gives all tasks to the last process, but these.
+    /// Assigns all tasks except the listed ones to the last process.
     struct ToTheLast(Vec<TaskId>);
 
     impl TaskAssignor for ToTheLast {

@@ -1,37 +1,38 @@
-//! Cheapest way to give every task a client: flow of least cost through a network.
+//! Finds the cheapest assignment of tasks to clients by solving a minimum-cost flow problem.
 
 use std::collections::VecDeque;
 
-/// Edge of the network. The one after it in the list, or before it, runs the other way and takes its flow back.
+/// A directed edge. Edges are stored in pairs: the residual edge of edge `i` is `i ^ 1`.
 struct Edge {
     to: usize,
     capacity: i64,
     cost: i64,
 }
 
-/// Network that flow is sent through.
+/// A flow network.
 #[derive(Default)]
 struct Network {
     edges: Vec<Edge>,
-    /// Numbers of the edges that leave each node.
+    /// Indexes of each node's outgoing edges.
     leaving: Vec<Vec<usize>>,
 }
 
-/// Tasks, clients, and what it costs to bring them together.
+/// An assignment problem: tasks, client capacities and costs.
 pub(super) struct Problem<'a> {
-    /// Group of each task. In each group a client takes at most so many tasks as [`group_capacity`](Self::group_capacity)
-    /// says.
+    /// The group of each task. [`group_capacity`](Self::group_capacity) limits how many tasks of
+    /// one group a client gets.
     pub groups: &'a [usize],
     /// Number of tasks that each client gets.
     pub capacities: &'a [i64],
-    /// Most tasks of a group, given with its size, that a client gets.
+    /// Maps a client and a group size to the maximum number of that group's tasks on the client.
     pub group_capacity: &'a dyn Fn(usize, i64) -> i64,
-    /// Cost of a task at a client.
+    /// Cost of assigning a task to a client.
     pub cost: &'a dyn Fn(usize, usize) -> i64,
 }
 
 impl Problem<'_> {
-    /// Client of each task in the cheapest solution; none if the capacities do not allow one.
+    /// Returns the client of each task in the cheapest solution, or `None` if the capacities allow
+    /// no solution.
     pub fn solve(&self) -> Option<Vec<usize>> {
         let (tasks, clients) = (self.groups.len(), self.capacities.len());
         let groups = self.groups.iter().max().map_or(0, |last| last + 1);
@@ -75,7 +76,8 @@ impl Network {
         self.edges.push(Edge { to: from, capacity: 0, cost: -cost });
     }
 
-    /// Sends one more unit along the cheapest path. False if there is none.
+    /// Sends one unit of flow along the cheapest augmenting path. Returns false if there is no
+    /// path.
     fn send_one(&mut self, source: usize, sink: usize) -> bool {
         let mut costs = vec![i64::MAX; self.leaving.len()];
         let mut arrivals = vec![None; self.leaving.len()];
@@ -112,7 +114,7 @@ mod tests {
 
     use super::*;
 
-    /// Least cost of all solutions, by trying each.
+    /// Finds the minimum cost by brute force.
     fn least(problem: &Problem<'_>, chosen: &mut Vec<usize>) -> Option<i64> {
         let tasks = problem.groups.len();
         if chosen.len() == tasks {

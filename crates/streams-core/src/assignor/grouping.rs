@@ -1,4 +1,4 @@
-//! Tasks to assign, with the partitions that they read.
+//! The tasks to assign, with their input and changelog partitions.
 
 use std::collections::BTreeMap;
 
@@ -9,12 +9,12 @@ use crate::topology::{TaskPartitions, TaskPlan};
 /// Tasks of an application.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupedTasks {
-    /// Tasks by name.
+    /// Tasks by ID.
     pub tasks: BTreeMap<TaskId, GroupedTask>,
 }
 
 impl GroupedTasks {
-    /// Tasks of a plan, without the end offsets of their changelogs.
+    /// Collects the tasks of a plan. The changelog end offsets are left unset.
     pub fn of_plan(plan: &TaskPlan) -> Self {
         let tasks = plan.tasks.iter().map(|(id, task)| (*id, GroupedTask::new(task)));
         Self { tasks: tasks.collect() }
@@ -24,7 +24,7 @@ impl GroupedTasks {
 /// Partitions of a task.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupedTask {
-    /// Partitions that it reads, sorted.
+    /// Input partitions, sorted.
     pub partitions: Vec<Partition>,
     /// Partitions of its stores' changelogs.
     pub changelogs: Vec<Partition>,
@@ -41,7 +41,7 @@ impl GroupedTask {
         }
     }
 
-    /// Whether it has stores with changelogs, so that moving it costs a restore.
+    /// Returns true if the task has logged stores, which must be restored when it moves.
     pub fn is_stateful(&self) -> bool {
         !self.changelogs.is_empty()
     }

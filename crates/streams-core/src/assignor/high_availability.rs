@@ -1,7 +1,9 @@
-//! The process of each task, as Kafka Streams' `HighAvailabilityTaskAssignor` chooses it (KIP-441).
+//! Assigns tasks to processes in the same way as Kafka Streams' `HighAvailabilityTaskAssignor`
+//! (KIP-441).
 //!
-//! Tasks are spread evenly first, without regard to state. A stateful one then stays where its state is complete, while
-//! its future process restores it as a warm-up replica; a probing rebalance moves it later.
+//! Tasks are first spread evenly, ignoring local state. If a stateful task's target process is not
+//! caught up, the task runs on a process that is, while the target restores it as a warm-up
+//! replica. A later probing rebalance completes the move.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,10 +12,11 @@ use super::racks::Racks;
 use super::{AssignmentConfig, RUNNING, movement, standby};
 use crate::task::TaskId;
 
-/// Clients by number, in the order of their process ids.
+/// The indexes of the caught-up clients for each task. Clients are ordered by process ID.
 pub(super) type CaughtUp = BTreeMap<TaskId, BTreeSet<usize>>;
 
-/// Assigns all tasks. Returns whether a probing rebalance has to follow, because tasks wait for their state.
+/// Assigns all tasks. Returns true if a probing rebalance is needed because some targets are not
+/// caught up.
 pub(super) fn assign(
     clients: &mut [Client],
     stateful: &BTreeSet<TaskId>,
@@ -76,7 +79,7 @@ fn balance(clients: &mut [Client], role: Role, may_move: impl Fn(&Client, &Clien
     }
 }
 
-/// Whether one task less here and one more there makes the load more even.
+/// Returns true if moving one task from `from` to `to` makes the load more even.
 fn evens_load(from: &Client, to: &Client) -> bool {
     let difference = from.load() - to.load();
     if difference <= 0.0 {
@@ -86,7 +89,7 @@ fn evens_load(from: &Client, to: &Client) -> bool {
     (0.0..difference).contains(&afterwards)
 }
 
-/// Clients whose state of each task is complete, or nearly so.
+/// Returns the clients that are within the acceptable lag for each task.
 fn caught_up(clients: &[Client], stateful: &BTreeSet<TaskId>, acceptable_lag: i64) -> CaughtUp {
     let is_caught_up = |client: &Client, task: TaskId| {
         let lag = client.lag(task);

@@ -1,23 +1,23 @@
-//! Names of processes and hosts.
+//! Process IDs and host addresses.
 
 use std::cmp::Ordering;
 use std::fmt;
 
 use uuid::Uuid;
 
-/// Random id of an instance of the application, the same for all its threads.
+/// The random ID of an application instance, shared by all its threads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ProcessId(pub [u8; 16]);
 
 impl ProcessId {
-    /// Both halves as signed numbers: Java orders UUIDs by them.
+    /// Returns both halves as signed integers, which is how Java compares UUIDs.
     fn halves(self) -> (i64, i64) {
         let bits = u128::from_be_bytes(self.0);
         ((bits >> 64) as i64, bits as i64)
     }
 }
 
-/// The order in which Kafka Streams goes through processes.
+/// Matches the order in which Kafka Streams iterates over processes.
 impl Ord for ProcessId {
     fn cmp(&self, other: &Self) -> Ordering {
         self.halves().cmp(&other.halves())
@@ -36,17 +36,17 @@ impl fmt::Display for ProcessId {
     }
 }
 
-/// Address of an instance for queries, from `application.server`.
+/// The address that an instance advertises for interactive queries in `application.server`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct HostInfo {
-    /// Name or address.
+    /// Host name or IP address.
     pub host: String,
-    /// Port.
+    /// Port number.
     pub port: i32,
 }
 
 impl HostInfo {
-    /// Splits `host:port`, which may have a protocol before it.
+    /// Parses `host:port` with an optional scheme prefix. Returns `None` if it is malformed.
     pub fn parse(endpoint: &str) -> Option<Self> {
         let address = endpoint.split_once("://").map_or(endpoint, |(_, address)| address);
         let (host, port) = address.rsplit_once(':')?;

@@ -1,19 +1,21 @@
-//! Shares out the tasks of an application to the members of its group, as Kafka Streams does.
+//! Assigns an application's tasks to the members of its group in the same way as Kafka Streams.
 //!
-//! Each stream thread is a member; the threads of one process share its state on disk. The group's leader groups the
-//! partitions of all topics into tasks ([`GroupedTasks`]), chooses a process and a thread for each
-//! ([`assign`](assign::assign)), and sends every member an [`AssignmentInfo`].
+//! Each stream thread is a group member, and the threads of one process share its local state. The
+//! group leader groups the input partitions into tasks ([`GroupedTasks`]), chooses a process and a
+//! thread for each task ([`assign`](assign::assign)), and sends every member an [`AssignmentInfo`].
 //!
 //! # Layout
-//! - `ids`: names of processes and hosts
-//! - `subscription`, `assignment_info`, `codec`, `version`: what members and leader send each other, in Kafka's bytes
-//! - `grouping`: the tasks, with their partitions
-//! - `client`: the processes, with the state that they have
-//! - `assign`: the steps of an assignment, and the partitions that wait for their revocation
-//! - `high_availability`, `standby`, `movement`: the process of each task; `previous_owners` if lags are not known
-//! - `custom`: assignors of the application itself
-//! - `racks`, `flow`: tasks in the racks of their partitions
-//! - `threads`: the thread of each task in its process
+//! - `ids`: process IDs and host addresses
+//! - `subscription`, `assignment_info`, `codec`, `version`: the user data exchanged with the
+//!   leader, in Kafka's format
+//! - `grouping`: tasks and their partitions
+//! - `client`: processes and their local state
+//! - `assign`: the overall algorithm, including withholding partitions until they are revoked
+//! - `high_availability`, `standby`, `movement`: assignment of tasks to processes
+//! - `previous_owners`: the fallback when lags are unknown
+//! - `custom`: custom assignors
+//! - `racks`, `flow`: rack-aware assignment
+//! - `threads`: assignment of a process's tasks to its threads
 
 mod assign;
 mod assignment_info;
@@ -51,15 +53,17 @@ pub use version::{LATEST_VERSION, subscription_version};
 /// Topic and index of a partition.
 pub type Partition = (Arc<str>, i32);
 
-/// Name of the protocol in JoinGroup.
+/// The protocol name in JoinGroup requests.
 ///
-/// Kafka Streams for the JVM calls its own `stream`. A coordinator refuses a member that has no protocol in common with
-/// the others, so both kinds of instances never share a group, and the refused one disturbs nobody's work.
+/// Kafka Streams for the JVM uses `stream`. The coordinator rejects a member that shares no
+/// protocol with the group, so Rust and JVM instances never end up in the same group, and the
+/// rejected instance does not disrupt the others.
 pub const PROTOCOL: &str = "ottla-stream";
 
-/// Message for the error `INCONSISTENT_GROUP_PROTOCOL` of a join.
-pub const JVM_MEMBERS: &str = "The application's group has members of another kind, such as instances of Kafka Streams for \
-                               the JVM. Stop them all, then start this instance: it goes on with their offsets and changelogs.";
+/// Error message for a join that fails with `INCONSISTENT_GROUP_PROTOCOL`.
+pub const JVM_MEMBERS: &str = "The application's group has incompatible members, such as instances of Kafka Streams for the \
+     JVM. Stop them all, then start this instance. It will resume from their offsets and \
+     changelogs.";
 
 /// Error codes in subscriptions and assignments.
 pub mod error_code {
@@ -67,10 +71,10 @@ pub mod error_code {
     pub const NONE: i32 = 0;
     /// Source topics do not exist.
     pub const INCOMPLETE_SOURCE_TOPIC_METADATA: i32 = 1;
-    /// The leader does not know the version of the member's subscription.
+    /// The leader does not support the member's subscription version.
     pub const VERSION_PROBING: i32 = 2;
-    /// The leader failed to assign.
+    /// The leader failed to compute an assignment.
     pub const ASSIGNMENT_ERROR: i32 = 3;
-    /// The application shall stop on all members.
+    /// All instances of the application must shut down.
     pub const SHUTDOWN_REQUESTED: i32 = 4;
 }

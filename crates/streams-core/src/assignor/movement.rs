@@ -1,4 +1,4 @@
-//! Tasks that stay with a client whose state is more complete, while their future client restores it.
+//! Keeps tasks on caught-up clients while their target clients restore them as warm-up replicas.
 
 use std::collections::BTreeSet;
 
@@ -6,24 +6,24 @@ use super::client::{Candidates, Client, Role};
 use super::high_availability::CaughtUp;
 use crate::task::TaskId;
 
-/// A copy of a task at a client whose state is behind that of others.
+/// A task replica whose target client lags behind another client.
 struct Movement {
     task: TaskId,
     client: usize,
 }
 
-/// Tasks that are moved to clients with more complete state, and the warm-up replicas that this leaves.
+/// Working state for redirecting tasks to more caught-up clients.
 struct Movements<'a> {
     clients: &'a mut [Client],
     caught_up: &'a CaughtUp,
     candidates: Candidates,
     warmups_left: usize,
-    /// Copies that were made warm-up replicas here.
+    /// The warm-up replicas created so far, as (client, task).
     warmups: BTreeSet<(usize, TaskId)>,
 }
 
-/// Gives tasks to clients with more complete state than those that they are assigned to, and keeps up to `warmups_max`
-/// copies there as warm-up replicas. Returns whether there were such tasks.
+/// Reassigns tasks from lagging target clients to more caught-up clients, leaving up to
+/// `warmups_max` warm-up replicas on the targets. Returns true if any task was reassigned.
 pub(super) fn keep_where_caught_up(
     clients: &mut [Client],
     caught_up: &CaughtUp,
@@ -56,7 +56,7 @@ impl Movements<'_> {
                 .take(self.clients, with_standby)
                 .or_else(|| self.candidates.take(self.clients, caught_up))
                 .or_else(|| self.most_caught_up(*task, *client, |_| true));
-            // There is one, or the movement would not be due.
+            // `due` only returns tasks for which a better client exists.
             let Some(best) = best else { continue };
             self.clients[*client].active.remove(task);
             if self.clients[best].standby.remove(task) {
@@ -94,7 +94,8 @@ impl Movements<'_> {
         moved
     }
 
-    /// Copies whose state is behind that of another client, tasks with the fewest complete copies first.
+    /// Returns the replicas that lag behind another client, starting with the tasks that have the
+    /// fewest caught-up clients.
     fn due(&self, role: Role) -> Vec<Movement> {
         let mut due = Vec::new();
         for (client, state) in self.clients.iter().enumerate() {
@@ -115,7 +116,7 @@ impl Movements<'_> {
         !self.caught_up[&task].contains(&client) && least < Some(self.clients[client].lag(task))
     }
 
-    /// The client with the smallest lag among those that fit, if it is smaller than that of `client`.
+    /// Returns the client with the lowest lag that satisfies `fits`, if it ranks ahead of `client`.
     fn most_caught_up(
         &self,
         task: TaskId,

@@ -1,4 +1,5 @@
-//! Assignment while the lags of tasks are not known: they stay where they ran, and the next rebalance tries again.
+//! Keeps tasks with their previous owners. Used for sticky assignment, and as a fallback until the
+//! next rebalance when lags are unknown.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +7,7 @@ use super::RUNNING;
 use super::client::{Candidates, Client, Role};
 use crate::task::TaskId;
 
-/// Assigns tasks to the clients that had them, and others to the least loaded ones.
+/// Assigns tasks to their previous owners, and the remaining tasks to the least loaded clients.
 pub(super) fn assign(
     clients: &mut [Client],
     stateful: &BTreeSet<TaskId>,
@@ -25,7 +26,7 @@ pub(super) fn assign(
     }
 }
 
-/// Gives the task to the least loaded client that had it, or to the least loaded one.
+/// Assigns a task to its least loaded previous owner, or else to the least loaded client.
 fn give(clients: &mut [Client], role: Role, task: TaskId, had_it: impl Fn(&Client) -> bool) {
     let mut candidates = Candidates::new(clients, Client::load);
     let chosen = candidates

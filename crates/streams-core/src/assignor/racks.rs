@@ -1,5 +1,5 @@
-//! Tasks near their partitions (KIP-925): they change places so that fewer records cross the borders of racks, while each
-//! client keeps its number of tasks.
+//! Rack-aware assignment (KIP-925). Swaps tasks between clients to reduce cross-rack traffic
+//! without changing any client's task count.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,34 +8,37 @@ use super::flow::Problem;
 use super::{AssignmentConfig, GroupedTasks, Partition, ProcessId, standby};
 use crate::task::TaskId;
 
-/// Rounds in which standby replicas change places at most.
+/// Maximum number of rounds of standby swaps.
 const STANDBY_ROUNDS: usize = 10;
 
 /// `rack.aware.assignment.strategy`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RackAwareStrategy {
-    /// Racks are not looked at.
+    /// Ignore racks.
     #[default]
     None,
-    /// As little traffic between racks as possible.
+    /// Minimize cross-rack traffic.
     MinTraffic,
-    /// The same, but the tasks of each sub-topology stay spread over the clients.
+    /// Minimize cross-rack traffic while keeping each subtopology's tasks spread across the
+    /// clients.
     BalanceSubtopology,
 }
 
-/// Racks of clients and partitions, with the costs of what is weighed.
+/// The racks of clients and partitions, and the cost weights for rack-aware assignment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RackAwareness {
     /// `rack.aware.assignment.strategy`.
     pub strategy: RackAwareStrategy,
-    /// `rack.aware.assignment.traffic_cost`: cost of a partition that is read from another rack.
+    /// `rack.aware.assignment.traffic_cost`: the cost of reading a partition from another rack.
+    /// `None` means 10.
     pub traffic_cost: Option<i64>,
-    /// `rack.aware.assignment.non_overlap_cost`: cost of a task that changes its place.
+    /// `rack.aware.assignment.non_overlap_cost`: the cost of moving a task. `None` means 1.
     pub non_overlap_cost: Option<i64>,
     /// `client.rack` of the clients that have one.
     pub of_processes: BTreeMap<ProcessId, String>,
-    /// Racks of the replicas of each partition. One with a replica outside of all racks is left out.
+    /// The replica racks of each partition. A partition is omitted if any of its replicas has no
+    /// rack.
     pub of_partitions: BTreeMap<Partition, BTreeSet<String>>,
 }
 
@@ -43,12 +46,13 @@ pub struct RackAwareness {
 pub(super) struct Racks<'a> {
     config: &'a AssignmentConfig,
     tasks: &'a GroupedTasks,
-    /// Rack of each client, by its number.
+    /// The rack of each client, by client index.
     clients: Vec<&'a str>,
 }
 
 impl<'a> Racks<'a> {
-    /// Racks of the clients with these process ids; none if the strategy does not look at racks, or if one is unknown.
+    /// Returns `None` if rack awareness is disabled or the rack of any client or partition is
+    /// unknown.
     pub fn new(
         config: &'a AssignmentConfig,
         tasks: &'a GroupedTasks,
@@ -69,7 +73,7 @@ impl<'a> Racks<'a> {
         is_complete.then_some(Self { config, tasks, clients })
     }
 
-    /// Cost of a task at a client.
+    /// Returns the cross-rack traffic cost of running a task on a client.
     fn cost(&self, task: TaskId, role: Role, (client, traffic): (usize, i64)) -> i64 {
         let task = &self.tasks.tasks[&task];
         let is_remote = |partition: &&Partition| {
@@ -82,7 +86,7 @@ impl<'a> Racks<'a> {
         remote as i64 * traffic
     }
 
-    /// Has active tasks change places.
+    /// Redistributes active tasks to minimize the total cost.
     pub fn move_active(&self, clients: &mut [Client], tasks: &BTreeSet<TaskId>, is_stateful: bool) {
         let (traffic, move_cost) = match is_stateful {
             true => self.stateful_costs(),
@@ -103,7 +107,7 @@ impl<'a> Racks<'a> {
         let problem = Problem {
             groups: &groups,
             capacities: &capacities,
-            // The share of a group is that of all tasks, rounded up.
+            // A client's share of each group is proportional to its share of all tasks, rounded up.
             group_capacity: &|client, size| (capacities[client] * size + all - 1) / all,
             cost: &|task, client| {
                 let moves = !clients[client].active.contains(&tasks[task]);
@@ -119,7 +123,7 @@ impl<'a> Racks<'a> {
         }
     }
 
-    /// Has the standby replicas of two clients at a time change places.
+    /// Swaps standby replicas between pairs of clients to reduce the cost.
     pub fn move_standby(&self, clients: &mut [Client]) {
         for _ in 0..STANDBY_ROUNDS {
             let mut has_moved = false;
@@ -136,7 +140,7 @@ impl<'a> Racks<'a> {
         }
     }
 
-    /// Has the standby replicas of two clients change places. True if one has moved.
+    /// Swaps standby replicas between two clients. Returns true if any replica moved.
     fn swap(&self, clients: &mut [Client], pair: [usize; 2]) -> bool {
         let movable = |from: usize, to: usize| -> Vec<TaskId> {
             let (from, to) = (&clients[from], &clients[to]);
@@ -186,8 +190,8 @@ mod tests {
     use super::*;
     use crate::assignor::GroupedTask;
 
-    /// Two clients in racks `a` and `b`, and tasks of two sub-topologies whose partitions lie in the rack that follows
-    /// from `rack`.
+    /// Assigns the tasks of two subtopologies to two clients in racks `a` and `b`. `rack` gives the
+    /// rack of each task's partitions.
     fn assigned(strategy: RackAwareStrategy, rack: impl Fn(TaskId) -> &'static str) -> Vec<Client> {
         let mut tasks = GroupedTasks::default();
         let mut config = AssignmentConfig::default();

@@ -1,4 +1,5 @@
-//! Standby replicas: on the least loaded clients, with rack tags on clients that differ in them (KIP-708).
+//! Assigns standby replicas to the least loaded clients, spreading them across rack tags if
+//! configured (KIP-708).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +7,8 @@ use super::AssignmentConfig;
 use super::client::{Candidates, Client};
 use crate::task::TaskId;
 
-/// Assigns the standby replicas of all stateful tasks; fewer, where there are too few clients.
+/// Assigns the standby replicas of all stateful tasks. Tasks get fewer replicas if there are too
+/// few clients.
 pub(super) fn assign(clients: &mut [Client], tasks: &BTreeSet<TaskId>, config: &AssignmentConfig) {
     let mut missing: BTreeMap<TaskId, usize> =
         tasks.iter().map(|task| (*task, config.num_standby_replicas)).collect();
@@ -28,7 +30,7 @@ pub(super) fn assign(clients: &mut [Client], tasks: &BTreeSet<TaskId>, config: &
     }
 }
 
-/// Whether a standby replica may move between these clients to even their load.
+/// Returns true if load balancing may move a standby replica between these clients.
 pub(super) fn may_move(from: &Client, to: &Client, config: &AssignmentConfig) -> bool {
     let is_same = |(key, value): (&String, &String)| to.tags.get(key) == Some(value);
     config.rack_aware_assignment_tags.is_empty() || from.tags.iter().all(is_same)
@@ -37,7 +39,7 @@ pub(super) fn may_move(from: &Client, to: &Client, config: &AssignmentConfig) ->
 /// Values of the rack tags, such as zones and clusters.
 struct Tags<'a> {
     keys: &'a [String],
-    /// Number of values of each key.
+    /// Number of distinct values of each tag.
     values: BTreeMap<String, usize>,
 }
 
@@ -51,8 +53,8 @@ impl<'a> Tags<'a> {
         Self { keys, values }
     }
 
-    /// Assigns replicas to clients that share no tag with those that have the task already. A tag whose values are all
-    /// in use no longer counts.
+    /// Assigns replicas to clients that share no tag value with the clients that already host the
+    /// task. A tag is ignored once all its values are in use.
     fn assign(&self, clients: &mut [Client], task: TaskId, missing: &mut usize) {
         let Some(mut last) = clients.iter().position(|client| client.active.contains(&task)) else {
             return;

@@ -1,4 +1,4 @@
-//! User data of subscriptions: the state that a member has, for the leader.
+//! The subscription user data, in which a member reports its local state to the group leader.
 
 use std::collections::BTreeMap;
 
@@ -10,21 +10,21 @@ use super::{ProcessId, error_code};
 use crate::error::Result;
 use crate::task::TaskId;
 
-/// Offset sum of a task that runs as an active one, so its state is complete.
+/// Sentinel offset sum for a running active task, which is fully caught up.
 pub const RUNNING: i64 = -2;
 
-/// Offset sum of a task whose state is there, but not its offsets.
+/// Sentinel offset sum for a task that has local state with unknown offsets.
 pub const UNKNOWN_OFFSET_SUM: i64 = -3;
 
-/// Length of an absent text: the name of the topology, of an experiment that was given up.
+/// A null string, for the topology name left over from Kafka's abandoned named topologies feature.
 const ABSENT: [u8; 2] = [0xff; 2];
 
 /// User data of a member's subscription.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SubscriptionInfo {
-    /// Version of these bytes.
+    /// Encoding version.
     pub version: i32,
-    /// Newest version that the member knows.
+    /// Highest version that the member supports.
     pub latest_supported_version: i32,
     /// Process of the thread; [`ProcessId::default`] if the version is newer than ours.
     pub process_id: ProcessId,
@@ -32,7 +32,8 @@ pub struct SubscriptionInfo {
     pub user_endpoint: Option<String>,
     /// Sum of the changelog offsets of each task whose state the member has; [`RUNNING`] for its active tasks.
     pub task_offset_sums: BTreeMap<TaskId, i64>,
-    /// Changed with each rejoin that has no other news: the leader ignores a rejoin with the same bytes.
+    /// Changes on each rejoin, because rejoining with identical user data does not trigger a
+    /// rebalance.
     pub unique_field: u8,
     /// One of [`error_code`].
     pub error_code: i32,
@@ -41,7 +42,7 @@ pub struct SubscriptionInfo {
 }
 
 impl SubscriptionInfo {
-    /// Subscription of a thread without state.
+    /// Creates the subscription of a thread with no local state.
     pub fn new(process_id: ProcessId) -> Self {
         Self {
             version: LATEST_VERSION,
@@ -55,7 +56,7 @@ impl SubscriptionInfo {
         }
     }
 
-    /// The bytes that Kafka Streams writes for it.
+    /// Encodes the subscription in the Kafka Streams format.
     pub fn encode(&self) -> Bytes {
         let mut encoder = Encoder::default();
         encoder.int(self.version);
@@ -78,7 +79,8 @@ impl SubscriptionInfo {
         encoder.0.freeze()
     }
 
-    /// Reads a subscription. Of one with a newer version only the versions are known.
+    /// Decodes a subscription. For a newer version, only the version fields are read. Fails on
+    /// corrupt data or an older version.
     pub fn decode(bytes: &Bytes) -> Result<Self> {
         let (version, latest_supported_version, mut decoder) = versions(bytes)?;
         let mut info =

@@ -1,4 +1,5 @@
-//! The thread of each task in its process: where it ran before, as far as the threads stay equally loaded.
+//! Assigns a process's tasks to its threads, keeping tasks on their previous thread as long as the
+//! load stays balanced.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -13,13 +14,13 @@ pub(super) struct ThreadTasks {
     pub standby: BTreeSet<TaskId>,
 }
 
-/// Shares out the tasks of a process to its threads, in the order of its members.
+/// Distributes a process's tasks among its threads. The result is in the order of `state.members`.
 pub(super) fn assign(
     state: &ClientState,
     client: &Client,
     stateful: &BTreeSet<TaskId>,
 ) -> Vec<ThreadTasks> {
-    // Tasks that ran in each thread, the most complete ones first.
+    // The previous tasks of each thread, lowest lag first.
     let previous: Vec<Vec<TaskId>> = state
         .members
         .iter()
@@ -60,7 +61,7 @@ impl Threads {
         };
     }
 
-    /// Adds tasks so that the loads differ by one at most, as far as earlier ones allow.
+    /// Adds tasks so that thread loads differ by at most one, as far as earlier assignments allow.
     fn spread(
         &mut self,
         role: Role,
@@ -96,7 +97,8 @@ impl Threads {
                 unfilled.push_back(thread);
             }
         }
-        // What is left gives some threads one task more, those that had it before if they can.
+        // The remainder gives some threads one extra task each, preferring the task's previous
+        // thread.
         let mut at_share: BTreeSet<usize> =
             threads.filter(|thread| self.load(*thread) == share).collect();
         for (task, thread) in skipped {

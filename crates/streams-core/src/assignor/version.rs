@@ -1,17 +1,20 @@
-//! Versions of subscriptions and assignments, and how a group agrees on one while it is upgraded.
+//! Subscription and assignment versions, and how a group negotiates a version during a rolling
+//! upgrade.
 //!
-//! A member sends its newest version. A leader that does not know it answers in its own, and the member joins again with
-//! that: version probing. Once all members know a newer version, they go over to it.
+//! A member subscribes with its highest version. A leader that does not support that version
+//! responds in its own version, and the member rejoins with it. This is called version probing.
+//! Once all members support a newer version, they switch to it.
 
 use super::AssignmentInfo;
 use super::codec::corrupted;
 use crate::error::{Error, ErrorKind, Result};
 
-/// The version that this crate writes, that of Kafka Streams 4.4.
+/// The version that this crate writes, the same as in Kafka Streams 4.4.
 pub const LATEST_VERSION: i32 = 11;
 
-/// Version for the next subscription, after an assignment for one with version `used`. If it is another one, the member
-/// has to join again at once.
+/// Returns the version for the next subscription, given the assignment received for a subscription
+/// of version `used`. If the result differs from `used`, the member must rejoin immediately. Fails
+/// if the assignment's version is higher than `used`.
 pub fn subscription_version(used: i32, assignment: &AssignmentInfo) -> Result<i32> {
     let AssignmentInfo { version, common_version, .. } = *assignment;
     if version > used {
@@ -26,7 +29,8 @@ pub fn subscription_version(used: i32, assignment: &AssignmentInfo) -> Result<i3
     Ok(if is_agreed { used } else { common_version.min(LATEST_VERSION) })
 }
 
-/// Refuses versions that only releases before 3.3 sent: they never shared a group with this crate.
+/// Rejects older versions. Only Kafka releases before 3.3 sent them, and those never share a group
+/// with this crate.
 pub(super) fn check(version: i32) -> Result<()> {
     if version == LATEST_VERSION {
         return Ok(());

@@ -1,4 +1,4 @@
-//! Keys of Kafka Streams, and the rules that concern several of them.
+//! Definitions of the Kafka Streams settings, and validation that spans several settings.
 
 use std::collections::BTreeMap;
 
@@ -14,133 +14,135 @@ const RELEASES: &[&str] = &[
     "2.4", "2.5", "2.6", "2.7", "2.8", "3.0", "3.1", "3.2", "3.3", "3.4", "3.5", "3.6", "3.7",
     "3.8", "3.9", "4.0", "4.1", "4.2", "4.3",
 ];
-const LISTS: Effect = Effect::None("serdes of lists follow from their types");
-const SAMPLES: Effect = Effect::None("rates are those of two samples of 30 seconds");
-const WINDOWED: Effect = Effect::None("serdes of windowed keys follow from their types");
+const LISTS: Effect = Effect::None("list serdes are derived from their types");
+const SAMPLES: Effect = Effect::None("rates are always computed over two 30-second samples");
+const WINDOWED: Effect = Effect::None("serdes for windowed keys are derived from their types");
 
-/// Keys of Kafka Streams 4.4, without those of its clients. Classes are checked when they are looked up.
+/// The settings of Kafka Streams 4.4, excluding client settings. Class names are validated on
+/// lookup.
 #[rustfmt::skip]
 pub const KEYS: &[Key] = &[
-    Key::new("acceptable.recovery.lag", Long, "Records by which a store may lag behind and still count as caught up.")
+    Key::new("acceptable.recovery.lag", Long, "Maximum lag, in records, at which a store is considered caught up.")
         .or("10000").rule(AtLeast(0)),
-    Key::new("allow.os.group.write.access", Boolean, "Lets the user's group in the operating system write the state.")
+    Key::new("allow.os.group.write.access", Boolean, "Makes the state directory writable by its operating system group.")
         .or("false"),
-    Key::new("application.id", Text, "Consumer group, and start of the internal topics' names."),
-    Key::new("application.server", Text, "Address at which other instances find this one's stores: `host:port`.")
+    Key::new("application.id", Text, "Application ID, used as the group ID and as the prefix of internal topic names."),
+    Key::new("application.server", Text, "The `host:port` that this instance advertises for interactive queries.")
         .or("").rule(Own(address)),
-    Key::new("buffered.records.per.partition", Int, "Records of a partition that wait before it is paused.")
+    Key::new("buffered.records.per.partition", Int, "Number of buffered records at which a partition is paused.")
         .or("1000"),
     Key::new("built.in.metrics.version", Text, "Version of the metrics.")
-        .or("latest").rule(OneOf(&["latest"])).effect(Effect::None("there is one version of the metrics")),
+        .or("latest").rule(OneOf(&["latest"])).effect(Effect::None("there is only one version of the metrics")),
     Key::new("cache.max.bytes.buffering", Long, "Older name of `statestore.cache.max.bytes`.")
         .or("10485760").rule(AtLeast(0)),
-    Key::new("client.id", Text, "Start of the names of all clients.").or(""),
-    Key::new("commit.interval.ms", Long, "Time between two commits; 100 if not set with `exactly_once_v2`.")
+    Key::new("client.id", Text, "Prefix for the IDs of all internal clients.").or(""),
+    Key::new("commit.interval.ms", Long, "Interval between commits. Defaults to 100 with `exactly_once_v2`.")
         .or("30000").rule(AtLeast(0)),
-    Key::new("config.providers", List, "Sources of values such as `${file:path:key}`.")
-        .or("").effect(Effect::None("values are taken as they are")),
-    Key::new("default.client.supplier", Class, "Class that makes the clients.")
+    Key::new("config.providers", List, "Providers that resolve placeholders such as `${file:path:key}`.")
+        .or("").effect(Effect::None("placeholders are not resolved")),
+    Key::new("default.client.supplier", Class, "Class that creates the clients.")
         .or("org.apache.kafka.streams.processor.internals.DefaultKafkaClientSupplier")
-        .effect(Effect::None("the clients are those of this library")),
+        .effect(Effect::None("the built-in clients are always used")),
     Key::new("default.deserialization.exception.handler", Class, "Older name of `deserialization.exception.handler`.")
         .or("org.apache.kafka.streams.errors.LogAndFailExceptionHandler"),
-    Key::new("default.dsl.store", Text, "Type of stores without one of their own.")
+    Key::new("default.dsl.store", Text, "Default store type for DSL operators.")
         .or("rocksDB").rule(OneOf(&["rocksDB", "in_memory"])),
-    Key::new("default.interactive.query.isolation.level", Text, "Rows that queries see.")
+    Key::new("default.interactive.query.isolation.level", Text, "Isolation level of interactive queries.")
         .or("READ_UNCOMMITTED").rule(OneOfAnyCase(&["READ_UNCOMMITTED", "READ_COMMITTED"]))
-        .effect(Effect::None("queries read what the tasks have written, committed or not")),
-    Key::new("default.key.serde", Class, "Serde of keys without one of their own."),
-    Key::new("default.list.key.serde.inner", Class, "Serde of the items of lists.").effect(LISTS),
-    Key::new("default.list.key.serde.type", Class, "Class of lists.").effect(LISTS),
-    Key::new("default.list.value.serde.inner", Class, "Serde of the items of lists.").effect(LISTS),
-    Key::new("default.list.value.serde.type", Class, "Class of lists.").effect(LISTS),
+        .effect(Effect::None("queries always see uncommitted writes")),
+    Key::new("default.key.serde", Class, "Default serde for keys."),
+    Key::new("default.list.key.serde.inner", Class, "Serde for the elements of list keys.").effect(LISTS),
+    Key::new("default.list.key.serde.type", Class, "List class for keys.").effect(LISTS),
+    Key::new("default.list.value.serde.inner", Class, "Serde for the elements of list values.").effect(LISTS),
+    Key::new("default.list.value.serde.type", Class, "List class for values.").effect(LISTS),
     Key::new("default.production.exception.handler", Class, "Older name of `production.exception.handler`.")
         .or("org.apache.kafka.streams.errors.DefaultProductionExceptionHandler"),
-    Key::new("default.timestamp.extractor", Class, "Class that finds the time of a record.")
+    Key::new("default.timestamp.extractor", Class, "Default class for extracting record timestamps.")
         .or("org.apache.kafka.streams.processor.FailOnInvalidTimestamp"),
-    Key::new("default.value.serde", Class, "Serde of values without one of their own."),
-    Key::new("deserialization.exception.handler", Class, "Class that decides about records that can't be read.")
+    Key::new("default.value.serde", Class, "Default serde for values."),
+    Key::new("deserialization.exception.handler", Class, "Handler for records that cannot be deserialized.")
         .or("org.apache.kafka.streams.errors.LogAndFailExceptionHandler"),
-    Key::new("dsl.store.format", Text, "`HEADERS` keeps the headers of rows.")
+    Key::new("dsl.store.format", Text, "Format of DSL stores. `HEADERS` also stores record headers.")
         .or("DEFAULT").rule(OneOfAnyCase(&["HEADERS", "DEFAULT"])),
-    Key::new("dsl.store.suppliers.class", Class, "Kafka's class for the type of stores without one of their own.")
+    Key::new("dsl.store.suppliers.class", Class, "Built-in supplier class that selects the default store type.")
         .or("org.apache.kafka.streams.state.BuiltInDslStoreSuppliers$RocksDBDslStoreSuppliers"),
-    Key::new("enable.metrics.push", Boolean, "Its clients send their metrics to brokers that ask for them.")
+    Key::new("enable.metrics.push", Boolean, "Lets the internal clients push metrics to brokers that request them.")
         .or("true"),
-    Key::new("enable.transactional.statestores", Boolean, "Writes the changes of stores with the commit.")
-        .or("false").effect(Effect::None("stores always write their changes with the commit")).idle(&["true"]),
-    Key::new("ensure.explicit.internal.resource.naming", Boolean, "Refuses internal topics with made-up names.")
+    Key::new("enable.transactional.statestores", Boolean, "Buffers store writes until the commit.")
+        .or("false").effect(Effect::None("store writes are always buffered until the commit")).idle(&["true"]),
+    Key::new("ensure.explicit.internal.resource.naming", Boolean, "Rejects topologies whose internal topics have generated names.")
         .or("false"),
-    Key::new("errors.dead.letter.queue.topic.name", Text, "Topic for records that failed."),
-    Key::new("group.protocol", Text, "Protocol of the application's group; with `streams` the brokers assign.")
+    Key::new("errors.dead.letter.queue.topic.name", Text, "Dead-letter queue topic for records that fail."),
+    Key::new("group.protocol", Text, "Group protocol. With `streams`, the brokers assign the tasks.")
         .or("classic").rule(OneOfAnyCase(&["STREAMS", "CLASSIC"])),
-    Key::new("log.summary.interval.ms", Long, "Time between two summaries in the log; 0 or less: none.")
+    Key::new("log.summary.interval.ms", Long, "Interval between summary log lines. 0 or less disables them.")
         .or("120000"),
-    Key::new("max.task.idle.ms", Long, "Time for which a task waits for topics without records.").or("0"),
-    Key::new("max.warmup.replicas", Int, "Stores that catch up at the same time before their tasks move.")
+    Key::new("max.task.idle.ms", Long, "How long a task waits for input partitions that have no records.").or("0"),
+    Key::new("max.warmup.replicas", Int, "Maximum number of warm-up replicas, which restore a task's state before it moves.")
         .or("2").rule(AtLeast(1)),
     Key::new("metric.reporters", List, "Classes that publish metrics.")
         .or("org.apache.kafka.common.metrics.JmxReporter")
         .effect(Effect::None("`KafkaStreams::register_metrics` adds the metrics to a registry")),
-    Key::new("metrics.num.samples", Int, "Windows of a metric.").or("2").rule(AtLeast(1)).effect(SAMPLES),
-    Key::new("metrics.recording.level", Text, "`DEBUG` and `TRACE` keep metrics that take time themselves.")
+    Key::new("metrics.num.samples", Int, "Number of samples kept per metric.").or("2").rule(AtLeast(1)).effect(SAMPLES),
+    Key::new("metrics.recording.level", Text, "`DEBUG` and `TRACE` also record the more expensive metrics.")
         .or("INFO").rule(OneOf(&["INFO", "DEBUG", "TRACE"])),
-    Key::new("metrics.sample.window.ms", Long, "Length of a metric's window.")
+    Key::new("metrics.sample.window.ms", Long, "Length of a metric sample.")
         .or("30000").rule(AtLeast(0)).effect(SAMPLES),
-    Key::new("num.standby.replicas", Int, "Copies of each store on other instances.").or("0"),
-    Key::new("num.stream.threads", Int, "Threads that run tasks.").or("1"),
-    Key::new("ottla.repartition.keep.order", Boolean, "A thread keeps the records of its tasks in timestamp order across repartition topics.")
+    Key::new("num.standby.replicas", Int, "Number of standby replicas per task.").or("0"),
+    Key::new("num.stream.threads", Int, "Number of threads that run tasks.").or("1"),
+    Key::new("ottla.repartition.keep.order", Boolean, "Preserves timestamp order across repartition topics among the tasks of a thread.")
         .or("false"),
-    Key::new("poll.ms", Long, "Time for which a poll waits for records.").or("100"),
-    Key::new("probing.rebalance.interval.ms", Long, "Time after which tasks may move to stores that have caught up.")
+    Key::new("poll.ms", Long, "How long a poll waits for records.").or("100"),
+    Key::new("probing.rebalance.interval.ms", Long, "Interval between rebalances that check whether warm-up replicas have caught up.")
         .or("600000").rule(AtLeast(60_000)),
-    Key::new("processing.exception.handler", Class, "Class that decides about records whose processing fails.")
+    Key::new("processing.exception.handler", Class, "Handler for records whose processing fails.")
         .or("org.apache.kafka.streams.errors.LogAndFailProcessingExceptionHandler"),
-    Key::new("processing.exception.handler.global.enabled", Boolean, "Has that class decide about global stores too.")
+    Key::new("processing.exception.handler.global.enabled", Boolean, "Also applies the processing exception handler to global stores.")
         .or("false"),
-    Key::new("processing.guarantee", Text, "Lets each record count at least once, or exactly once.")
+    Key::new("processing.guarantee", Text, "Selects at-least-once or exactly-once processing.")
         .or("at_least_once").rule(OneOf(&["at_least_once", "exactly_once_v2"])),
     Key::new("processor.wrapper.class", Class, "Class that wraps all processors.")
         .or("org.apache.kafka.streams.processor.internals.NoOpProcessorWrapper"),
-    Key::new("production.exception.handler", Class, "Class that decides about records that can't be written.")
+    Key::new("production.exception.handler", Class, "Handler for records that cannot be produced.")
         .or("org.apache.kafka.streams.errors.DefaultProductionExceptionHandler"),
-    Key::new("rack.aware.assignment.non_overlap_cost", Int, "Cost of a task that moves."),
-    Key::new("rack.aware.assignment.strategy", Text, "Assignment that saves traffic between racks.")
+    Key::new("rack.aware.assignment.non_overlap_cost", Int, "Cost of moving a task in rack-aware assignment."),
+    Key::new("rack.aware.assignment.strategy", Text, "Strategy for reducing cross-rack traffic.")
         .or("none").rule(OneOf(&["none", "min_traffic", "balance_subtopology"])),
-    Key::new("rack.aware.assignment.tags", List, "Client tags in which the instances of a store's copies differ.")
+    Key::new("rack.aware.assignment.tags", List, "Client tags across which standby replicas are spread.")
         .or("").rule(Own(few)),
     Key::new("rack.aware.assignment.traffic_cost", Int, "Cost of traffic between racks."),
-    Key::new("repartition.purge.interval.ms", Long, "Time between two deletions in repartition topics.")
+    Key::new("repartition.purge.interval.ms", Long, "Interval at which processed records are purged from repartition topics.")
         .or("30000").rule(AtLeast(0)),
-    Key::new("replication.factor", Int, "Replicas of internal topics; -1: the broker's default.").or("-1"),
-    Key::new("rocksdb.config.setter", Class, "Class that sets up RocksDB.")
-        .effect(Effect::None("stores on disk are not RocksDB's")),
-    Key::new("state.cleanup.delay.ms", Long, "Time after which the state of tasks that moved away is deleted.")
+    Key::new("replication.factor", Int, "Replication factor of internal topics. -1 uses the broker's default.").or("-1"),
+    Key::new("rocksdb.config.setter", Class, "Class that configures RocksDB.")
+        .effect(Effect::None("persistent stores do not use RocksDB")),
+    Key::new("state.cleanup.delay.ms", Long, "Delay before the local state of a migrated task is deleted.")
         .or("600000"),
-    Key::new("state.cleanup.dir.max.age.ms", Long, "Age at which state is deleted at the start; -1: never.")
+    Key::new("state.cleanup.dir.max.age.ms", Long, "Local state older than this is deleted at startup. -1 disables the deletion.")
         .or("-1"),
-    Key::new("state.dir", Text, "Folder of the stores, by default in that for temporary files.")
+    Key::new("state.dir", Text, "Directory for state stores. The default is in the system's temporary directory.")
         .or("/tmp/kafka-streams"),
-    Key::new("statestore.cache.max.bytes", Long, "Bytes that the caches of all stores hold together.")
+    Key::new("statestore.cache.max.bytes", Long, "Total size of the record caches across all threads.")
         .or("10485760").rule(AtLeast(0)),
-    Key::new("statestore.uncommitted.max.bytes", Long, "Bytes of uncommitted changes that cause a commit; -1: no limit.")
+    Key::new("statestore.uncommitted.max.bytes", Long, "Size of uncommitted store changes that triggers a commit. -1 means no limit.")
         .or("67108864").rule(AtLeast(-1)),
-    Key::new("task.assignor.class", Text, "Class that shares out the tasks."),
-    Key::new("task.timeout.ms", Long, "Time for which a task retries what fails for a passing reason.")
+    Key::new("task.assignor.class", Text, "Class that assigns tasks to instances."),
+    Key::new("task.timeout.ms", Long, "How long a task retries after transient errors.")
         .or("300000").rule(AtLeast(0)),
     Key::new("topology.description.push.enabled", Boolean, "Sends the topology's description to brokers.")
-        .or("true").effect(Effect::None("topologies are not described to brokers")).idle(&["false"]),
-    Key::new("topology.optimization", Text, "`all`, `none`, or the names of single optimisations.").or("none"),
-    Key::new("upgrade.from", Text, "Older version that other instances still have.")
+        .or("true").effect(Effect::None("topology descriptions are not sent to brokers")).idle(&["false"]),
+    Key::new("topology.optimization", Text, "`all`, `none`, or a list of individual optimizations.").or("none"),
+    Key::new("upgrade.from", Text, "Version being upgraded from during a rolling upgrade.")
         .rule(OneOf(RELEASES))
         .effect(Effect::None("instances of older versions of Kafka Streams cannot be in the group")),
-    Key::new("window.size.ms", Long, "Size of the windows of windowed keys.").effect(WINDOWED),
-    Key::new("windowed.inner.class.serde", Text, "Serde of windowed keys.").effect(WINDOWED),
-    Key::new("windowstore.changelog.additional.retention.ms", Long, "Time for which changelogs keep windows longer than stores.")
+    Key::new("window.size.ms", Long, "Window size for deserializing windowed keys.").effect(WINDOWED),
+    Key::new("windowed.inner.class.serde", Text, "Inner serde for windowed keys.").effect(WINDOWED),
+    Key::new("windowstore.changelog.additional.retention.ms", Long, "Extra retention for window changelogs, added to the store's retention.")
         .or("86400000"),
 ];
 
-/// Keys of clients that Kafka Streams checks itself, so that wrong values are refused before an application starts.
+/// Client settings that Kafka Streams also validates, so that invalid values are rejected before
+/// startup.
 #[rustfmt::skip]
 const CLIENT_KEYS: &[Key] = &[
     Key::new("connections.max.idle.ms", Long, ""),
@@ -159,22 +161,22 @@ const CLIENT_KEYS: &[Key] = &[
 ];
 
 const CLIENT_TAG: &str = "client.tag.";
-/// Tags of a client at most, and the length of their keys and values.
+/// Limits on the number of client tags and on the length of their keys and values.
 const TAGS_MAX: usize = 5;
 const TAG_KEY_MAX: usize = 20;
 const TAG_VALUE_MAX: usize = 30;
 
-/// Key of that name.
+/// Returns the definition of a setting, or `None` if it is unknown.
 pub fn find(name: &str) -> Option<&'static Key> {
     KEYS.iter().find(|key| key.name == name)
 }
 
-/// True for keys of Kafka Streams.
+/// Returns true if `key` is a Kafka Streams setting.
 pub(super) fn is_known(key: &str) -> bool {
     find(key).is_some() || [CLIENT_TAG, "topic."].iter().any(|prefix| key.starts_with(prefix))
 }
 
-/// Refuses values that their keys do not take.
+/// Validates the values of all known settings.
 pub(super) fn check(config: &StreamsConfig) -> Result<()> {
     for key in KEYS.iter().chain(CLIENT_KEYS) {
         let checked = config.get(key.name).map_or(Ok(()), |value| key.validate(value));
@@ -202,12 +204,13 @@ fn few(_: &str, value: &Value) -> std::result::Result<(), String> {
     }
 }
 
-/// Error for a value that a key does not take.
+/// Returns the error for an invalid setting value.
 pub(super) fn invalid(key: &str, value: &str, problem: &str) -> Error {
     Error::config(format!("Invalid value {value} for configuration {key}: {problem}"))
 }
 
-/// Tags of a client need a key and a value, and each tag that the assignment looks at must be set.
+/// Checks that client tags have a valid key and value, and that every rack-aware assignment tag is
+/// set.
 fn check_tags(config: &StreamsConfig) -> Result<()> {
     let tags =
         config.settings().filter_map(|(key, tag)| Some((key.strip_prefix(CLIENT_TAG)?, tag)));
@@ -274,14 +277,13 @@ mod tests {
     use super::*;
     use crate::error::ErrorKind;
 
-    const HEAD: &str = "\
-# Keys of Kafka Streams
+    const HEAD: &str = "# Kafka Streams settings
 
-Written by `cargo xtask docs` from the table in `crates/streams-core/src/config`; changes belong there.
+Generated by `cargo xtask docs` from the table in `crates/streams-core/src/config`. Make changes there.
 
-An application also takes the [keys of its clients](configuration-clients.md), for all of them or, with a prefix, for one:
-`main.consumer.`, `restore.consumer.`, `global.consumer.`, `consumer.` for all three, `producer.` and `admin.`. `topic.` begins
-configurations of internal topics, and `client.tag.` the tags of an instance.
+An application also accepts the [client settings](configuration-clients.md). An unprefixed setting applies to all clients. To target one client, prefix it with
+`main.consumer.`, `restore.consumer.`, `global.consumer.`, `producer.` or `admin.`; `consumer.` applies to all three consumers. The `topic.` prefix
+configures internal topics, and `client.tag.` sets the tags of an instance.
 
 ";
 

@@ -1,4 +1,5 @@
-//! Settings of an application: Kafka's keys, and the classes that their values name.
+//! Application configuration: Kafka's settings, and the implementations that class names resolve
+//! to.
 
 #[doc(hidden)]
 pub mod keys;
@@ -14,13 +15,14 @@ use crate::handlers::{self, ErrorHandlerRef};
 use crate::serde::{self, Part, SerdeChoice, SerdeRef};
 use crate::wrapper::ProcessorWrapperRef;
 
-/// Kafka's own values of `dsl.store.suppliers.class`.
+/// The built-in values of `dsl.store.suppliers.class`.
 const STORE_SUPPLIERS: [&str; 2] = [
     "org.apache.kafka.streams.state.BuiltInDslStoreSuppliers$InMemoryDslStoreSuppliers",
     "org.apache.kafka.streams.state.BuiltInDslStoreSuppliers$RocksDBDslStoreSuppliers",
 ];
 
-/// Settings with Kafka's keys. Values that name a class find Kafka's own ones and those registered here.
+/// Application settings under Kafka's names. A class name resolves to a built-in implementation or
+/// to one registered here.
 #[derive(Clone, Default)]
 pub struct StreamsConfig {
     settings: BTreeMap<String, String>,
@@ -37,7 +39,7 @@ const OPTIMISATIONS: &str = "Acceptable values are: \"none\", \"all\" or a comma
                              \"reuse.ktable.source.topics\", \"merge.repartition.topics\" and \
                              \"single.store.self.join\".";
 
-/// Which optimisations `topology.optimization` asks for.
+/// The optimizations enabled by `topology.optimization`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Optimisations {
     pub reuse_source_topics: bool,
@@ -46,43 +48,43 @@ pub(crate) struct Optimisations {
 }
 
 impl StreamsConfig {
-    /// Settings from pairs of key and value.
+    /// Creates a configuration from name-value pairs.
     pub fn new<K: Into<String>, V: Into<String>>(pairs: impl IntoIterator<Item = (K, V)>) -> Self {
         let settings = pairs.into_iter().map(|(key, value)| (key.into(), value.into())).collect();
         Self { settings, ..Self::default() }
     }
 
-    /// Sets a key.
+    /// Sets the value of a setting.
     pub fn set(&mut self, key: impl Into<String>, value: impl Into<String>) {
         self.settings.insert(key.into(), value.into());
     }
 
-    /// All keys that were set, with their values.
+    /// Returns the names and values of all explicit settings.
     pub fn settings(&self) -> impl Iterator<Item = (&str, &str)> {
         self.settings.iter().map(|(key, value)| (key.as_str(), value.as_str()))
     }
 
-    /// Value of a key, if it was set.
+    /// Returns the value of a setting, or `None` if it was not set.
     pub fn get(&self, key: &str) -> Option<&str> {
         self.settings.get(key).map(String::as_str)
     }
 
-    /// True for keys of Kafka Streams itself, not those of its clients.
+    /// Returns true if `key` is a Kafka Streams setting, as opposed to a client setting.
     pub fn is_known_key(key: &str) -> bool {
         keys::is_known(key)
     }
 
-    /// Lets settings name a serde of the application.
+    /// Registers a custom serde under a class name that settings can refer to.
     pub fn register_serde(&mut self, class: impl Into<String>, serde: SerdeRef) {
         self.serdes.insert(class.into(), serde);
     }
 
-    /// Lets settings name a handler of the application.
+    /// Registers a custom exception handler under a class name that settings can refer to.
     pub fn register_handler(&mut self, class: impl Into<String>, handler: ErrorHandlerRef) {
         self.handlers.insert(class.into(), handler);
     }
 
-    /// Lets settings name a timestamp extractor of the application.
+    /// Registers a custom timestamp extractor under a class name that settings can refer to.
     pub fn register_extractor(
         &mut self,
         class: impl Into<String>,
@@ -91,7 +93,7 @@ impl StreamsConfig {
         self.extractors.insert(class.into(), extractor);
     }
 
-    /// Lets `processor.wrapper.class` name a wrapper of the application.
+    /// Registers a custom wrapper under a class name for `processor.wrapper.class`.
     pub fn register_processor_wrapper(
         &mut self,
         class: impl Into<String>,
@@ -100,22 +102,23 @@ impl StreamsConfig {
         self.wrappers.insert(class.into(), wrapper);
     }
 
-    /// Lets `task.assignor.class` name an assignor of the application.
+    /// Registers a custom assignor under a class name for `task.assignor.class`.
     pub fn register_task_assignor(&mut self, class: impl Into<String>, assignor: TaskAssignorRef) {
         self.assignors.insert(class.into(), assignor);
     }
 
-    /// Has gates decide about the records that tasks write.
+    /// Installs gates that check records before tasks write them.
     pub fn guard_topics(&mut self, gates: Gates) {
         self.gates = Some(gates);
     }
 
-    /// Gate of a topic.
+    /// Returns the gate of a topic, if gates are installed.
     pub(crate) fn gate(&self, topic: &str) -> Option<GateRef> {
         self.gates.as_ref().map(|gates| gates(topic))
     }
 
-    /// Assignor that `task.assignor.class` names, if it is one of the application.
+    /// Returns the custom assignor named by `task.assignor.class`, or `None` for a built-in
+    /// assignor. Fails if the class is not registered.
     pub fn task_assignor(&self) -> Result<Option<TaskAssignorRef>> {
         let key = "task.assignor.class";
         let Some(class) = self.get(key).filter(|_| !self.is_sticky()) else { return Ok(None) };
@@ -128,7 +131,7 @@ impl StreamsConfig {
         self.get("task.assignor.class").is_some_and(|class| class.ends_with(".StickyTaskAssignor"))
     }
 
-    /// Refuses values that no class or number stands behind.
+    /// Validates the configuration. Fails on invalid values and unknown class names.
     pub fn check(&self) -> Result<()> {
         keys::check(self)?;
         self.handler("deserialization.exception.handler")?;
@@ -149,7 +152,7 @@ impl StreamsConfig {
         Ok(())
     }
 
-    /// Setting `application.id`.
+    /// Returns `application.id`, or `streams` if it is not set.
     pub fn application_id(&self) -> &str {
         self.get("application.id").unwrap_or("streams")
     }
@@ -162,7 +165,7 @@ impl StreamsConfig {
         self.is_true("ensure.explicit.internal.resource.naming")
     }
 
-    /// True if the handler for processing errors also decides about those of global stores.
+    /// Returns true if the processing exception handler also applies to global stores.
     pub(crate) fn handles_global_errors(&self) -> bool {
         self.is_true("processing.exception.handler.global.enabled")
     }
@@ -176,14 +179,14 @@ impl StreamsConfig {
         self.get("dsl.store.format").is_some_and(|format| format.eq_ignore_ascii_case("headers"))
     }
 
-    /// True if stores without a type of their own are kept in memory.
+    /// Returns true if the default store type is in-memory.
     pub(crate) fn stores_in_memory(&self) -> bool {
         let suppliers = self.get("dsl.store.suppliers.class").unwrap_or_default();
         suppliers.ends_with("InMemoryDslStoreSuppliers")
             || self.get("default.dsl.store") == Some("in_memory")
     }
 
-    /// Bytes for the caches of all stores: `statestore.cache.max.bytes`.
+    /// Returns the total cache size in bytes (`statestore.cache.max.bytes`).
     pub fn cache_size(&self) -> Result<i64> {
         match self.number("statestore.cache.max.bytes")? {
             Some(size) => Ok(size),
@@ -191,12 +194,13 @@ impl StreamsConfig {
         }
     }
 
-    /// Milliseconds for which a task waits for topics that have no records.
+    /// Returns `max.task.idle.ms`.
     pub(crate) fn idle(&self) -> Result<i64> {
         self.number_or_default("max.task.idle.ms")
     }
 
-    /// Whole number under a key.
+    /// Returns an integer setting, or `None` if it was not set. Fails if the value is not an
+    /// integer.
     pub fn number(&self, key: &str) -> Result<Option<i64>> {
         let number = |text: &str| {
             let problem = |_| keys::invalid(key, text, "Not a number of type LONG");
@@ -205,7 +209,7 @@ impl StreamsConfig {
         self.get(key).map(number).transpose()
     }
 
-    /// Whole number under a key, or Kafka's default; 0 for keys without one.
+    /// Returns an integer setting, falling back to Kafka's default and then to 0.
     pub fn number_or_default(&self, key: &str) -> Result<i64> {
         let default = || keys::find(key)?.default?.parse().ok();
         Ok(self.number(key)?.or_else(default).unwrap_or_default())
@@ -267,7 +271,7 @@ impl StreamsConfig {
         found.ok_or_else(|| no_class(key, class))
     }
 
-    /// The serde that a choice comes to; the error names `owner`, such as `store counts`.
+    /// Resolves a serde choice. `owner`, such as `store counts`, is used in the error message.
     pub(crate) fn serde(&self, choice: &SerdeChoice, owner: &str) -> Result<SerdeRef> {
         let inner = match &choice.named {
             Some(serde) => serde.clone(),

@@ -1,4 +1,4 @@
-//! The builder: streams and tables begin here, and end as a topology.
+//! The DSL builder, which creates source streams and tables and builds the topology.
 
 use std::collections::HashSet;
 use std::rc::Rc;
@@ -16,19 +16,19 @@ use crate::store::StoreBuilder;
 use crate::task::StoreRef;
 use crate::topology::{ProcessorSupplier, SourceSpec, Topology, global_source, operator_of};
 
-/// Makes a topology of streams and tables.
+/// Builds a topology from streams and tables.
 pub struct StreamsBuilder {
     pub(crate) plan: PlanRef,
 }
 
 impl StreamsBuilder {
-    /// Builder for an application with these settings.
+    /// Creates a builder. Fails if the configuration is invalid.
     pub fn new(config: StreamsConfig) -> Result<Self> {
         config.check()?;
         Ok(Self { plan: PlanRef::new(Plan::new(config)) })
     }
 
-    /// The same builder, but refused settings come out of `build`.
+    /// Like `new`, but defers configuration errors to `build`.
     pub(crate) fn with_late_errors(config: StreamsConfig) -> Self {
         let checked = config.check();
         let plan = PlanRef::new(Plan::new(config));
@@ -38,7 +38,7 @@ impl StreamsBuilder {
         Self { plan }
     }
 
-    /// Stream of the records of topics.
+    /// Creates a stream from the given topics.
     pub fn stream(&self, topics: impl Into<TopicSelection>, consumed: Consumed) -> Result<Stream> {
         let topics = topics.into();
         let mut plan = self.plan.get();
@@ -56,7 +56,7 @@ impl StreamsBuilder {
         Ok(Stream::new(&self.plan, name, serdes, sources, node))
     }
 
-    /// Table of the newest value of each key in a topic.
+    /// Creates a table that holds the latest value of each key in a topic.
     pub fn table(
         &self,
         topic: &str,
@@ -96,7 +96,7 @@ impl StreamsBuilder {
         ))
     }
 
-    /// Table that every instance of the application holds whole.
+    /// Creates a table that is fully replicated to every instance. Fails if the store is versioned.
     pub fn global_table(
         &self,
         topic: &str,
@@ -126,8 +126,9 @@ impl StreamsBuilder {
         })
     }
 
-    /// Has the application begin in a topic with the records that are no older than `age`, if it has no offset there yet:
-    /// Kafka's `AutoOffsetReset.byDuration`. This goes before the policy in the topic's `Consumed`.
+    /// Starts reading `topic` at records no older than `age` if there is no committed offset, like
+    /// Kafka's `AutoOffsetReset.byDuration`. Takes precedence over the policy in the topic's
+    /// `Consumed`.
     pub fn reset_offset_by_duration(&self, topic: &str, age: Duration) {
         self.plan.get().topology.reset_offset_by_duration(topic, age);
     }
@@ -139,7 +140,8 @@ impl StreamsBuilder {
         Ok(())
     }
 
-    /// Adds a store that holds all of a topic in every instance, and the processor that fills it.
+    /// Adds a global store, and the processor that populates it from all partitions of `topic` on
+    /// every instance.
     pub fn add_global_store(
         &self,
         store: &StoreBuilder,
@@ -160,17 +162,18 @@ impl StreamsBuilder {
         Ok(())
     }
 
-    /// Number that the next step without a name of its own has in its name.
+    /// Returns the index that the next generated name will use.
     pub fn next_number(&self) -> u32 {
         *self.plan.get().next_number()
     }
 
-    /// Goes on with another number: so stores and internal topics keep their names when steps before them come or go.
+    /// Sets the index for the next generated name. This keeps store and internal topic names stable
+    /// when earlier steps are added or removed.
     pub fn number_from(&self, number: u32) {
         *self.plan.get().next_number() = number;
     }
 
-    /// Topology of all streams and tables so far, or the first error of the steps with types.
+    /// Builds the topology, or returns the first error that the typed API deferred.
     pub fn build(&self) -> Result<Topology> {
         let mut plan = self.plan.get();
         match &plan.failed {
@@ -180,14 +183,14 @@ impl StreamsBuilder {
     }
 }
 
-/// Names of a table's source and of the step that makes updates of its records.
+/// Returns the names of a table's source node and source processor.
 fn table_names(plan: &mut Plan, consumed: &Consumed) -> Result<(String, String)> {
     let name = consumed.name.as_deref();
     let source = plan.suffixed_or(name, "-source", "KSTREAM-SOURCE-")?;
     Ok((source, plan.name_or(name, "KTABLE-SOURCE-")?))
 }
 
-/// Options of a table's store: its serdes are those of the topic.
+/// Returns a table's store options with the serdes of its source topic.
 fn with_serdes_of(consumed: &Consumed, materialized: Option<Materialized>) -> Materialized {
     Materialized {
         key_serde: consumed.key_serde.clone(),

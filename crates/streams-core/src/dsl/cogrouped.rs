@@ -1,4 +1,4 @@
-//! Cogrouped streams: several grouped streams with one aggregate.
+//! Cogrouping: aggregates several grouped streams into one table.
 
 use std::cell::RefCell;
 use std::collections::HashSet;
@@ -17,12 +17,13 @@ use crate::serde::SerdeRef;
 use crate::topology::OperatorSupplier;
 use crate::windows::EmitStrategy;
 
-/// Grouped streams with the function that adds the values of each.
+/// A set of grouped streams, each with its own aggregator.
 #[derive(Clone)]
 pub struct CogroupedStream {
     plan: PlanRef,
     streams: Rc<RefCell<Vec<(GroupedStream, Combiner)>>>,
-    /// Nodes above the aggregates, in the order of the streams: all aggregates share their repartition topics.
+    /// The parent node for each stream, kept so that all aggregations share the same repartition
+    /// topics.
     parents: Rc<RefCell<Vec<NodeId>>>,
 }
 
@@ -33,19 +34,19 @@ pub struct WindowedCogroupedStream {
     windows: AnyWindows,
 }
 
-/// Parts of an aggregate of several streams, beside its store.
+/// The parameters of a cogrouped aggregation.
 struct Cogroup<'a> {
     name: Option<&'a str>,
     kind: AggregateStore,
     key: Option<SerdeRef>,
     grace: Option<i64>,
-    /// Step for one of the streams.
+    /// Creates the operator for one input stream.
     supplier: &'a dyn Fn(Combiner, &Switch) -> OperatorSupplier,
     spec: crate::store::StoreSpec,
 }
 
 impl GroupedStream {
-    /// Begins an aggregate that other streams add to as well.
+    /// Starts a cogroup, to which other grouped streams can be added.
     pub fn cogroup(&self, adder: Combiner) -> CogroupedStream {
         let streams = Rc::new(RefCell::new(vec![(self.clone(), adder)]));
         CogroupedStream { plan: self.stream.plan.clone(), streams, parents: Rc::default() }
@@ -72,7 +73,7 @@ impl CogroupedStream {
         WindowedCogroupedStream { streams: self.clone(), windows: windows.into() }
     }
 
-    /// Values of each key in all streams, added to one aggregate.
+    /// Aggregates the values of all streams by key.
     pub fn aggregate(
         &self,
         initializer: Initializer,
@@ -140,7 +141,8 @@ impl CogroupedStream {
         ))
     }
 
-    /// Nodes that the aggregate's steps go below: repartition topics where keys have changed.
+    /// Returns the parent node of each stream's aggregator, adding a repartition topic if the key
+    /// has changed.
     fn parents(&self, streams: &[(GroupedStream, Combiner)], store: &str) -> Vec<NodeId> {
         let mut plan = self.plan.get();
         let mut shared = self.parents.borrow_mut();
@@ -156,8 +158,8 @@ impl CogroupedStream {
 }
 
 impl WindowedCogroupedStream {
-    /// Values of each key and window in all streams, added to one aggregate. `merger` combines the aggregates of two
-    /// sessions; other windows need none.
+    /// Aggregates the values of all streams by key and window. `merger` combines two sessions and
+    /// is only required for session windows.
     pub fn aggregate(
         &self,
         initializer: Initializer,

@@ -1,4 +1,4 @@
-//! Joins of a table with the rows of another that its values name by their key.
+//! Builds the graph of a foreign-key table join. See `operators::foreign` for the protocol.
 
 use std::collections::HashSet;
 use std::rc::Rc;
@@ -24,7 +24,7 @@ const RESOLVER: &str = "KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-RESOLVER-PROCESSOR-
 const STORE: &str = "KTABLE-FK-JOIN-SUBSCRIPTION-STATE-STORE-";
 const OUTPUT: &str = "KTABLE-FK-JOIN-OUTPUT-";
 
-/// A topic between the two tables.
+/// An internal topic that carries subscriptions or responses between the two tables.
 struct Channel {
     topic: String,
     partitioner: Option<StreamPartitioner>,
@@ -34,7 +34,7 @@ struct Channel {
     value: SerdeChoice,
 }
 
-/// A join that is being put together.
+/// Builder for the nodes of a join.
 struct Join<'a> {
     left: &'a Table,
     right: &'a Table,
@@ -43,7 +43,7 @@ struct Join<'a> {
 }
 
 impl Table {
-    /// Rows of this table with the rows of another that they name by a foreign key.
+    /// Inner-joins each row of this table with the row of `other` that its foreign key refers to.
     pub fn join_foreign(
         &self,
         other: &Self,
@@ -55,7 +55,7 @@ impl Table {
         join.build(foreign_key, joiner, materialized.unwrap_or_default())
     }
 
-    /// All rows of this table, with the rows of another that they name by a foreign key or null.
+    /// Like `join_foreign`, but joins rows that have no match with null.
     pub fn left_join_foreign(
         &self,
         other: &Self,
@@ -126,7 +126,7 @@ impl Join<'_> {
         plan.add(&[parent], GraphNode::new(name, Step::Processor { supplier, stores, own: None }))
     }
 
-    /// Step that subscribes the left rows.
+    /// Adds the node that sends subscriptions for the left table's rows.
     fn send(&self, plan: &mut Plan, name: &str, foreign_key: Mapper) -> NodeId {
         let has_history = Switch::default();
         let (history, is_left) = (has_history.clone(), self.is_left);
@@ -142,7 +142,7 @@ impl Join<'_> {
         node
     }
 
-    /// Sink and source of a topic that is partitioned like some sources.
+    /// Adds the sink and source of a topic that is copartitioned with the sources in `like`.
     fn channel(
         &self,
         plan: &mut Plan,
@@ -166,7 +166,7 @@ impl Join<'_> {
         plan.add(&[sink], GraphNode::new(source, Step::Source(spec)))
     }
 
-    /// Steps that answer: to each subscription, and to the subscribers of each row of the right table.
+    /// Adds the nodes that send responses, both to new subscriptions and when a right row changes.
     fn answer(&self, plan: &mut Plan, received: NodeId, value: SerdeChoice) -> Result<[NodeId; 2]> {
         let store = self.named(plan, "-subscription-store", STORE)?;
         let supplier = Stores::persistent_timestamped_key_value_store(&store);
@@ -196,7 +196,7 @@ impl Join<'_> {
         Ok([joined, notify])
     }
 
-    /// Step that joins the answers with the left rows.
+    /// Adds the node that joins responses with the left rows.
     fn resolve(
         &self,
         plan: &mut Plan,
@@ -220,7 +220,7 @@ impl Join<'_> {
         Ok(Self::step(plan, response, &name, supplier, stores))
     }
 
-    /// Table of the results.
+    /// Adds the result table.
     fn result(
         &self,
         plan: &mut Plan,
@@ -251,7 +251,8 @@ impl Join<'_> {
     }
 }
 
-/// A table's partitioner for what a join sends to its rows: there is a key alone, and each record has one partition.
+/// Adapts a table's partitioner to the join's internal topics. It receives only the key and must
+/// return exactly one partition.
 fn by_key(partitioner: &StreamPartitioner) -> StreamPartitioner {
     let partitioner = Arc::clone(partitioner);
     Arc::new(move |topic, key, _, partitions| {

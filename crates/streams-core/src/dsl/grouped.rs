@@ -1,4 +1,4 @@
-//! Grouped streams, and their aggregates.
+//! Grouped streams and their aggregations.
 
 use std::cell::Cell;
 use std::collections::HashSet;
@@ -22,11 +22,11 @@ use crate::topology::OperatorSupplier;
 pub struct GroupedStream {
     pub(super) stream: Stream,
     pub(crate) options: Grouped,
-    /// Repartition topic that several aggregates share if it was given a name.
+    /// The repartition node, which aggregations share if the grouping is named.
     pub(super) repartitioned: Rc<Cell<Option<NodeId>>>,
 }
 
-/// An aggregate before it has its place in the plan.
+/// An aggregation that has not been added to the plan yet.
 pub(super) struct AggregateParts {
     pub name: String,
     pub supplier: OperatorSupplier,
@@ -43,13 +43,14 @@ impl GroupedStream {
         Self { stream, options, repartitioned: Rc::default() }
     }
 
-    /// Number of values of each key.
+    /// Counts the records of each key.
     pub fn count(&self, materialized: Option<Materialized>, name: Option<&str>) -> Result<Table> {
         self.stream.plan.get().skip_store_name(materialized.as_ref(), "KSTREAM-AGGREGATE-");
         self.aggregate_by(Fold::Count, materialized, (name, "KSTREAM-AGGREGATE-"))
     }
 
-    /// Values of each key, combined into one of the same type. The function gets the old and the new value.
+    /// Reduces the values of each key to one value of the same type. The reducer receives the
+    /// current result and the new value.
     pub fn reduce(
         &self,
         reducer: Combiner,
@@ -59,7 +60,8 @@ impl GroupedStream {
         self.aggregate_by(Fold::Reduce(reducer), materialized, (name, "KSTREAM-REDUCE-"))
     }
 
-    /// Values of each key, added to an aggregate. The function gets the value and the aggregate so far.
+    /// Aggregates the values of each key. The adder receives the new value and the current
+    /// aggregate.
     pub fn aggregate(
         &self,
         initializer: Initializer,
@@ -99,7 +101,8 @@ impl GroupedStream {
         self.build(&stored, parts)
     }
 
-    /// Store of an aggregate. It takes over the serde of the keys, and that of the values if they keep their type.
+    /// Creates an aggregation's store. It inherits the key serde, and also the value serde if the
+    /// value type is unchanged.
     pub(super) fn stored(
         &self,
         plan: &mut Plan,
@@ -117,7 +120,7 @@ impl GroupedStream {
         Ok(stored)
     }
 
-    /// Puts an aggregate below the stream, behind a repartition topic if keys have changed.
+    /// Adds an aggregation to the plan, preceded by a repartition topic if the key has changed.
     pub(super) fn build(&self, stored: &Stored, parts: AggregateParts) -> Result<Table> {
         let mut plan = self.stream.plan.get();
         let (parent, source) = self.repartition(&mut plan, &stored.name);
@@ -144,13 +147,13 @@ impl GroupedStream {
         ))
     }
 
-    /// Node that the aggregate goes below, and the name of the source if it is a repartition topic's.
+    /// Returns the aggregation's parent node and, if it repartitions, the name of the new source.
     pub(super) fn repartition(&self, plan: &mut Plan, store: &str) -> (NodeId, Option<String>) {
         let shared = self.repartitioned.get().filter(|_| self.options.name.is_some());
         self.repartition_through(shared, plan, store)
     }
 
-    /// The same with the repartition topic of another aggregate, if there is one to share.
+    /// Like `repartition`, but reuses the `shared` repartition node if there is one.
     pub(super) fn repartition_through(
         &self,
         shared: Option<NodeId>,

@@ -1,4 +1,4 @@
-//! Grouped tables, and their aggregates.
+//! Grouped tables and their aggregations.
 
 use std::cell::Cell;
 use std::collections::HashSet;
@@ -18,17 +18,17 @@ pub struct GroupedTable {
     pub(super) plan: PlanRef,
     pub(super) options: Grouped,
     pub(super) node: NodeId,
-    /// Repartition topic that several aggregates share if it was given a name.
+    /// The repartition node, which aggregations share if the grouping is named.
     pub(super) repartitioned: Rc<Cell<Option<NodeId>>>,
 }
 
 impl GroupedTable {
-    /// Number of rows of each key.
+    /// Counts the rows in each group.
     pub fn count(&self, materialized: Option<Materialized>, name: Option<&str>) -> Result<Table> {
         self.aggregate_by(Refold::Count, materialized, (name, "KTABLE-AGGREGATE-"))
     }
 
-    /// Values of each key, combined into one of the same type. The subtractor takes an old value out again.
+    /// Reduces each group to one value of the same type. The subtractor removes a row's old value.
     pub fn reduce(
         &self,
         adder: Combiner,
@@ -40,7 +40,7 @@ impl GroupedTable {
         self.aggregate_by(refold, materialized, (name, "KTABLE-REDUCE-"))
     }
 
-    /// Values of each key, added to an aggregate. The subtractor takes an old value out again.
+    /// Aggregates each group. The subtractor removes a row's old value.
     pub fn aggregate(
         &self,
         initializer: Initializer,
@@ -103,7 +103,7 @@ impl GroupedTable {
         ))
     }
 
-    /// Topic for updates with their old and new values.
+    /// Creates the repartition step, whose records carry both the old and the new value.
     fn repartition(&self, topic: String, sink: String, source: String) -> Repartition {
         Repartition {
             topic,

@@ -1,4 +1,4 @@
-//! Joins of a stream with a table.
+//! Stream-table joins, including joins with global tables.
 
 use std::collections::HashSet;
 
@@ -15,12 +15,13 @@ use crate::store::{Shape, StoreSpec, StoreSupplier};
 use crate::task::StoreRef;
 
 impl Stream {
-    /// Records whose key is in a table, with its row.
+    /// Inner-joins each record with the table row that has the same key.
     pub fn join_table(&self, table: &Table, joiner: Combiner, options: Joined) -> Result<Self> {
         self.join_table_by((table, false), joiner, options)
     }
 
-    /// All records, with the row of a table or null.
+    /// Joins each record with the table row that has the same key, or with null if there is no such
+    /// row.
     pub fn left_join_table(
         &self,
         table: &Table,
@@ -86,7 +87,7 @@ impl Stream {
         Ok(Self::new(&self.plan, name, (key, None), sources, node))
     }
 
-    /// Records for whose key, or another one made of them, a global table has a row.
+    /// Inner-joins each record with the global table row whose key `selector` returns.
     pub fn join_global_table(
         &self,
         table: &GlobalTable,
@@ -97,7 +98,7 @@ impl Stream {
         self.join_global_by((table, false), selector, joiner, name)
     }
 
-    /// All records, with the row of a global table or null.
+    /// Like `join_global_table`, but joins records that have no match with null.
     pub fn left_join_global_table(
         &self,
         table: &GlobalTable,
@@ -134,7 +135,7 @@ impl Stream {
         Ok(joined)
     }
 
-    /// The stream behind a repartition topic. Joins that do not name it share one.
+    /// Repartitions the stream for a join. Unnamed joins share one repartition topic.
     pub(super) fn for_join(
         &self,
         name: &str,

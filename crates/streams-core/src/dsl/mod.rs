@@ -1,6 +1,8 @@
-//! Streams and tables whose types only their serdes and functions know.
+//! The untyped DSL: streams and tables whose key and value types are known only to their serdes and
+//! functions.
 //!
-//! The typed API and SQL are made of these. The steps, their names and numbers, and the options are Kafka's.
+//! The typed API and SQL are built on it. Operations, generated names and options match Kafka
+//! Streams.
 
 mod builder;
 mod cogrouped;

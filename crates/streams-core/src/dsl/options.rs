@@ -1,4 +1,5 @@
-//! Options of the steps, with Kafka's names. Where a serde is left out, Kafka's rules find one.
+//! Options for DSL operations, named as in Kafka Streams. An omitted serde is inherited or
+//! defaulted by Kafka's rules.
 
 use std::collections::BTreeMap;
 
@@ -11,14 +12,14 @@ use crate::windows::Milliseconds;
 
 const LONGEST_NAME: usize = 249;
 
-/// Where a source begins if the application has no offset yet.
+/// Where a source starts reading if there is no committed offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AutoOffsetReset {
-    /// At the oldest record.
+    /// Start at the earliest offset.
     Earliest,
-    /// After the newest record.
+    /// Start at the end of the partition.
     Latest,
-    /// Nowhere: the application stops.
+    /// Fail with an error.
     None,
 }
 
@@ -52,9 +53,9 @@ impl From<Vec<String>> for TopicSelection {
 /// Topic of a sink.
 #[derive(Clone)]
 pub enum TopicChoice {
-    /// Always the same one.
+    /// A fixed topic.
     Topic(String),
-    /// One for each record.
+    /// A topic chosen for each record.
     Chosen(TopicNameExtractor),
 }
 
@@ -79,9 +80,9 @@ pub struct Consumed {
     pub key_serde: Option<SerdeRef>,
     /// Serde of the values.
     pub value_serde: Option<SerdeRef>,
-    /// Time of each record.
+    /// Extracts record timestamps. `None` uses `default.timestamp.extractor`.
     pub timestamp_extractor: Option<TimestampExtractorRef>,
-    /// Where to begin.
+    /// Where to start without a committed offset. `None` uses `auto.offset.reset`.
     pub offset_reset_policy: Option<AutoOffsetReset>,
 }
 
@@ -99,13 +100,13 @@ pub struct Produced {
 /// Options of a repartition topic.
 #[derive(Clone, Default)]
 pub struct Repartitioned {
-    /// Name that the topic gets.
+    /// Base name of the repartition topic. `None` generates a name.
     pub name: Option<String>,
     /// Serde of the keys.
     pub key_serde: Option<SerdeRef>,
     /// Serde of the values.
     pub value_serde: Option<SerdeRef>,
-    /// Number of partitions; as many as the input has if it is left out.
+    /// Number of partitions. `None` uses the partition count of the input.
     pub number_of_partitions: Option<i32>,
 }
 
@@ -120,7 +121,7 @@ pub struct Grouped {
     pub value_serde: Option<SerdeRef>,
 }
 
-/// Options of a join of a stream with a table.
+/// Options for a stream-table join.
 #[derive(Clone, Default)]
 pub struct Joined {
     /// Name of the join.
@@ -131,16 +132,17 @@ pub struct Joined {
     pub value_serde: Option<SerdeRef>,
     /// Serde of the table's values.
     pub other_value_serde: Option<SerdeRef>,
-    /// How long records wait for the table to catch up. The table must be versioned.
+    /// How long records are buffered for the table to catch up, in milliseconds. Requires a
+    /// versioned table. `None` joins immediately.
     pub grace_period: Option<i64>,
 }
 
-/// Options of a join of two streams.
+/// Options for a stream-stream join.
 #[derive(Clone, Default)]
 pub struct StreamJoined {
     /// Name of the join.
     pub name: Option<String>,
-    /// First part of the names of its stores.
+    /// Prefix for the names of the join's stores.
     pub store_name: Option<String>,
     /// Serde of the keys.
     pub key_serde: Option<SerdeRef>,
@@ -152,16 +154,16 @@ pub struct StreamJoined {
     pub this_store_supplier: Option<StoreSupplier>,
     /// Store of the other stream.
     pub other_store_supplier: Option<StoreSupplier>,
-    /// Writes no changelogs.
+    /// Disables the stores' changelogs.
     pub logging_disabled: bool,
-    /// Configuration with which the changelogs' topics are created.
+    /// Topic configuration used to create the changelogs.
     pub changelog_configs: BTreeMap<String, String>,
 }
 
 macro_rules! named {
     ($($options:ident)*) => {$(
         impl $options {
-            /// Options with a name alone: Kafka's `as`.
+            /// Creates options with only a name, like Kafka's `as`.
             pub fn named(name: impl Into<String>) -> Self {
                 Self { name: Some(name.into()), ..Self::default() }
             }
@@ -172,7 +174,7 @@ macro_rules! named {
 named!(Consumed Produced Repartitioned Grouped Joined);
 
 impl StreamJoined {
-    /// Options with a name for the stores alone: Kafka's `as`.
+    /// Creates options with only a store name, like Kafka's `as`.
     pub fn named(store_name: impl Into<String>) -> Self {
         Self { store_name: Some(store_name.into()), ..Self::default() }
     }
@@ -187,31 +189,31 @@ pub enum StoreType {
     Persistent,
 }
 
-/// Options of the store behind a table.
+/// Options for the store that backs a table.
 #[derive(Clone, Default)]
 pub struct Materialized {
-    /// Name of the store: with one, it can be queried.
+    /// Name of the store. Only named stores can be queried.
     pub store_name: Option<String>,
-    /// Kind of the store, with its name.
+    /// Supplier that determines the store's kind and name.
     pub store_supplier: Option<StoreSupplier>,
-    /// Where the store is kept if no supplier says so.
+    /// The store type to use if there is no supplier. `None` uses `default.dsl.store`.
     pub store_type: Option<StoreType>,
     /// Serde of the keys.
     pub key_serde: Option<SerdeRef>,
     /// Serde of the values.
     pub value_serde: Option<SerdeRef>,
-    /// Milliseconds for which windows are kept.
+    /// Window retention in milliseconds. `None` uses the minimum that the windows require.
     pub retention: Option<i64>,
-    /// Puts no cache before the store: every update goes on at once.
+    /// Disables the record cache, so that every update is forwarded immediately.
     pub caching_disabled: bool,
-    /// Writes no changelog.
+    /// Disables the changelog.
     pub logging_disabled: bool,
-    /// Configuration with which the changelog's topic is created, such as `min.insync.replicas`.
+    /// Topic configuration used to create the changelog, such as `min.insync.replicas`.
     pub changelog_configs: BTreeMap<String, String>,
 }
 
 impl Materialized {
-    /// Writes a changelog, as by default, whose topic is created with this configuration.
+    /// Enables the changelog (the default) and sets its topic configuration.
     #[must_use]
     pub fn with_logging_enabled<K: Into<String>, V: Into<String>>(
         self,
@@ -221,18 +223,18 @@ impl Materialized {
         Self { logging_disabled: false, changelog_configs: configs.collect(), ..self }
     }
 
-    /// Writes no changelog: the store is lost with the task.
+    /// Disables the changelog, so the store cannot be restored if the task's local state is lost.
     #[must_use]
     pub fn with_logging_disabled(self) -> Self {
         Self { logging_disabled: true, changelog_configs: BTreeMap::new(), ..self }
     }
 
-    /// Options of a store with a name.
+    /// Creates options for a named store.
     pub fn named(store_name: impl Into<String>) -> Self {
         Self { store_name: Some(store_name.into()), ..Self::default() }
     }
 
-    /// Name of the store, from the supplier if there is one.
+    /// Returns the store name. The supplier's name takes precedence.
     pub(crate) fn name(&self) -> Option<&str> {
         self.store_supplier
             .as_ref()
@@ -240,7 +242,7 @@ impl Materialized {
     }
 }
 
-/// Limit of the buffer behind `suppress`.
+/// Size limits for the buffer of `suppress`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BufferConfig {
     pub(crate) records: usize,
@@ -249,28 +251,28 @@ pub struct BufferConfig {
 }
 
 impl BufferConfig {
-    /// Buffer without a limit.
+    /// Creates a buffer with no size limit.
     pub fn unbounded() -> Self {
         Self { records: usize::MAX, bytes: usize::MAX, emits_early: false }
     }
 
-    /// Buffer of so many keys. When it is full, the oldest leave early.
+    /// Limits the buffer to `records` keys. When it is full, the oldest updates are emitted early.
     pub fn max_records(records: usize) -> Self {
         Self { records, emits_early: true, ..Self::unbounded() }
     }
 
-    /// Buffer of so many bytes. When it is full, the oldest leave early.
+    /// Limits the buffer to `bytes` bytes. When it is full, the oldest updates are emitted early.
     pub fn max_bytes(bytes: usize) -> Self {
         Self { bytes, emits_early: true, ..Self::unbounded() }
     }
 
-    /// The oldest updates leave early when the buffer is full.
+    /// Emits the oldest updates early when the buffer is full.
     #[must_use]
     pub fn emit_early_when_full(self) -> Self {
         Self { emits_early: true, ..self }
     }
 
-    /// The application stops when the buffer is full.
+    /// Shuts the application down when the buffer is full.
     #[must_use]
     pub fn shut_down_when_full(self) -> Self {
         Self { emits_early: false, ..self }
@@ -281,13 +283,13 @@ impl BufferConfig {
 #[derive(Clone, Debug)]
 pub struct Suppressed {
     pub(crate) name: Option<String>,
-    /// Milliseconds to wait; none for the end of the window.
+    /// Time limit in milliseconds. `None` waits until the window closes.
     pub(crate) time: Option<i64>,
     pub(crate) buffer: BufferConfig,
 }
 
 impl Suppressed {
-    /// Only the last result of each window, once it takes no more records. The buffer must not emit early.
+    /// Emits only the final result of each window, when it closes. Fails if `buffer` emits early.
     pub fn until_window_closes(buffer: BufferConfig) -> Result<Self> {
         if buffer.emits_early {
             return Err(Error::argument("the buffer must shut down when it is full"));
@@ -295,7 +297,7 @@ impl Suppressed {
         Ok(Self { name: None, time: None, buffer })
     }
 
-    /// At most one update of a key in so many milliseconds.
+    /// Emits at most one update per key in each period of `time`.
     pub fn until_time_limit(time: impl Milliseconds, buffer: BufferConfig) -> Self {
         Self { name: None, time: Some(time.milliseconds()), buffer }
     }
@@ -308,7 +310,7 @@ impl Suppressed {
     }
 }
 
-/// Refuses names that no topic could have.
+/// Rejects a name that is not valid in a topic name.
 pub(crate) fn check_name(name: &str) -> Result<()> {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     let problem = match name {

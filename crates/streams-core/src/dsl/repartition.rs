@@ -1,11 +1,13 @@
-//! Repartition topics: records whose key has changed go through one, so that each key is in one place again.
+//! Repartition topics, which bring records with the same key back into one partition after the key
+//! changes.
 
 use crate::plan::{Plan, Repartition};
 use crate::serde::{SerdeChoice, SerdeRef};
 
 const SUFFIX: &str = "-repartition";
 
-/// Repartition topic whose name begins with a prefix. It always uses up three numbers.
+/// Creates a repartition step whose topic name starts with `prefix`. Always consumes three name
+/// indexes.
 pub(crate) fn repartition(
     plan: &mut Plan,
     (key, value): (Option<SerdeRef>, Option<SerdeRef>),
@@ -38,7 +40,7 @@ pub(crate) fn repartition(
     }
 }
 
-/// True for names that Kafka made: they end with a number of ten digits.
+/// Returns true for generated names, which end in a ten-digit index.
 fn is_numbered(name: &str) -> bool {
     let digits = name.bytes().rev().take_while(u8::is_ascii_digit).count();
     name.starts_with("KSTREAM") && digits >= 10 && name.bytes().rev().nth(10) == Some(b'-')

@@ -1,4 +1,4 @@
-//! Split of a stream into branches.
+//! Splits a stream into branches.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -8,10 +8,10 @@ use crate::functions::Predicate;
 use crate::operators::{Branch, PassOn, supply};
 use crate::plan::{GraphNode, NodeId, Step};
 
-/// Tests of the branches with their names, and the name of the default branch.
+/// The predicate and name of each branch, and the name of the default branch.
 type Branches = Arc<Mutex<(Vec<(Predicate, String)>, Option<String>)>>;
 
-/// A stream that is being split: each record goes to the first branch whose test it passes.
+/// A stream being split. Each record goes to the first branch whose predicate matches.
 pub struct BranchedStream {
     source: Stream,
     name: String,
@@ -20,7 +20,7 @@ pub struct BranchedStream {
 }
 
 impl Stream {
-    /// Begins to split the stream.
+    /// Starts splitting the stream into branches.
     pub fn split(&self, name: Option<&str>) -> Result<BranchedStream> {
         let mut plan = self.plan.get();
         let name = plan.name_or(name, "KSTREAM-BRANCH-")?;
@@ -37,7 +37,8 @@ impl Stream {
 }
 
 impl BranchedStream {
-    /// Branch of the records that pass a test and none of those before. Its name is added to that of the split.
+    /// Adds a branch for records that match `test` and no earlier branch. `name` is appended to the
+    /// name of the split.
     pub fn branch(&mut self, test: Predicate, name: Option<&str>) -> Result<Stream> {
         let number = self.branches.lock().unwrap_or_else(PoisonError::into_inner).0.len() + 1;
         let stream = self.add(number, name)?;
@@ -46,7 +47,7 @@ impl BranchedStream {
         Ok(stream)
     }
 
-    /// Branch of all other records.
+    /// Adds a branch for records that match no other branch.
     pub fn default_branch(&mut self, name: Option<&str>) -> Result<Stream> {
         let stream = self.add(0, name)?;
         let mut branches = self.branches.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,4 +1,4 @@
-//! Stores behind tables and aggregates: named or numbered, with the options of `Materialized`.
+//! Resolves `Materialized` options into the stores that back tables and aggregations.
 
 use super::{Materialized, StoreType, check_name};
 use crate::error::{Error, Result};
@@ -7,7 +7,7 @@ use crate::serde::SerdeRef;
 use crate::store::{Layout, Shape, StoreSpec, StoreSupplier, Stores, segment_of};
 use crate::windows::{EmitStrategy, FixedWindows, SessionWindows, SlidingWindows};
 
-/// A store that has its name, given or not.
+/// Store options with an explicit or generated name.
 pub(crate) struct Stored {
     pub name: String,
     pub is_queryable: bool,
@@ -17,7 +17,7 @@ pub(crate) struct Stored {
 }
 
 impl Plan {
-    /// Gives a store its name. One that was not named uses up a number.
+    /// Resolves a store's name. Generating a name consumes an index.
     pub fn materialize(&mut self, options: Materialized, prefix: &str) -> Result<Stored> {
         let given = options.name().map(str::to_owned);
         let is_queryable = given.is_some();
@@ -39,7 +39,7 @@ impl Plan {
         Ok(Stored { name, is_queryable, options, in_memory })
     }
 
-    /// Uses up the number of a store that was given options but no name.
+    /// Consumes a name index if `options` is present but has no name, to match Kafka's numbering.
     pub fn skip_store_name(&mut self, options: Option<&Materialized>, prefix: &str) {
         if options.is_some_and(|options| options.name().is_none()) {
             self.new_store_name(prefix);
@@ -57,7 +57,7 @@ impl Stored {
         self.is_queryable.then(|| self.name.clone())
     }
 
-    /// Takes over serdes where the options name none.
+    /// Fills in the serdes that the options do not specify.
     pub fn inherit(&mut self, key: Option<&SerdeRef>, value: Option<&SerdeRef>) {
         let options = &mut self.options;
         options.key_serde = options.key_serde.take().or_else(|| key.cloned());
@@ -78,7 +78,7 @@ impl Stored {
         }
     }
 
-    /// Store of the rows of a table.
+    /// Returns the key-value store of a table.
     pub fn row_store(&self) -> StoreSpec {
         let supplier = match self.in_memory {
             true => Stores::in_memory_key_value_store(&self.name),
@@ -87,7 +87,7 @@ impl Stored {
         self.spec(supplier, true)
     }
 
-    /// Store of windows whose size is known.
+    /// Returns the store for fixed-size windows.
     pub fn window_store(&self, windows: &FixedWindows, emit: EmitStrategy) -> Result<StoreSpec> {
         let needed = windows.size().saturating_add(windows.grace());
         let retention = self.retention(needed, "window size plus the grace period")?;
@@ -97,7 +97,7 @@ impl Stored {
         Ok(self.spec(supplier, true))
     }
 
-    /// Store of sliding windows.
+    /// Returns the store for sliding windows.
     pub fn sliding_store(&self, windows: &SlidingWindows, emit: EmitStrategy) -> Result<StoreSpec> {
         let needed = 2 * windows.difference + windows.grace;
         let retention = self.retention(needed, "2 * time difference plus the grace period")?;
@@ -107,7 +107,7 @@ impl Stored {
         Ok(self.spec(supplier, emit == EmitStrategy::OnWindowUpdate))
     }
 
-    /// Store of sessions.
+    /// Returns the store for session windows.
     pub fn session_store(&self, windows: &SessionWindows, emit: EmitStrategy) -> Result<StoreSpec> {
         let needed = windows.gap + windows.grace;
         let retention = self.retention(needed, "session inactivity gap plus the grace period")?;
@@ -128,7 +128,8 @@ impl Stored {
         }
     }
 
-    /// Windows that are sent when they close are found by time.
+    /// Chooses the key layout. Emitting on window close scans by time, so it needs time-ordered
+    /// keys.
     fn layout(&self, retention: i64, emit: EmitStrategy) -> Layout {
         let segment = segment_of(retention);
         match emit {

@@ -1,4 +1,4 @@
-//! Streams: each record stands for itself.
+//! Record streams, in which each record is an independent event.
 
 use std::cell::Cell;
 use std::collections::HashSet;
@@ -36,7 +36,7 @@ pub struct Stream {
     partitioner: Option<StreamPartitioner>,
 }
 
-/// Makes the fixed-key processors of a node: one for each task.
+/// Creates a node's fixed-key processor for each task.
 pub type FixedKeyProcessorSupplier = Arc<dyn Fn() -> Box<dyn FixedKeyProcessor> + Send + Sync>;
 
 impl Stream {
@@ -61,7 +61,7 @@ impl Stream {
         }
     }
 
-    /// Stream behind a step of this one, with the same serdes.
+    /// Returns the stream that a child node produces, with the same serdes.
     pub(super) fn after(&self, name: String, node: NodeId) -> Self {
         let mut next = self.clone();
         (next.name, next.node) = (name, node);
@@ -70,14 +70,14 @@ impl Stream {
         next
     }
 
-    /// Has a partitioner choose the partitions of the records in [`to`](Self::to) or
-    /// [`repartition`](Self::repartition), if that is the next step.
+    /// Sets the partitioner for an immediately following [`to`](Self::to) or
+    /// [`repartition`](Self::repartition).
     #[must_use]
     pub fn partitioned_by(&self, partitioner: StreamPartitioner) -> Self {
         Self { partitioner: Some(partitioner), ..self.clone() }
     }
 
-    /// Adds a step without a store.
+    /// Adds a stateless step.
     fn step(
         &self,
         (name, prefix): (Option<&str>, &str),
@@ -93,12 +93,12 @@ impl Stream {
         Ok(self.after(name, node))
     }
 
-    /// Name of the node that the records come from.
+    /// Returns the name of the node that produces the stream.
     pub(crate) fn name(&self) -> &str {
         &self.name
     }
 
-    /// The stream with these serdes where it has none.
+    /// Fills in the serdes that the stream does not have yet.
     pub(crate) fn or_serdes(mut self, (key, value): (SerdeRef, SerdeRef)) -> Self {
         self.key.get_or_insert(key);
         self.value.get_or_insert(value);
@@ -116,33 +116,33 @@ impl Stream {
         self
     }
 
-    /// Records that pass a test.
+    /// Keeps the records that match `test`.
     pub fn filter(&self, test: Predicate, name: Option<&str>) -> Result<Self> {
         let supplier = supply(move || Filter { test: test.clone(), wanted: true });
         self.step((name, "KSTREAM-FILTER-"), supplier, |_| {})
     }
 
-    /// Records that do not pass a test.
+    /// Drops the records that match `test`.
     pub fn filter_not(&self, test: Predicate, name: Option<&str>) -> Result<Self> {
         let supplier = supply(move || Filter { test: test.clone(), wanted: false });
         self.step((name, "KSTREAM-FILTER-"), supplier, |_| {})
     }
 
-    /// Records with a new key and value.
+    /// Maps each record to a new key and value.
     pub fn map(&self, mapper: PairMapper, name: Option<&str>) -> Result<Self> {
         let supplier = supply(move || Map(mapper.clone()));
         let stream = self.step((name, "KSTREAM-MAP-"), supplier, |node| node.changes_key = true)?;
         Ok(stream.rekeyed().without_value_serde())
     }
 
-    /// Records with a new value.
+    /// Maps each record to a new value.
     pub fn map_values(&self, mapper: Mapper, name: Option<&str>) -> Result<Self> {
         let supplier = supply(move || MapValues(mapper.clone()));
         let changes = |node: &mut GraphNode| node.changes_value = true;
         Ok(self.step((name, "KSTREAM-MAPVALUES-"), supplier, changes)?.without_value_serde())
     }
 
-    /// Records with a new key.
+    /// Maps each record to a new key.
     pub fn select_key(&self, mapper: Mapper, name: Option<&str>) -> Result<Self> {
         let mapper: PairMapper =
             Arc::new(move |key, value| Ok((mapper(key, value)?, value.cloned())));
@@ -151,7 +151,7 @@ impl Stream {
         Ok(self.step((name, "KSTREAM-KEY-SELECT-"), supplier, changes)?.rekeyed())
     }
 
-    /// Any number of records for each one.
+    /// Maps each record to zero or more records.
     pub fn flat_map(&self, mapper: FlatMapper, name: Option<&str>) -> Result<Self> {
         let supplier = supply(move || FlatMap(mapper.clone()));
         let changes = |node: &mut GraphNode| node.changes_key = true;
@@ -159,32 +159,32 @@ impl Stream {
         Ok(stream.rekeyed().without_value_serde())
     }
 
-    /// Any number of records with the same key for each one.
+    /// Maps each record to zero or more values with the same key.
     pub fn flat_map_values(&self, mapper: FlatValueMapper, name: Option<&str>) -> Result<Self> {
         let supplier = supply(move || FlatMapValues(mapper.clone()));
         let changes = |node: &mut GraphNode| node.changes_value = true;
         Ok(self.step((name, "KSTREAM-FLATMAPVALUES-"), supplier, changes)?.without_value_serde())
     }
 
-    /// Does something for each record and passes it on.
+    /// Calls `action` on each record and forwards the record unchanged.
     pub fn peek(&self, action: Action, name: Option<&str>) -> Result<Self> {
         let supplier = supply(move || DoFor { action: action.clone(), passes_on: true });
         self.step((name, "KSTREAM-PEEK-"), supplier, |_| {})
     }
 
-    /// Does something for each record, and ends the stream.
+    /// Calls `action` on each record. This is a terminal operation.
     pub fn for_each(&self, action: Action, name: Option<&str>) -> Result<()> {
         let supplier = supply(move || DoFor { action: action.clone(), passes_on: false });
         self.step((name, "KSTREAM-FOREACH-"), supplier, |_| {}).map(|_| ())
     }
 
-    /// Has an action print each record, and ends the stream.
+    /// Calls `action` to print each record. This is a terminal operation.
     pub fn print(&self, action: Action, name: Option<&str>) -> Result<()> {
         let supplier = supply(move || DoFor { action: action.clone(), passes_on: false });
         self.step((name, "KSTREAM-PRINTER-"), supplier, |_| {}).map(|_| ())
     }
 
-    /// Records of this stream and another.
+    /// Merges this stream with `other`.
     pub fn merge(&self, other: &Self, name: Option<&str>) -> Result<Self> {
         let mut plan = self.plan.get();
         let name = plan.name_or(name, "KSTREAM-MERGE-")?;
@@ -199,7 +199,7 @@ impl Stream {
         Ok(merged)
     }
 
-    /// The same records, through a topic that partitions them by their key.
+    /// Repartitions the stream by key through an internal topic.
     pub fn repartition(&self, options: Repartitioned) -> Result<Self> {
         let mut plan = self.plan.get();
         let name = match options.name {
@@ -234,7 +234,7 @@ impl Stream {
         Ok(())
     }
 
-    /// Table of the newest value of each key.
+    /// Converts the stream to a table of the latest value of each key.
     pub fn to_table(
         &self,
         materialized: Option<Materialized>,
@@ -290,7 +290,7 @@ impl Stream {
         GroupedStream::new(self.clone(), grouped)
     }
 
-    /// Has a processor of the application make new records.
+    /// Applies a custom processor, which can access the named stores.
     pub fn process(
         &self,
         supplier: ProcessorSupplier,
@@ -301,7 +301,7 @@ impl Stream {
         Ok(stream.rekeyed().without_value_serde())
     }
 
-    /// Has a processor of the application make new records with the same keys.
+    /// Applies a custom processor that cannot change keys.
     pub fn process_values(
         &self,
         supplier: FixedKeyProcessorSupplier,
@@ -319,7 +319,7 @@ impl Stream {
         self.plan.get().add(&[ROOT], node);
     }
 
-    /// Adds a processor. Unlike other steps, one with a name uses up no number.
+    /// Adds a processor. Unlike other steps, a named processor does not consume a name index.
     fn processor(
         &self,
         (name, prefix): (Option<&str>, &str),

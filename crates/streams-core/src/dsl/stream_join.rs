@@ -1,4 +1,4 @@
-//! Joins of two streams within a window of time.
+//! Builds the graph of a windowed stream-stream join.
 
 use std::collections::HashSet;
 
@@ -17,7 +17,7 @@ use crate::topology::OperatorSupplier;
 use crate::windows::JoinWindows;
 
 impl Stream {
-    /// Pairs of records with the same key whose times lie within a window.
+    /// Joins records that have the same key and whose timestamps are within the join window.
     pub fn join(
         &self,
         other: &Self,
@@ -28,7 +28,7 @@ impl Stream {
         self.join_by(JoinKind::Inner, (other, joiner), windows, options)
     }
 
-    /// The same pairs, and the records of this stream that found no partner, with null for it.
+    /// Like `join`, but also emits unmatched records of this stream, joined with null.
     pub fn left_join(
         &self,
         other: &Self,
@@ -39,7 +39,7 @@ impl Stream {
         self.join_by(JoinKind::Left, (other, joiner), windows, options)
     }
 
-    /// The same pairs, and the records of both streams that found no partner.
+    /// Like `join`, but also emits unmatched records of both streams, joined with null.
     pub fn outer_join(
         &self,
         other: &Self,
@@ -106,7 +106,7 @@ impl Stream {
     }
 }
 
-/// Names of a join's nodes, and the numbered ones that its stores are named after.
+/// The names of a join's nodes, and the generated names from which its store names are derived.
 struct JoinNames {
     windows: [String; 2],
     numbered: [String; 2],
@@ -142,7 +142,7 @@ impl JoinNames {
     }
 }
 
-/// A join that is being put together.
+/// Builder for the stores and operators of a join.
 struct Join<'a> {
     kind: JoinKind,
     joiner: Combiner,
@@ -155,7 +155,7 @@ impl Join<'_> {
         self.windows.size() + self.windows.grace
     }
 
-    /// Stores of both streams' records.
+    /// Returns the window stores of both sides.
     fn stores(&self, names: &JoinNames, in_memory: bool) -> Result<[StoreSpec; 2]> {
         let given = [&self.options.this_store_supplier, &self.options.other_store_supplier];
         if let [Some(this), Some(other)] = given
@@ -188,7 +188,8 @@ impl Join<'_> {
         Ok([store(0)?, store(1)?])
     }
 
-    /// A store of the application's choice must keep all records for as long as the window needs them.
+    /// Checks that a custom store retains duplicates and matches the join's window size and
+    /// retention.
     fn checked<'s>(&self, supplier: &'s StoreSupplier) -> Result<&'s StoreSupplier> {
         match supplier.shape {
             Shape::Window { duplicates: false, .. } => Err(Error::streams(
@@ -207,7 +208,7 @@ impl Join<'_> {
         }
     }
 
-    /// Store of the records that have no partner yet.
+    /// Returns the store for records that are still unmatched.
     fn outer_store(&self, names: &JoinNames) -> StoreSpec {
         let suffix = match self.kind {
             JoinKind::Outer => "-outer-shared-join",
@@ -222,7 +223,7 @@ impl Join<'_> {
             }
         };
         let supplier = StoreSupplier::new(name, Shape::Outer);
-        // Its values are of both streams' types: the step reads and writes them.
+        // The store holds values from both sides, so the operator serializes them itself.
         let bytes = <bytes::Bytes as crate::serde::Basic>::serde();
         self.logged(StoreSpec::new(supplier, self.options.key_serde.clone(), Some(bytes)))
     }
@@ -232,7 +233,7 @@ impl Join<'_> {
         StoreSpec { is_logged: !self.options.logging_disabled, changelog_configs, ..store }
     }
 
-    /// Steps that join the records of each stream with those of the other.
+    /// Returns the left and right join operators.
     fn sides(
         &self,
         stores: &[StoreSpec; 2],

@@ -1,4 +1,4 @@
-//! Tables: each record replaces the one before it with the same key.
+//! Tables, in which each record replaces the previous record with the same key.
 
 use std::collections::HashSet;
 use std::rc::Rc;
@@ -17,7 +17,7 @@ use crate::serde::SerdeRef;
 use crate::store::{Shape, StoreSpec, StoreSupplier};
 use crate::task::StreamPartitioner;
 
-/// A table that changes with each record.
+/// A table that is continuously updated by a stream of changes.
 #[derive(Clone)]
 pub struct Table {
     pub(crate) plan: PlanRef,
@@ -29,11 +29,11 @@ pub struct Table {
     pub(super) node: NodeId,
     pub(super) origin: Rc<TableOrigin>,
     store_name: Option<String>,
-    /// Partitioner of the table's topic, for joins by a foreign key.
+    /// Partitioner of the table's topic, for foreign-key joins.
     pub(super) partitioner: Option<StreamPartitioner>,
 }
 
-/// All parts of a table but its plan.
+/// The arguments of `Table::new` other than the plan.
 pub(super) struct TableParts {
     pub name: String,
     pub key: Option<SerdeRef>,
@@ -44,7 +44,7 @@ pub(super) struct TableParts {
     pub store_name: Option<String>,
 }
 
-/// A table that every instance of the application holds whole.
+/// A table that is fully replicated to every instance.
 #[derive(Clone)]
 pub struct GlobalTable {
     pub(super) getter: Getter,
@@ -52,7 +52,7 @@ pub struct GlobalTable {
 }
 
 impl GlobalTable {
-    /// Name of the table's store, if it was given one.
+    /// Returns the name of the table's store, or `None` if it is not queryable.
     pub fn queryable_store_name(&self) -> Option<&str> {
         self.store_name.as_deref()
     }
@@ -65,27 +65,27 @@ impl Table {
         Self { plan, name, key, value, sources, node, origin, store_name, partitioner }
     }
 
-    /// Says how the table's topic is partitioned, if the hash of the keys does not decide it. A join by a foreign key that
-    /// follows sends what it has to tell this table to the partitions of its rows: Kafka's `TableJoined`. The partitioner
-    /// is given no values.
+    /// Declares that the table's topic uses a custom partitioner, like Kafka's `TableJoined`. A
+    /// following foreign-key join uses it to route subscriptions or responses to this table's rows.
+    /// The partitioner receives only keys.
     #[must_use]
     pub fn partitioned_by(&self, partitioner: StreamPartitioner) -> Self {
         Self { partitioner: Some(partitioner), ..self.clone() }
     }
 
-    /// The table with these serdes where it has none.
+    /// Fills in the serdes that the table does not have yet.
     pub(crate) fn or_serdes(mut self, (key, value): (SerdeRef, SerdeRef)) -> Self {
         self.key.get_or_insert(key);
         self.value.get_or_insert(value);
         self
     }
 
-    /// Name of the table's store, if it was given one.
+    /// Returns the name of the table's store, or `None` if it is not queryable.
     pub fn queryable_store_name(&self) -> Option<&str> {
         self.store_name.as_deref()
     }
 
-    /// Rows that pass a test.
+    /// Keeps the rows that match `test`.
     pub fn filter(
         &self,
         test: Predicate,
@@ -95,7 +95,7 @@ impl Table {
         self.derive(RowStep::Filter(test, true), materialized, (name, "KTABLE-FILTER-"))
     }
 
-    /// Rows that do not pass a test.
+    /// Drops the rows that match `test`.
     pub fn filter_not(
         &self,
         test: Predicate,
@@ -105,7 +105,7 @@ impl Table {
         self.derive(RowStep::Filter(test, false), materialized, (name, "KTABLE-FILTER-"))
     }
 
-    /// Rows with a new value.
+    /// Maps each row to a new value.
     pub fn map_values(
         &self,
         mapper: Mapper,
@@ -115,7 +115,8 @@ impl Table {
         self.derive(RowStep::Map(mapper), materialized, (name, "KTABLE-MAPVALUES-"))
     }
 
-    /// Rows with a new value, made with the help of the stores of these names. The function is given deleted rows too.
+    /// Maps each row to a new value, with access to the named stores. `mapper` is also called for
+    /// tombstones.
     pub fn transform_values(
         &self,
         mapper: RowMapper,
@@ -128,7 +129,7 @@ impl Table {
         self.derive(step, materialized, (name, "KTABLE-TRANSFORMVALUES-"))
     }
 
-    /// Adds a step that filters or changes rows. It has a store only if the options name one.
+    /// Adds a step that filters or maps rows. It is materialized only if the options name a store.
     fn derive(
         &self,
         step: RowStep,
@@ -142,7 +143,8 @@ impl Table {
         let is_versioned = stored.as_ref().map(Stored::is_versioned);
         let stored = stored.filter(|stored| stored.is_queryable);
         let name = plan.name_or(name, prefix)?;
-        // A filter sends old values where it can: then it need not delete rows that were never there.
+        // A filter uses old values if they are available, to avoid tombstones for rows that it
+        // never emitted.
         let sends_old = Switch::default();
         if is_filter && self.origin.send_old_values(false) {
             sends_old.set();
@@ -182,7 +184,7 @@ impl Table {
         })
     }
 
-    /// Stream of the table's updates.
+    /// Converts the table to a stream of its updates.
     pub fn to_stream(&self, name: Option<&str>) -> Result<Stream> {
         let mut plan = self.plan.get();
         let name = plan.name_or(name, "KTABLE-TOSTREAM-")?;
@@ -193,7 +195,7 @@ impl Table {
         Ok(Stream::new(&self.plan, name, serdes, self.sources.clone(), node))
     }
 
-    /// Stream of the table's updates with a new key.
+    /// Converts the table to a stream of its updates, with a new key.
     pub fn to_stream_with_key(&self, mapper: Mapper, name: Option<&str>) -> Result<Stream> {
         self.to_stream(name)?.select_key(mapper, None)
     }
@@ -215,7 +217,7 @@ impl Table {
         Ok(GroupedTable { plan: self.plan.clone(), options, node, repartitioned: Rc::default() })
     }
 
-    /// Holds updates back.
+    /// Suppresses intermediate updates. Fails for a versioned table.
     pub fn suppress(&self, suppressed: Suppressed) -> Result<Self> {
         let mut plan = self.plan.get();
         if plan.node(self.node).is_versioned == Some(true) {

@@ -1,4 +1,4 @@
-//! Joins of two tables by their keys.
+//! Primary-key table-table joins.
 
 use std::rc::Rc;
 
@@ -11,7 +11,7 @@ use crate::plan::{GraphNode, JoinedTables, Step, Switch, TableOrigin};
 use crate::topology::OperatorSupplier;
 
 impl Table {
-    /// Rows whose key is in both tables.
+    /// Joins the rows whose key is in both tables.
     pub fn join(
         &self,
         other: &Self,
@@ -22,7 +22,7 @@ impl Table {
         self.join_by(JoinKind::Inner, (other, joiner), materialized, name)
     }
 
-    /// Rows of this table, with null where the other has none.
+    /// Joins every row of this table with the matching row of `other`, or with null.
     pub fn left_join(
         &self,
         other: &Self,
@@ -33,7 +33,7 @@ impl Table {
         self.join_by(JoinKind::Left, (other, joiner), materialized, name)
     }
 
-    /// Rows of both tables, with null where one has none.
+    /// Joins the rows of both tables, using null for a missing side.
     pub fn outer_join(
         &self,
         other: &Self,

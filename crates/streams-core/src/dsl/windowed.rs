@@ -1,4 +1,4 @@
-//! Windowed streams, and their aggregates.
+//! Windowed streams and their aggregations.
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ pub enum AnyWindows {
     Fixed(FixedWindows),
     /// Sliding windows.
     Sliding(SlidingWindows),
-    /// Sessions.
+    /// Session windows.
     Session(SessionWindows),
 }
 
@@ -72,7 +72,7 @@ impl GroupedStream {
 }
 
 impl WindowedStream {
-    /// Chooses when results are sent.
+    /// Sets when results are emitted. Fails for `OnWindowClose` with unlimited windows.
     pub fn emit_strategy(&self, emit: EmitStrategy) -> Result<Self> {
         let is_unlimited = matches!(self.windows, AnyWindows::Fixed(FixedWindows::Unlimited(_)));
         if is_unlimited && emit == EmitStrategy::OnWindowClose {
@@ -83,7 +83,7 @@ impl WindowedStream {
         Ok(Self { emit, ..self.clone() })
     }
 
-    /// Number of values of each key and window.
+    /// Counts the records of each key and window.
     pub fn count(&self, materialized: Option<Materialized>, name: Option<&str>) -> Result<Table> {
         if !matches!(self.windows, AnyWindows::Sliding(_)) {
             let mut plan = self.grouped.stream.plan.get();
@@ -96,7 +96,7 @@ impl WindowedStream {
         self.aggregate_by((Fold::Count, merger), materialized, (name, "KSTREAM-AGGREGATE-"))
     }
 
-    /// Values of each key and window, combined into one of the same type.
+    /// Reduces the values of each key and window to one value of the same type.
     pub fn reduce(
         &self,
         reducer: Combiner,
@@ -109,8 +109,8 @@ impl WindowedStream {
         self.aggregate_by((fold, merger), materialized, (name, "KSTREAM-REDUCE-"))
     }
 
-    /// Values of each key and window, added to an aggregate. `merger` combines the aggregates of two sessions; other
-    /// windows need none.
+    /// Aggregates the values of each key and window. `merger` combines two sessions and is only
+    /// required for session windows.
     pub fn aggregate(
         &self,
         initializer: Initializer,
@@ -148,7 +148,7 @@ impl WindowedStream {
     }
 }
 
-/// The merger of sessions, which other windows do without.
+/// Returns the session merger, or a placeholder for windows that do not need one.
 pub(super) fn merger_of(windows: &AnyWindows, merger: Option<Combiner>) -> Result<Combiner> {
     match merger {
         Some(merger) => Ok(merger),
@@ -160,7 +160,7 @@ pub(super) fn merger_of(windows: &AnyWindows, merger: Option<Combiner>) -> Resul
 }
 
 impl AnyWindows {
-    /// Step that keeps the aggregates.
+    /// Returns the aggregation operator for these windows.
     pub(super) fn supplier(
         &self,
         (fold, merger): (Fold, Combiner),
@@ -198,7 +198,7 @@ impl AnyWindows {
         }
     }
 
-    /// Serde of windowed keys around that of the keys.
+    /// Wraps a key serde in the matching windowed serde.
     pub(super) fn key_serde(&self, key: Option<&SerdeRef>) -> Option<SerdeRef> {
         let key = key?.clone();
         Some(match self {
@@ -208,7 +208,7 @@ impl AnyWindows {
         })
     }
 
-    /// Time after a window's end for which it takes records.
+    /// Returns how long a window accepts records after its end, in milliseconds.
     pub(super) fn grace(&self) -> i64 {
         match self {
             Self::Fixed(windows) => windows.grace(),

@@ -1,4 +1,4 @@
-//! Aggregates of a stream by key.
+//! Aggregates a stream by key.
 
 use super::drop_record;
 use super::table_store::TableStore;
@@ -8,11 +8,11 @@ use crate::record::Record;
 use crate::task::{Operator, ProcessorContext};
 use crate::value::Value;
 
-/// How the values of a key become one.
+/// How the values of a key are combined.
 #[derive(Clone)]
 pub(crate) enum Fold {
     Count,
-    /// The first value, combined with each next one.
+    /// Starts with the first value and combines each later value into it.
     Reduce(Combiner),
     Aggregate {
         initializer: Initializer,
@@ -21,7 +21,7 @@ pub(crate) enum Fold {
 }
 
 impl Fold {
-    /// Aggregate of no value.
+    /// Returns the initial aggregate.
     pub fn initial(&self) -> Result<Option<Value>> {
         match self {
             Self::Count => Ok(Some(Value::new(0_i64))),
@@ -30,7 +30,7 @@ impl Fold {
         }
     }
 
-    /// Aggregate with one more value.
+    /// Adds a value to an aggregate.
     pub fn add(
         &self,
         key: Nullable<'_>,
@@ -46,7 +46,7 @@ impl Fold {
     }
 }
 
-/// A count with a number added.
+/// Adds `number` to a count.
 pub(super) fn add_counts(count: Nullable<'_>, number: i64) -> Result<Option<Value>> {
     let Some(count) = count else {
         return Err(Error::new(ErrorKind::NullPointer, "there is no count to add to"));

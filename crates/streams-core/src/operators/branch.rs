@@ -1,11 +1,11 @@
-//! Split of a stream: each record goes to the first branch whose test it passes.
+//! The branch operator, which forwards each record to the first branch whose predicate matches.
 
 use crate::error::Result;
 use crate::functions::Predicate;
 use crate::record::Record;
 use crate::task::{Operator, ProcessorContext};
 
-/// Names of the branches with their tests, and that of the default one.
+/// The predicate and child name of each branch, and the name of the default branch.
 pub(crate) struct Branch {
     pub branches: Vec<(Predicate, String)>,
     pub default: Option<String>,

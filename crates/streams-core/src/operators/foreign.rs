@@ -1,11 +1,20 @@
-//! Joins of a table with the rows of another that its values name by their key.
+//! The operators of a foreign-key table join.
 //!
-//! Each row of the left table subscribes to its row of the right one through a topic that is partitioned like the right
-//! table, and the answers come back through another that is partitioned like the left. An answer carries the hash of
-//! the left value that asked for it, so that answers which have been overtaken are left out.
+//! The two tables are partitioned by different keys, so they communicate through two internal
+//! topics. When a left row changes, it subscribes to the right row that its foreign key refers to,
+//! through a topic that is copartitioned with the right table. The right side stores the
+//! subscription and responds with its current row, and responds again whenever that row changes.
+//! Responses travel through a topic that is copartitioned with the left table.
 //!
-//! An inner join answers a subscription without a match only if the row may have a result. That assumes that every earlier
-//! answer was applied, so an overtaken answer that would have deleted the result is asked for again.
+//! The left row may change while a response is in flight, and responses from different partitions
+//! can arrive out of order. Each response therefore carries the hash of the left value that
+//! subscribed. If the hash does not match the current left value, the response is stale and is
+//! dropped.
+//!
+//! In an inner join, a subscription with no match gets a response only if an earlier result may
+//! need to be deleted. This optimization assumes that every earlier response was applied. So when a
+//! stale response would have deleted the result, the left side subscribes again and requests an
+//! unconditional response.
 
 use std::sync::Arc;
 
@@ -45,8 +54,8 @@ impl Send {
         context.forward(record.with_value(Some(Value::new(subscription))))
     }
 
-    /// Subscriptions for an update of an inner join: foreign keys of the old and the new value, if those are there.
-    /// A new value without a foreign key has no result, and counts as dropped.
+    /// Returns the subscriptions for an inner join update, given the old and new foreign keys. A
+    /// new value with no foreign key has no result and is counted as dropped.
     fn inner(
         &self,
         context: &mut ProcessorContext<'_>,
@@ -68,7 +77,7 @@ impl Send {
         })
     }
 
-    /// Subscriptions for an update of a left join.
+    /// Returns the subscriptions for a left join update.
     fn left(&self, old: Option<Value>, new: Option<Value>) -> Vec<(Option<Value>, Instruction)> {
         let leave = old.filter(|old| new.as_ref() != Some(old));
         let leave = leave.map(|old| (Some(old), Instruction::Delete));
@@ -115,7 +124,8 @@ fn hash_of(
     Ok(Some(murmur3(&serde.get(context)?.serialize("", value)?)))
 }
 
-/// Keys of the store of subscriptions: the foreign key's length and bytes, then those of the left row's key.
+/// Access to the subscription store, whose keys are the length-prefixed foreign key followed by the
+/// left row's key.
 #[derive(Clone)]
 pub(crate) struct ForeignRow {
     pub store: StoreRef,
@@ -131,7 +141,7 @@ impl ForeignRow {
     }
 }
 
-/// Keeps the subscriptions and answers each with the right row.
+/// Updates the subscription store and forwards each subscription to `ForeignJoin`.
 pub(crate) struct Receive(pub ForeignRow);
 
 impl Operator for Receive {
@@ -161,7 +171,7 @@ impl Operator for Receive {
     }
 }
 
-/// Answers a subscription with the row of the right table.
+/// Responds to a subscription with the current row of the right table.
 pub(crate) struct ForeignJoin(pub Getter);
 
 impl Operator for ForeignJoin {
@@ -187,7 +197,7 @@ impl Operator for ForeignJoin {
     }
 }
 
-/// Sends the updates of the right table to all who subscribed to the row.
+/// Sends each update of a right row to all its subscribers.
 pub(crate) struct Notify {
     pub rows: ForeignRow,
     pub has_history: Switch,
@@ -211,7 +221,7 @@ impl Operator for Notify {
     }
 }
 
-/// Joins the answers with the rows that asked for them.
+/// Joins responses with the left rows that subscribed.
 pub(crate) struct Resolve {
     pub table: Getter,
     pub value: LateSerde,
@@ -223,7 +233,8 @@ pub(crate) struct Resolve {
 }
 
 impl Resolve {
-    /// Makes up for an overtaken answer without a match: deletes the result, or asks for an answer to the current row.
+    /// Handles a stale no-match response. Deletes the result if the current row has no foreign key,
+    /// and otherwise subscribes again.
     fn resolve_again(
         &self,
         context: &mut ProcessorContext<'_>,
@@ -236,7 +247,7 @@ impl Resolve {
             return context.forward(record.clone().with_value(None));
         };
         let Some(sender) = context.nodes.iter().position(|node| node.name == self.sender) else {
-            return Err(Error::streams("a foreign-key join has no sender of subscriptions"));
+            return Err(Error::streams("a foreign-key join is missing its subscription sender"));
         };
         let subscription = Subscription {
             hash: hash_of(context, &self.value, row)?,
@@ -252,7 +263,7 @@ impl Resolve {
 impl Operator for Resolve {
     fn process(&self, context: &mut ProcessorContext<'_>, record: Record) -> Result<()> {
         let (Some(key), Some(value)) = (&record.key, &record.value) else {
-            return Err(Error::streams("an answer to a subscription has no key or value"));
+            return Err(Error::streams("a subscription response has no key or value"));
         };
         let response = value.cast::<Response>()?;
         let row = self.table.get(context, key)?.map(|row| row.value);

@@ -1,4 +1,4 @@
-//! Getters: the current row of a table for a key, wherever the table keeps its rows.
+//! Value getters, which look up a table's row by key whether or not the table is materialized.
 
 use crate::error::{Error, Result};
 use crate::functions::{Combiner, Mapper, Predicate, RowMapper};
@@ -7,20 +7,20 @@ use crate::task::{ProcessorContext, StoreRef};
 use crate::value::{Stamped, Value};
 use crate::windows::WindowedKey;
 
-/// Step of a table without a store on the rows of its parent.
+/// An operation that derives a table's rows from its parent's rows.
 #[derive(Clone)]
 pub(crate) enum RowStep {
-    /// Keeps the rows for which the test gives this answer.
+    /// Keeps the rows for which the predicate returns the given value.
     Filter(Predicate, bool),
     Map(Mapper),
-    /// Changes rows with the help of other stores, and is given deleted ones too.
+    /// Maps rows with access to other stores. Also called for tombstones.
     Transform {
         mapper: RowMapper,
         stores: Vec<String>,
     },
 }
 
-/// Rows of which side a join needs.
+/// Determines which sides must be present for a join to produce a result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum JoinKind {
     Inner,
@@ -28,7 +28,7 @@ pub(crate) enum JoinKind {
     Outer,
 }
 
-/// Way to a row of a table.
+/// How to look up a row of a table.
 #[derive(Clone)]
 pub(crate) enum Getter {
     Rows(StoreRef),
@@ -40,8 +40,8 @@ pub(crate) enum Getter {
 }
 
 impl RowStep {
-    /// New value of a row; none if the row is filtered out. A row without a value stays without one, unless the step
-    /// asks for it.
+    /// Returns a row's new value, or `None` if it is filtered out. Tombstones pass through
+    /// unchanged, except in `Transform`.
     pub fn apply(
         &self,
         context: &mut ProcessorContext<'_>,
@@ -60,7 +60,7 @@ impl RowStep {
 }
 
 impl Getter {
-    /// Names of the stores that the getter reads.
+    /// Returns the names of the stores that the getter reads.
     pub fn store_names(&self) -> Vec<String> {
         match self {
             Self::Rows(store) | Self::Windows(store) | Self::Sessions(store) => {
@@ -88,7 +88,7 @@ impl Getter {
         }
     }
 
-    /// True if the table has a history.
+    /// Returns true if the table is backed by a versioned store.
     pub fn is_versioned(&self, context: &mut ProcessorContext<'_>) -> Result<bool> {
         match self {
             Self::Rows(store) => {
@@ -100,7 +100,7 @@ impl Getter {
         }
     }
 
-    /// Current row of a key.
+    /// Returns the current row of a key.
     pub fn get(&self, context: &mut ProcessorContext<'_>, key: &Value) -> Result<Option<Stamped>> {
         match self {
             Self::Rows(store) => {
@@ -144,7 +144,7 @@ impl Getter {
         }
     }
 
-    /// Row of a key as it was at a time.
+    /// Returns the row of a key as of `time`.
     pub fn get_as_of(
         &self,
         context: &mut ProcessorContext<'_>,
@@ -182,7 +182,7 @@ impl RowStep {
     }
 }
 
-/// Newest row in a timestamped or versioned store.
+/// Returns the latest row from a timestamped or versioned store.
 pub(super) fn current_row(
     context: &mut ProcessorContext<'_>,
     id: usize,

@@ -1,4 +1,4 @@
-//! Steps that this crate brings: what a node does with each record.
+//! The built-in operators that implement the DSL.
 
 mod aggregate;
 mod branch;
@@ -37,13 +37,13 @@ pub(crate) use windowed::{Emitter, WindowAggregate};
 use crate::error::Result;
 use crate::task::{Operator, ProcessorContext};
 
-/// Counts a record that a step cannot use.
+/// Counts a dropped record.
 pub(crate) fn drop_record(context: &mut ProcessorContext<'_>) -> Result<()> {
     context.state.dropped += 1;
     Ok(())
 }
 
-/// Supplier of a step that is made anew for each task.
+/// Returns a supplier that creates a new operator for each task.
 pub(crate) fn supply<T: Operator + 'static>(
     make: impl Fn() -> T + std::marker::Send + Sync + 'static,
 ) -> crate::topology::OperatorSupplier {

@@ -1,4 +1,4 @@
-//! Aggregates of a table: each update takes its old value out and puts its new one in.
+//! Aggregates a grouped table. Each update subtracts the row's old value and adds its new value.
 
 use super::aggregate::add_counts;
 use super::table_store::TableStore;
@@ -9,7 +9,7 @@ use crate::record::Record;
 use crate::task::{Operator, ProcessorContext};
 use crate::value::{Change, Value};
 
-/// How values enter and leave an aggregate.
+/// How values are added to and subtracted from an aggregate.
 #[derive(Clone)]
 pub(crate) enum Refold {
     Count,
@@ -52,7 +52,7 @@ impl Refold {
     }
 }
 
-/// Keeps one aggregate for each key that the rows of a table are grouped by.
+/// Maintains one aggregate per group.
 pub(crate) struct Reaggregate {
     pub store: TableStore,
     pub refold: Refold,
@@ -89,10 +89,10 @@ impl Operator for Reaggregate {
     }
 }
 
-/// Gives the old and the new value of an update the keys that they are grouped by.
+/// Maps the old and the new value of an update to their grouping keys.
 pub(crate) struct Regroup {
     pub selector: PairMapper,
-    /// Set if the table has a history: then values that came late are left out.
+    /// Set if the table is versioned, in which case out-of-order updates are dropped.
     pub has_history: Switch,
 }
 

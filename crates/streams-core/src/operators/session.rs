@@ -1,4 +1,4 @@
-//! Aggregates of a stream by key and session.
+//! Aggregates a stream by key and session window.
 
 use super::aggregate::Fold;
 use super::drop_record;
@@ -10,7 +10,8 @@ use crate::task::{Operator, ProcessorContext};
 use crate::value::Value;
 use crate::windows::{SessionWindows, Window, WindowedKey};
 
-/// Keeps an aggregate for each key and session. A record may join sessions that were apart.
+/// Maintains an aggregate for each key and session. A record may merge previously separate
+/// sessions.
 pub(crate) struct SessionAggregate {
     pub windows: SessionWindows,
     pub fold: Fold,
@@ -81,7 +82,8 @@ impl Operator for SessionAggregate {
         let close = self.observed.advance(time) - self.windows.grace - gap;
         let last = self.emitter.last_close();
         if last < close && self.emitter.must_hurry(context, last.max(0), time)? {
-            // With the record, the store will drop the segments of these sessions.
+            // Emit now, because storing this record would expire the segments that hold these
+            // sessions.
             self.emit_since(context, &record, last, close)?;
         }
         let id = self.emitter.store(context)?;

@@ -1,7 +1,8 @@
-//! Aggregates of a stream by key and sliding window.
+//! Aggregates a stream by key and sliding window.
 //!
-//! Each record has a window that ends with it and, if others follow, one that begins right after it. Windows are made
-//! when their first set of records comes together, out of the aggregates of those that hold the same records.
+//! Each record defines a left window, which ends at the record, and, if later records exist, a
+//! right window, which starts just after it. Windows are created lazily, and a new window starts
+//! from the aggregate of an existing window that contains the same records.
 
 use super::aggregate::Fold;
 use super::drop_record;
@@ -20,7 +21,7 @@ pub(crate) struct SlidingAggregate {
     observed: Moment,
 }
 
-/// A record and the time until which windows have closed.
+/// An incoming record and the current window close time.
 struct Arrival<'r> {
     record: &'r Record,
     key: &'r Value,
@@ -50,7 +51,8 @@ impl SlidingAggregate {
         Window { start, end: start + self.windows.difference }.of_time()
     }
 
-    /// Windows of the key that a record can touch, by their start, with their aggregates.
+    /// Returns the stored windows that the record can affect, with their aggregates, ordered by
+    /// start time.
     fn stored(
         &self,
         context: &mut ProcessorContext<'_>,
@@ -98,7 +100,8 @@ impl SlidingAggregate {
         self.emitter.update(context, record, (new, old))
     }
 
-    /// A record that is older than the length of a window: all such records share the window that begins at 0.
+    /// Processes a record whose timestamp is less than the window size. All such records share the
+    /// window that starts at 0.
     fn process_early(
         &self,
         context: &mut ProcessorContext<'_>,
@@ -140,7 +143,8 @@ impl SlidingAggregate {
         self.update(context, arrival, self.window(0)?, old)
     }
 
-    /// Updates the windows that hold the record's time, the latest first, and creates those that are missing.
+    /// Updates the windows that contain the record's timestamp, latest first, and creates any
+    /// missing windows.
     fn process_late(
         &self,
         context: &mut ProcessorContext<'_>,
@@ -200,7 +204,7 @@ impl SlidingAggregate {
         self.create_right(context, arrival, found)
     }
 
-    /// Creates the window that begins right after the record, if later records are there.
+    /// Creates the record's right window if it would contain later records.
     fn create_right(
         &self,
         context: &mut ProcessorContext<'_>,
@@ -229,7 +233,7 @@ impl SlidingAggregate {
         }
     }
 
-    /// Start of the first window that had not closed at a time.
+    /// Returns the start of the first window that is still open at close time `close`.
     fn first_open(&self, close: i64) -> i64 {
         if close == -1 { 0 } else { (close - self.windows.difference).max(0) }
     }
@@ -248,8 +252,8 @@ impl SlidingAggregate {
         self.emitter.emit_windows(context, record, (from, to), close)
     }
 
-    /// Sends results that the store would hide once it has the record, however short the time since the last look is. As in
-    /// Kafka, those that the record itself closes may be hidden.
+    /// Emits results that storing the record would expire, regardless of the emit interval. As in
+    /// Kafka Streams, windows closed by the record itself may still expire without being emitted.
     fn emit_hidden(
         &self,
         context: &mut ProcessorContext<'_>,

@@ -1,4 +1,4 @@
-//! Steps without a memory.
+//! Stateless operators.
 
 use crate::error::Result;
 use crate::functions::{Action, FlatMapper, FlatValueMapper, Mapper, PairMapper, Predicate};
@@ -6,7 +6,7 @@ use crate::record::Record;
 use crate::task::{Operator, ProcessorContext};
 use crate::value::Change;
 
-/// Passes on the records for which a test gives the wanted answer.
+/// Forwards the records for which `test` returns `wanted`.
 pub(crate) struct Filter {
     pub test: Predicate,
     pub wanted: bool,
@@ -41,7 +41,7 @@ impl Operator for MapValues {
     }
 }
 
-/// Makes any number of records of each one.
+/// Maps each record to zero or more records.
 pub(crate) struct FlatMap(pub FlatMapper);
 
 impl Operator for FlatMap {
@@ -53,7 +53,7 @@ impl Operator for FlatMap {
     }
 }
 
-/// Makes any number of records with the same key of each one.
+/// Maps each record to zero or more values with the same key.
 pub(crate) struct FlatMapValues(pub FlatValueMapper);
 
 impl Operator for FlatMapValues {
@@ -65,7 +65,7 @@ impl Operator for FlatMapValues {
     }
 }
 
-/// Does something for each record, and passes it on or not.
+/// Calls an action on each record and optionally forwards the record.
 pub(crate) struct DoFor {
     pub action: Action,
     pub passes_on: bool,
@@ -78,7 +78,7 @@ impl Operator for DoFor {
     }
 }
 
-/// Passes every record on.
+/// Forwards every record unchanged.
 pub(crate) struct PassOn;
 
 impl Operator for PassOn {
@@ -87,7 +87,7 @@ impl Operator for PassOn {
     }
 }
 
-/// Makes records of a table's updates.
+/// Converts table updates to stream records.
 pub(crate) struct ToStream;
 
 impl Operator for ToStream {

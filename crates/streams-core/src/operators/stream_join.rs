@@ -1,4 +1,8 @@
-//! Joins of two streams within a window of time.
+//! The operators of a windowed stream-stream join.
+//!
+//! Each side stores its records in a window store and looks up matches in the other side's store.
+//! Left and outer joins also keep unmatched records in a shared store, and emit them with null once
+//! their window has closed.
 
 use std::sync::{Arc, OnceLock};
 
@@ -13,7 +17,7 @@ use crate::task::{Operator, ProcessorContext, StoreRef};
 use crate::value::Value;
 use crate::windows::JoinWindows;
 
-/// Passes each record on, then keeps it for those of the other stream.
+/// Forwards each record, then stores it for the other side to find.
 pub(crate) struct JoinWindow(pub StoreRef);
 
 impl Operator for JoinWindow {
@@ -26,10 +30,10 @@ impl Operator for JoinWindow {
     }
 }
 
-/// Times that both sides of a join move on together.
+/// Time tracking shared by both sides of a join.
 pub(crate) struct SharedTime {
     stream_time: Moment,
-    /// Time of the oldest record that has no partner yet.
+    /// Timestamp of the oldest unmatched record.
     oldest: Moment,
     next_look: Moment,
 }
@@ -44,24 +48,24 @@ impl Default for SharedTime {
     }
 }
 
-/// Store of the records that have no partner yet, with the serdes of right and left values.
+/// The store of unmatched records, with the right and left value serdes, in that order.
 #[derive(Clone)]
 pub(crate) struct OuterStore {
     pub store: StoreRef,
     pub serdes: [LateSerde; 2],
 }
 
-/// How one side of a join sees the other.
+/// The parameters of one side of a join.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct JoinSide {
     pub side: Side,
     pub windows: JoinWindows,
-    /// True if records without a partner leave with null for it.
+    /// True if this side's unmatched records are emitted, joined with null.
     pub is_outer: bool,
 }
 
 impl JoinSide {
-    /// How much older and newer a partner may be.
+    /// Returns how far before and after a record its matches may be, in milliseconds.
     fn reach(&self) -> (i64, i64) {
         match self.side {
             Side::Left => (self.windows.before, self.windows.after),
@@ -69,7 +73,7 @@ impl JoinSide {
         }
     }
 
-    /// Result for a value of this side and one of the other.
+    /// Calls the joiner with the two values in left-right order.
     fn join(
         &self,
         joiner: &Combiner,
@@ -91,13 +95,13 @@ impl JoinSide {
     }
 }
 
-/// Joins the records of one stream with those that the other one keeps.
+/// Joins one side's records with the other side's stored records.
 pub(crate) struct StreamJoin {
     pub side: JoinSide,
     pub joiner: Combiner,
     pub other: StoreRef,
     pub outer: Option<OuterStore>,
-    /// Name of the join: both sides share its times.
+    /// The name under which both sides find their `SharedTime`.
     pub join: String,
     time: OnceLock<Arc<SharedTime>>,
 }
@@ -124,7 +128,7 @@ impl StreamJoin {
         context.forward(record.with_value(joined))
     }
 
-    /// Sends on the records whose window has closed without a partner.
+    /// Emits the unmatched records whose window has closed.
     fn release(
         &self,
         context: &mut ProcessorContext<'_>,
@@ -239,7 +243,7 @@ impl Operator for StreamJoin {
     }
 }
 
-/// Joins a stream with itself out of one store.
+/// Joins a stream with itself using a single store.
 pub(crate) struct SelfJoin {
     pub windows: JoinWindows,
     pub joiner: Combiner,
@@ -248,7 +252,7 @@ pub(crate) struct SelfJoin {
 }
 
 impl SelfJoin {
-    /// Records of the key within a time.
+    /// Returns the stored records of `key` with timestamps in `from..=to`.
     fn partners(
         &self,
         context: &mut ProcessorContext<'_>,

@@ -1,4 +1,5 @@
-//! Updates of a table that are held back until a time has passed or a window has closed.
+//! The suppress operator, which buffers table updates until a time limit expires or a window
+//! closes.
 
 use super::windowed::Moment;
 use crate::error::{Error, Result};
@@ -11,9 +12,9 @@ use crate::windows::WindowedKey;
 /// Holds updates back in a buffer.
 pub(crate) struct Suppress {
     pub buffer: StoreRef,
-    /// Milliseconds for which an update waits.
+    /// How long an update is buffered, in milliseconds.
     pub wait: i64,
-    /// True if they count from the end of the update's window, and deletions are left out.
+    /// True if `wait` is measured from the end of the window. Tombstones are then dropped.
     pub is_final: bool,
     pub limits: crate::dsl::BufferConfig,
     observed: Moment,

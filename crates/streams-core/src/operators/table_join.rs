@@ -1,4 +1,4 @@
-//! Joins with a table: of a stream, and of another table.
+//! The operators of stream-table and table-table joins.
 
 use super::drop_record;
 use super::getter::{Getter, JoinKind};
@@ -10,14 +10,14 @@ use crate::record::Record;
 use crate::task::{Operator, ProcessorContext, StoreRef};
 use crate::value::{Change, Value};
 
-/// Joins each record of a stream with the row that its key, or a key made of it, has in a table.
+/// Joins each stream record with a table row, looked up by the record's key or by a derived key.
 pub(crate) struct StreamTableJoin {
     pub table: Getter,
     pub joiner: Combiner,
     pub is_left: bool,
-    /// Finds the key in the table; none if it is the record's own.
+    /// Derives the lookup key. `None` uses the record's key.
     pub selector: Option<Mapper>,
-    /// Store of the records that wait for the table to catch up.
+    /// Buffers records during the grace period.
     pub buffer: Option<StoreRef>,
 }
 
@@ -76,7 +76,7 @@ impl Operator for StreamTableJoin {
     }
 }
 
-/// One side of a join of two tables: it joins its updates with the row of the other side.
+/// One side of a table-table join. Joins this side's updates with the other side's current row.
 pub(crate) struct TableJoin {
     pub other: Getter,
     pub joiner: Combiner,
@@ -84,7 +84,7 @@ pub(crate) struct TableJoin {
     /// True if the updates come from the left table.
     pub is_left_side: bool,
     pub sends_old: bool,
-    /// Set if the table has a history: then values that came late are left out.
+    /// Set if the table is versioned, in which case out-of-order updates are dropped.
     pub has_history: Switch,
 }
 
@@ -138,7 +138,8 @@ impl Operator for TableJoin {
     }
 }
 
-/// Result of a join of two tables: takes the updates of both sides, and keeps the rows if it has a store.
+/// Merges the updates from both sides of a table-table join, and materializes them if there is a
+/// store.
 pub(crate) struct MergeJoin {
     pub store: Option<TableStore>,
     pub sends_old: bool,

@@ -1,4 +1,4 @@
-//! Filtered and mapped tables.
+//! The operator for filtered and mapped tables.
 
 use super::getter::RowStep;
 use super::table_store::TableStore;
@@ -7,12 +7,12 @@ use crate::record::Record;
 use crate::task::{Operator, ProcessorContext};
 use crate::value::Change;
 
-/// Filters or changes the rows of a table, and keeps them if it has a store.
+/// Filters or maps the rows of a table, and materializes them if there is a store.
 pub(crate) struct TableRows {
     pub step: RowStep,
     pub store: Option<TableStore>,
     pub sends_old: bool,
-    /// True if the parent has a history: then deletions of rows that were never there go on as well.
+    /// True if the parent is versioned. Redundant tombstones are then forwarded too.
     pub has_history: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Tables that are read from a topic or a stream.
+//! The source operator of a table that is read from a topic or a stream.
 
 use super::drop_record;
 use super::table_store::TableStore;
@@ -7,7 +7,7 @@ use crate::record::Record;
 use crate::task::{Operator, ProcessorContext};
 use crate::value::Change;
 
-/// Makes updates of records, with the old values if the table keeps its rows.
+/// Converts records to table updates. Old values are available only if the table is materialized.
 pub(crate) struct TableSource(pub Option<TableStore>);
 
 impl Operator for TableSource {

@@ -1,4 +1,5 @@
-//! Store of a table, and the way on for its updates: at once, or through the store's cache.
+//! Writes a table's rows to its store and forwards the updates, either immediately or when the
+//! cache is flushed.
 
 use super::getter::current_row;
 use crate::error::Result;
@@ -7,7 +8,7 @@ use crate::store::{Listener, NOT_PUT, Shape, VALID_TO_UNDEFINED};
 use crate::task::{ProcessorContext, StoreRef};
 use crate::value::{Change, Stamped, Value};
 
-/// Rows of a table behind the step that writes them.
+/// An operator's handle to the store of its table.
 pub(crate) struct TableStore {
     store: StoreRef,
     pub sends_old: bool,
@@ -22,7 +23,7 @@ impl TableStore {
         self.store.id(context)
     }
 
-    /// Has the store's cache send updates on from the current node.
+    /// Registers the current node as the listener for cache flushes.
     pub fn init(&self, context: &mut ProcessorContext<'_>) -> Result<()> {
         let id = self.id(context)?;
         let listener = Listener { node: context.node, sends_old: self.sends_old };
@@ -30,13 +31,14 @@ impl TableStore {
         Ok(())
     }
 
-    /// Row of a key.
+    /// Returns the current row of a key.
     pub fn get(&self, context: &mut ProcessorContext<'_>, key: &Value) -> Result<Option<Stamped>> {
         let id = self.id(context)?;
         current_row(context, id, key)
     }
 
-    /// Sets a row and forwards its update, unless it came too late for a versioned store.
+    /// Writes a row and forwards the update, unless it is older than a versioned store's history
+    /// retention.
     pub fn put(
         &self,
         context: &mut ProcessorContext<'_>,

@@ -1,4 +1,4 @@
-//! Aggregates of a stream by key and window.
+//! Aggregates a stream by key and time window, and implements the emit strategies.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -11,7 +11,7 @@ use crate::task::{Operator, ProcessorContext, StoreRef};
 use crate::value::{Change, Stamped, Value};
 use crate::windows::{EmitStrategy, FixedWindows, Window, WindowedKey};
 
-/// A time that only its task changes.
+/// A mutable timestamp that only its own task updates.
 pub(super) struct Moment(AtomicI64);
 
 impl Moment {
@@ -27,13 +27,13 @@ impl Moment {
         self.0.store(time, Ordering::Relaxed);
     }
 
-    /// Moves on to a time, unless it has passed already, and returns the result.
+    /// Advances to `time` if that is later, and returns the resulting time.
     pub fn advance(&self, time: i64) -> i64 {
         self.0.fetch_max(time, Ordering::Relaxed).max(time)
     }
 }
 
-/// Sends the results of windows: each update, or the last one once the window has closed.
+/// Emits windowed results: either every update, or only the final result when a window closes.
 pub(crate) struct Emitter {
     pub strategy: EmitStrategy,
     pub sends_old: bool,
@@ -52,7 +52,8 @@ impl Emitter {
         self.store.id(context)
     }
 
-    /// Prepares for the first record. Windows close so long after the time of the latest record.
+    /// Initializes the emitter. `wait` is how far the window close time trails stream time, in
+    /// milliseconds.
     pub fn init(&self, context: &mut ProcessorContext<'_>, wait: i64) -> Result<()> {
         let id = self.store(context)?;
         if self.strategy == EmitStrategy::OnWindowUpdate {
@@ -64,8 +65,9 @@ impl Emitter {
             self.last_close.set(*time);
             return Ok(());
         }
-        // Earlier versions committed the time of the records without this one, and have sent the results of their windows but
-        // for the last look. Without any time there was no commit, and all records come again.
+        // Earlier releases committed the stream time but not the close time. Assume that they
+        // emitted everything except the last emit interval. If there is no stream time either,
+        // nothing was committed and all records will be reprocessed.
         let interval = context.state.settings.emit_interval;
         let latest = match context.current_stream_time_ms() {
             -1 => None,
@@ -75,13 +77,14 @@ impl Emitter {
         Ok(())
     }
 
-    /// True if updates leave at once, and not with the store's cache or the window's end.
+    /// Returns true if updates are forwarded immediately, rather than on cache flush or window
+    /// close.
     pub fn is_direct(&self, context: &mut ProcessorContext<'_>) -> Result<bool> {
         let id = self.store(context)?;
         Ok(self.strategy == EmitStrategy::OnWindowUpdate && context.slot(id).cache.is_none())
     }
 
-    /// Forwards an update, unless the store's cache or the window's end will do so.
+    /// Forwards an update, unless it is deferred until cache flush or window close.
     pub fn update(
         &self,
         context: &mut ProcessorContext<'_>,
@@ -95,13 +98,13 @@ impl Emitter {
         context.forward(record.with_value(change.into_value()))
     }
 
-    /// Time until which windows had closed when results were sent last; -1 before the first.
+    /// Returns the window close time of the last emit, or -1 if there was none.
     pub fn last_close(&self) -> i64 {
         self.last_close.get()
     }
 
-    /// True if the store will hide results that were not sent as soon as it has an entry of `time`. `unsent` is the first
-    /// time that such a result can have.
+    /// Returns true if storing an entry at `time` would expire results that have not been emitted.
+    /// `unsent` is the earliest time of such a result.
     pub fn must_hurry(
         &self,
         context: &mut ProcessorContext<'_>,
@@ -115,7 +118,7 @@ impl Emitter {
         Ok(unsent < context.slot(id).found_from(time))
     }
 
-    /// Time until which windows had closed when results were sent last, if it is time to look for new ones.
+    /// If a check for closed windows is due, returns the close time of the last emit.
     pub fn is_due(&self, context: &ProcessorContext<'_>, close: i64) -> Option<i64> {
         let now = context.current_system_time_ms();
         if self.strategy == EmitStrategy::OnWindowUpdate || now < self.next.get() {
@@ -125,7 +128,7 @@ impl Emitter {
         Some(self.last_close.get()).filter(|last| *last == -1 || *last < close)
     }
 
-    /// Sends the last results of windows that begin within a time.
+    /// Emits the final results of the windows that start in `from..=to`.
     pub fn emit_windows(
         &self,
         context: &mut ProcessorContext<'_>,
@@ -158,7 +161,7 @@ impl Emitter {
         context.forward(record)
     }
 
-    /// Takes note that the results of all windows which had closed by this time were sent.
+    /// Records that all windows closed by `close` have been emitted.
     pub fn closed(&self, context: &mut ProcessorContext<'_>, close: i64) {
         self.last_close.set(close);
         context.state.processor_metadata.insert(self.store.name().to_owned(), close);
@@ -203,7 +206,7 @@ impl WindowAggregate {
         self.emitter.update(context, record, (new, old))
     }
 
-    /// Sends the last results of the windows that have closed since the last time.
+    /// Emits the final results of the windows that closed since the last emit.
     fn emit_closed(
         &self,
         context: &mut ProcessorContext<'_>,
@@ -216,7 +219,7 @@ impl WindowAggregate {
         }
     }
 
-    /// Start of the first window that had not closed at a time.
+    /// Returns the start of the first window that is still open at close time `close`.
     fn first_open(&self, close: i64) -> i64 {
         if close == -1 { 0 } else { (close - self.windows.size() + 1).max(0) }
     }
@@ -237,9 +240,11 @@ impl WindowAggregate {
         Ok(())
     }
 
-    /// Sends results that the store would hide once it has the record, however short the time since the last look is.
+    /// Emits results that storing the record would expire, regardless of the emit interval.
     ///
-    /// Kafka looks after the write. What the record itself closes is lost then where no cache holds it, and so it is here.
+    /// Kafka Streams checks for closed windows after the write, so it loses a window that the
+    /// record both closes and expires unless the window is cached. This method matches that
+    /// behavior.
     fn emit_hidden(
         &self,
         context: &mut ProcessorContext<'_>,
@@ -283,7 +288,7 @@ impl Operator for WindowAggregate {
     }
 }
 
-/// Sets the value of a window; none deletes it.
+/// Sets the value of a window. `None` deletes it.
 pub(super) fn put_window(
     context: &mut ProcessorContext<'_>,
     id: usize,

@@ -4,10 +4,10 @@ use super::write::{Repartition, Step};
 use super::{Plan, Switch};
 use crate::error::{Error, Result};
 
-/// Number of a node.
+/// Index of a node in the plan.
 pub(crate) type NodeId = usize;
 
-/// Node above all sources.
+/// The parent of all source nodes.
 pub(crate) const ROOT: NodeId = 0;
 
 /// A step of the plan.
@@ -20,13 +20,13 @@ pub(crate) struct GraphNode {
     pub changes_value: bool,
     pub is_merge: bool,
     pub is_suppress: bool,
-    /// True if the join below takes records without a key.
+    /// True for a join that accepts records with a null key.
     pub takes_null_keys: bool,
-    /// Whether the step's result has a history; none if its parents decide.
+    /// Whether the output is versioned. `None` inherits from the parents.
     pub is_versioned: Option<bool>,
-    /// Time after the end of its windows for which an aggregate takes records.
+    /// The grace period of a windowed aggregation, in milliseconds.
     pub grace: Option<i64>,
-    /// Switches for parents with a history: for any parent, or for the one of this name.
+    /// Flags to set if a parent is versioned: the named parent, or any parent for `None`.
     pub history_switches: Vec<(Option<String>, Switch)>,
     pub priority: u32,
     pub is_written: bool,
@@ -66,20 +66,20 @@ impl Plan {
         0..self.nodes.len()
     }
 
-    /// Adds a node below its parents.
+    /// Adds a node as a child of `parents`.
     pub fn add(&mut self, parents: &[NodeId], node: GraphNode) -> NodeId {
         let id = self.create(node);
         parents.iter().for_each(|parent| self.attach(*parent, id));
         id
     }
 
-    /// Makes a node that is in no place yet.
+    /// Creates an unattached node.
     pub fn create(&mut self, node: GraphNode) -> NodeId {
         self.nodes.push(node);
         self.nodes.len() - 1
     }
 
-    /// Puts a node below a parent, after all that were put anywhere before.
+    /// Attaches `child` to `parent` and orders it after all previously attached nodes.
     pub fn attach(&mut self, parent: NodeId, child: NodeId) {
         self.link(parent, child);
         self.nodes[child].priority = self.priority;
@@ -113,7 +113,8 @@ impl Plan {
         self.nodes[child].parents.retain(|id| *id != parent);
     }
 
-    /// The key-changing operation above a repartition node, unless values are changed in between.
+    /// Returns the key-changing operation upstream of a repartition node, unless a value-changing
+    /// operation is in between.
     fn key_changer_above(&self, repartition: NodeId) -> Option<NodeId> {
         let changes =
             |plan: &Self, id: NodeId| plan.nodes[id].changes_key || plan.nodes[id].changes_value;
@@ -122,7 +123,8 @@ impl Plan {
         changer.filter(|changer| either == Some(*changer))
     }
 
-    /// The node itself or one above it for which a test holds; of several parents the last decides.
+    /// Returns `start` or an ancestor that satisfies `test`. If no direct parent matches, the
+    /// search through the last parent wins.
     pub fn find_above(
         &self,
         start: NodeId,
@@ -141,7 +143,7 @@ impl Plan {
         found
     }
 
-    /// Longest time for which the windows above a node take late records.
+    /// Returns the longest grace period of the windowed aggregations upstream of a node.
     pub fn grace_above(&self, id: NodeId) -> Result<i64> {
         let node = &self.nodes[id];
         if let Some(grace) = node.grace {

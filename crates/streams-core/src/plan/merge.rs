@@ -1,4 +1,4 @@
-//! Sources of the same topics are merged into one.
+//! Merges source nodes that read the same topics.
 
 use super::{NodeId, Plan, ROOT, Step};
 use crate::dsl::TopicSelection;
@@ -6,7 +6,7 @@ use crate::error::{Error, Result};
 use crate::topology::SourceSpec;
 
 impl Plan {
-    /// Puts the steps below a source under the first one that reads the same topics.
+    /// Moves the children of each duplicate source to the first source that reads the same topics.
     pub(super) fn merge_sources(&mut self) -> Result<()> {
         let mut kept: Vec<(NodeId, SourceSpec)> = Vec::new();
         for id in self.node(ROOT).children.clone() {

@@ -1,4 +1,4 @@
-//! Logical plan of streams and tables: a graph that is optimised before it becomes a topology.
+//! The DSL's logical plan: a graph that is optimized and then converted to a topology.
 
 mod graph;
 mod merge;
@@ -17,18 +17,18 @@ use crate::dsl::check_name;
 use crate::error::{Error, Result};
 use crate::topology::Topology;
 
-/// Graph of the steps so far, with the counter that names them.
+/// The graph built so far, with the counter for generated names.
 pub(crate) struct Plan {
     nodes: Vec<GraphNode>,
     counter: u32,
     priority: u32,
-    /// Operations that change keys, with the repartition nodes that they make necessary.
+    /// Key-changing operations, each with the repartition nodes that it causes.
     key_changers: Vec<(NodeId, Vec<NodeId>)>,
     pub topology: Topology,
     pub config: StreamsConfig,
-    /// Topics and stores that got no name from the application.
+    /// Topics and stores with generated names.
     unnamed: Vec<String>,
-    /// First error of the steps that return none themselves.
+    /// The first error deferred by a step that cannot return errors.
     pub failed: Option<Error>,
 }
 
@@ -47,29 +47,29 @@ impl Plan {
         }
     }
 
-    /// Notes an error of a step, unless one before it failed already.
+    /// Records a deferred error, keeping only the first.
     pub fn fail(&mut self, error: Error) {
         self.failed.get_or_insert(error);
     }
 
-    /// Next name with this prefix.
+    /// Generates the next name with this prefix.
     pub fn new_name(&mut self, prefix: &str) -> String {
         let number = self.counter;
         self.counter += 1;
         format!("{prefix}{number:010}")
     }
 
-    /// Number in the next name.
+    /// Returns the index for the next generated name.
     pub fn next_number(&mut self) -> &mut u32 {
         &mut self.counter
     }
 
-    /// Next name of a store.
+    /// Generates the next store name.
     pub fn new_store_name(&mut self, prefix: &str) -> String {
         self.new_name(&format!("{prefix}STATE-STORE-"))
     }
 
-    /// The given name, or the next one. Either way a number is used up.
+    /// Returns `name`, or a generated name. Consumes an index either way.
     pub fn name_or(&mut self, name: Option<&str>, prefix: &str) -> Result<String> {
         let generated = self.new_name(prefix);
         let Some(name) = name else { return Ok(generated) };
@@ -77,7 +77,7 @@ impl Plan {
         Ok(name.to_owned())
     }
 
-    /// The given name with a suffix, or the next one. Either way a number is used up.
+    /// Returns `name` with `suffix`, or a generated name. Consumes an index either way.
     pub fn suffixed_or(
         &mut self,
         name: Option<&str>,
@@ -88,7 +88,7 @@ impl Plan {
         self.name_or(name.as_deref(), prefix)
     }
 
-    /// Notes that a topic or store has no name of the application's.
+    /// Records that a topic or store has a generated name.
     pub fn note_unnamed(&mut self, what: &str, name: &str) {
         self.unnamed.push(format!("{what} {name}"));
     }

@@ -1,4 +1,4 @@
-//! Optimisations of the plan: one repartition topic for several, one store for a stream joined with itself.
+//! Plan optimizations: merging repartition topics, and using a single store for self-joins.
 
 use std::collections::HashSet;
 
@@ -7,7 +7,7 @@ use crate::dsl::repartition;
 use crate::error::{Error, Result};
 
 impl Plan {
-    /// Changes the plan as `topology.optimization` asks for.
+    /// Applies the optimizations enabled by `topology.optimization`.
     pub(super) fn optimise(&mut self) -> Result<()> {
         let chosen = self.config.optimisations()?;
         if chosen.merge_repartitions {
@@ -27,7 +27,8 @@ impl Plan {
         }
     }
 
-    /// Puts one repartition topic right below each operation that changes keys, in the place of those further down.
+    /// Replaces the repartition topics downstream of each key-changing operation with one topic
+    /// directly after it.
     fn merge_repartitions(&mut self) -> Result<()> {
         self.move_to_merges();
         for (changer, merged) in std::mem::take(&mut self.key_changers) {
@@ -58,7 +59,7 @@ impl Plan {
         Ok(())
     }
 
-    /// Takes a repartition node out, and puts the branch that led to it below the single one.
+    /// Removes the repartition node `replaced` and reattaches its branch to `single`.
     fn replace(&mut self, changer: NodeId, replaced: NodeId, single: NodeId) -> Result<()> {
         let is_below = |plan: &Self, id: NodeId| plan.node(id).parents.contains(&changer);
         let Some(branch) = self.find_above(replaced, &is_below) else {
@@ -75,7 +76,8 @@ impl Plan {
         Ok(())
     }
 
-    /// Where streams with changed keys are merged before they are repartitioned, the merge counts as the change.
+    /// If rekeyed streams are merged before they are repartitioned, treats the merge as the
+    /// key-changing operation.
     fn move_to_merges(&mut self) {
         let merges: Vec<_> = self.ids().filter(|id| self.node(*id).is_merge).collect();
         let mut moved = Vec::new();
@@ -100,7 +102,7 @@ impl Plan {
         self.key_changers.retain(|(changer, _)| !replaced.contains(changer));
     }
 
-    /// Marks joins of a stream with itself, and takes out the step that keeps the second copy.
+    /// Marks self-joins and removes the node that would store the second copy of the stream.
     fn find_self_joins(&mut self) {
         for id in self.ids() {
             let node = self.node(id);
@@ -119,7 +121,7 @@ impl Plan {
         }
     }
 
-    /// Has repartition topics leave out records without a key, unless a join further down takes them.
+    /// Makes repartition steps drop null-key records unless a downstream join accepts them.
     fn drop_null_keys(&mut self) {
         let mut taken = HashSet::new();
         self.find_null_key_joins(ROOT, &mut HashSet::new(), &mut taken);
@@ -147,7 +149,8 @@ impl Plan {
         }
     }
 
-    /// Tells the steps below tables with a history to leave out values that came late.
+    /// Enables versioned semantics, which ignore out-of-order updates, downstream of versioned
+    /// tables.
     pub(super) fn inherit_history(&self) -> Result<()> {
         for id in self.ids() {
             let node = self.node(id);
@@ -176,7 +179,7 @@ impl Plan {
         self.node(id).is_versioned.unwrap_or_else(|| self.is_below_history(id))
     }
 
-    /// Refuses topics and stores without names if the settings ask for names.
+    /// Rejects generated topic and store names if the configuration requires explicit names.
     pub(super) fn check_names(&self) -> Result<()> {
         if self.config.needs_explicit_names() && !self.unnamed.is_empty() {
             return Err(Error::topology(format!(

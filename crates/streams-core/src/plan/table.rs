@@ -1,4 +1,5 @@
-//! Origins of tables: whether their rows are kept, and how a row is found.
+//! Tracks how each table is produced, which determines whether it is materialized and how its rows
+//! are looked up.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -8,7 +9,7 @@ use crate::functions::Combiner;
 use crate::operators::{Getter, JoinKind, RowStep};
 use crate::task::StoreRef;
 
-/// Something that a later step may switch on in an earlier one, before the topology is made.
+/// A shared flag that a later step can set on an earlier step before the topology is built.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Switch(Arc<AtomicBool>);
 
@@ -22,8 +23,8 @@ impl Switch {
     }
 }
 
-/// A table that is read from a topic or a stream. It has a store if its name is asked for, or if a later step needs
-/// its rows.
+/// A table read from a topic or a stream. It is materialized only if its store is named or a later
+/// step needs its rows.
 #[derive(Clone)]
 pub(crate) struct SourceTable {
     pub store: String,
@@ -45,7 +46,7 @@ impl SourceTable {
     }
 }
 
-/// Kind of the store behind an aggregate.
+/// The kind of store that backs an aggregation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AggregateStore {
     Rows,
@@ -53,7 +54,7 @@ pub(crate) enum AggregateStore {
     Sessions,
 }
 
-/// How a table came to be.
+/// The operation that produces a table.
 pub(crate) enum TableOrigin {
     Source(SourceTable),
     Aggregate {
@@ -61,7 +62,7 @@ pub(crate) enum TableOrigin {
         kind: AggregateStore,
         sends_old: Vec<Switch>,
     },
-    /// Rows of another table, filtered or changed.
+    /// A filtered or mapped view of another table.
     Derived {
         parent: Rc<TableOrigin>,
         step: RowStep,
@@ -83,8 +84,8 @@ pub(crate) enum TableOrigin {
 }
 
 impl TableOrigin {
-    /// Has the table send old values with its updates. Unless forced, a table without a store does not get one for
-    /// that, and the answer is false.
+    /// Makes the table include old values in its updates. Returns false if that would require
+    /// materializing it and `is_forced` is not set.
     pub fn send_old_values(&self, is_forced: bool) -> bool {
         match self {
             Self::Source(table) => {
@@ -115,7 +116,7 @@ impl TableOrigin {
         }
     }
 
-    /// Way to a row of the table. It makes a source keep its rows.
+    /// Returns a getter for the table's rows, materializing source tables as needed.
     pub fn getter(&self) -> Getter {
         match self {
             Self::Source(table) => {

@@ -1,4 +1,4 @@
-//! The plan becomes a topology: each step adds its nodes, topics and stores.
+//! Converts the plan to a topology. Each step adds its nodes, topics and stores.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,12 +13,13 @@ use crate::store::{Shape, StoreSpec};
 use crate::task::StreamPartitioner;
 use crate::topology::{OperatorSupplier, SinkSpec, SourceSpec, Topology};
 
-/// Meaning of a node of the plan.
+/// The operation of a plan node.
 #[derive(Clone)]
 pub(crate) enum Step {
     Root,
     Source(SourceSpec),
-    /// A table's topic: the source's name and the step that makes updates of its records.
+    /// A table read from a topic: a source node, and a processor that converts its records to
+    /// updates.
     TableSource {
         source: (String, SourceSpec),
         processor: String,
@@ -31,18 +32,19 @@ pub(crate) enum Step {
         store: StoreSpec,
     },
     Store(StoreSpec),
-    /// A step with the stores of others that it uses, and one of its own.
+    /// A processor, with the existing stores that it connects to and optionally a store that it
+    /// owns.
     Processor {
         supplier: OperatorSupplier,
         stores: Vec<String>,
         own: Option<StoreSpec>,
     },
-    /// A stream that becomes a table.
+    /// Converts a stream to a table.
     ToTable {
         table: SourceTable,
         store: StoreSpec,
     },
-    /// A stream that waits for a versioned table.
+    /// A stream-table join with a grace period.
     PatientJoin {
         supplier: OperatorSupplier,
         stores: Vec<String>,
@@ -55,50 +57,50 @@ pub(crate) enum Step {
     Sink(SinkSpec),
 }
 
-/// A topic between two steps, with the sink before it and the source after it.
+/// A repartition topic with its sink and source nodes.
 #[derive(Clone)]
 pub(crate) struct Repartition {
     pub topic: String,
     pub sink: String,
     pub source: String,
-    /// Step before the sink that may leave out records without a key; tables have none.
+    /// The node before the sink that can drop null-key records. `None` for tables.
     pub filter: Option<String>,
     pub keeps_null_keys: bool,
     pub key: SerdeChoice,
     pub value: SerdeChoice,
     pub partitions: Option<i32>,
     pub partitioner: Option<StreamPartitioner>,
-    /// True if the optimiser may merge it with others.
+    /// True if the optimizer may merge this topic with others.
     pub is_optional: bool,
 }
 
-/// Nodes and stores of a join of two streams.
+/// The nodes and stores of a stream-stream join.
 #[derive(Clone)]
 pub(crate) struct JoinedStreams {
-    /// Steps that keep each side's records.
+    /// Names of the nodes that store each side's records.
     pub windows: [String; 2],
     pub sides: [(String, OperatorSupplier); 2],
     pub merge: OperatorSupplier,
     pub stores: [StoreSpec; 2],
     pub outer: Option<StoreSpec>,
-    /// Step that does the work of both sides where a stream is joined with itself.
+    /// The operator that replaces both sides in a self-join.
     pub self_join: OperatorSupplier,
     pub is_self_join: bool,
 }
 
-/// Nodes and stores of a join of two tables.
+/// The nodes and stores of a table-table join.
 #[derive(Clone)]
 pub(crate) struct JoinedTables {
     pub parents: [String; 2],
     pub sides: [(String, OperatorSupplier); 2],
-    /// Stores that each side reads to find a row of the other.
+    /// The stores that each side reads to look up the other side's rows.
     pub stores: [Vec<String>; 2],
     pub merge: OperatorSupplier,
     pub own: Option<StoreSpec>,
 }
 
 impl Plan {
-    /// Topology of the plan, optimised as the settings ask for.
+    /// Optimizes the plan as configured and builds the topology.
     pub fn build(&mut self) -> Result<Topology> {
         self.merge_sources()?;
         self.optimise()?;
@@ -186,7 +188,7 @@ fn connect(topology: &mut Topology, processor: &str, stores: &[String]) -> Resul
     Ok(())
 }
 
-/// Adds the step that makes updates of records, with a store if one is needed by now.
+/// Adds a table's source processor, and its store if the table is materialized.
 fn write_table(
     topology: &mut Topology,
     name: &str,

@@ -1,4 +1,4 @@
-//! Serdes for text, numbers, truth values and bytes, with Kafka's formats.
+//! Serdes for strings, numbers, booleans and bytes, in Kafka's formats.
 
 use std::any::Any;
 use std::marker::PhantomData;
@@ -11,29 +11,31 @@ use super::{Serde, SerdeRef};
 use crate::error::{Error, ErrorKind, Result};
 use crate::value::Value;
 
-/// A type that one of Kafka's own serdes writes.
+/// A type that has a built-in Kafka serde.
 pub trait Basic: Any + Send + Sync + PartialEq + Sized {
     /// Kafka's name for the type, as in `LongSerde`.
     const NAME: &'static str;
 
-    /// Kafka's bytes of the value.
+    /// Serializes the value in Kafka's format.
     fn write(&self) -> Bytes;
 
-    /// Adds Kafka's bytes of the value to others. False if they are shared, not copied.
+    /// Appends the serialized value to `out`. Returns false, without writing, if `write` can share
+    /// the bytes instead of copying them.
     fn write_into(&self, out: &mut BytesMut) -> bool {
         out.extend_from_slice(&self.write());
         true
     }
 
-    /// Number of Kafka's bytes of the value, if it is the same after it was written and read.
+    /// Returns the serialized size in bytes, or `None` unless the value is known to round-trip
+    /// unchanged.
     fn exact_size(&self) -> Option<usize> {
         None
     }
 
-    /// Value of the bytes, or the message of Kafka's exception.
+    /// Deserializes a value. The error is the message of Kafka's exception.
     fn read(bytes: &Bytes) -> std::result::Result<Self, String>;
 
-    /// The serde for this type.
+    /// Returns the serde for this type.
     fn serde() -> SerdeRef {
         Arc::new(BasicSerde(PhantomData::<fn() -> Self>))
     }
@@ -101,7 +103,7 @@ impl Basic for Bytes {
     }
 
     fn read(bytes: &Bytes) -> std::result::Result<Self, String> {
-        // A copy: the record's own bytes lie in the memory of a whole fetch.
+        // Copy, because a slice would keep the whole fetch buffer alive.
         Ok(Self::copy_from_slice(bytes))
     }
 }
@@ -171,7 +173,7 @@ numbers! {
     f64, "Double", "Deserializer";
 }
 
-/// Serde for what is always null.
+/// Serde for values that are always null.
 pub(crate) struct Void;
 
 impl Serde for Void {
@@ -184,7 +186,8 @@ impl Serde for Void {
     }
 }
 
-/// Kafka's own serde with this class name, as `default.key.serde` gives it.
+/// Returns the built-in serde for a Kafka class name, as used in `default.key.serde`, or `None` if
+/// the name is unknown.
 pub fn builtin(class: &str) -> Option<SerdeRef> {
     let name = class.strip_prefix("org.apache.kafka.common.serialization.Serdes$")?;
     let serde = match name.strip_suffix("Serde")? {

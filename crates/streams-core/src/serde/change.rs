@@ -1,4 +1,4 @@
-//! Serde of a table's updates on their way through a repartition topic.
+//! Serde for table updates that pass through a repartition topic.
 
 use std::sync::Arc;
 
@@ -14,7 +14,8 @@ const BOTH: u8 = 2;
 
 struct ChangeSerde(SerdeRef);
 
-/// Serde of updates around that of the values: the values' bytes, then a byte that says which of them are there.
+/// Wraps a value serde to serialize updates: the new and old values, then a byte that indicates
+/// which are present.
 pub(crate) fn change_serde(value: SerdeRef) -> SerdeRef {
     Arc::new(ChangeSerde(value))
 }
@@ -51,7 +52,7 @@ impl Serde for ChangeSerde {
     }
 
     fn deserialize(&self, topic: &str, bytes: &Bytes) -> Result<Value> {
-        let wrong = || Error::new(ErrorKind::Serialization, "the bytes are no update of a table");
+        let wrong = || Error::new(ErrorKind::Serialization, "invalid encoding of a table update");
         let (kind, rest) = bytes.split_last().ok_or_else(wrong)?;
         let rest = bytes.slice(..rest.len());
         let read = |bytes: Bytes| self.0.deserialize(topic, &bytes).map(Some);
@@ -70,7 +71,7 @@ impl Serde for ChangeSerde {
     }
 }
 
-/// Writes a length as Kafka writes signed numbers: twice the number, seven bits a byte.
+/// Writes a length as a zigzag varint.
 fn put_varint(bytes: &mut BytesMut, length: usize) {
     let mut rest = length << 1;
     while rest > 0x7f {
@@ -80,7 +81,7 @@ fn put_varint(bytes: &mut BytesMut, length: usize) {
     bytes.put_u8(rest as u8);
 }
 
-/// Length at the front of some bytes, and where it ends.
+/// Reads a zigzag varint length. Returns the length and the number of bytes consumed.
 fn get_varint(bytes: &[u8]) -> Option<(usize, usize)> {
     let mut number = 0_usize;
     for (at, byte) in bytes.iter().enumerate().take(5) {

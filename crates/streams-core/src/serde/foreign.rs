@@ -1,4 +1,4 @@
-//! Serdes of what a foreign-key join sends between its two tables.
+//! Serdes for the subscriptions and responses of a foreign-key join.
 
 use std::sync::Arc;
 
@@ -8,27 +8,27 @@ use super::{Serde, SerdeRef};
 use crate::error::{Error, ErrorKind, Result};
 use crate::value::Value;
 
-/// Highest bit of the first byte: there is no hash.
+/// Flag in the first byte that marks a message with no hash.
 const NO_HASH: u8 = 0x80;
 const VERSION: u8 = 1;
 
-/// Answer that a row of the left table asks for.
+/// Tells the right side how to handle a subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Instruction {
-    /// None: the subscription ends.
+    /// Unsubscribe without responding.
     Delete = 0,
-    /// Null, and the subscription ends.
+    /// Unsubscribe and respond with null.
     DeleteAndPropagate = 1,
-    /// The right row, or null if there is none.
+    /// Respond with the right row, or with null if it does not exist.
     PropagateAlways = 2,
-    /// The right row, if there is one.
+    /// Respond only if the right row exists.
     PropagateIfFound = 3,
 }
 
-/// A row of the left table that wants to know of a row of the right one.
+/// A left row's subscription to a right row.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Subscription {
-    /// Hash of the left value; none if the row was deleted.
+    /// Hash of the left value, or `None` if the row was deleted.
     pub hash: Option<[i64; 2]>,
     pub instruction: Instruction,
     /// Key of the left row.
@@ -37,7 +37,7 @@ pub(crate) struct Subscription {
     pub partition: Option<i32>,
 }
 
-/// A row of the right table for one of the left that asked for it.
+/// A right row, sent to a left row that subscribed to it.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Response {
     pub hash: Option<[i64; 2]>,
@@ -48,12 +48,12 @@ pub(crate) struct Response {
 struct SubscriptionSerde(SerdeRef);
 struct ResponseSerde(SerdeRef);
 
-/// Serde of subscriptions around that of the left table's keys.
+/// Wraps the left table's key serde to serialize subscriptions.
 pub(crate) fn subscription_serde(key: SerdeRef) -> SerdeRef {
     Arc::new(SubscriptionSerde(key))
 }
 
-/// Serde of answers around that of the right table's values.
+/// Wraps the right table's value serde to serialize responses.
 pub(crate) fn response_serde(value: SerdeRef) -> SerdeRef {
     Arc::new(ResponseSerde(value))
 }
@@ -65,7 +65,7 @@ fn put_hash(bytes: &mut BytesMut, hash: Option<[i64; 2]>) {
 }
 
 fn too_short() -> Error {
-    Error::new(ErrorKind::Serialization, "the bytes are too short for a foreign-key join")
+    Error::new(ErrorKind::Serialization, "truncated foreign-key join message")
 }
 
 fn get_hash(bytes: &mut Bytes, flags: u8) -> Result<Option<[i64; 2]>> {

@@ -1,6 +1,6 @@
-//! Serdes: how keys and values become bytes and come back.
+//! Serdes, which serialize and deserialize keys and values.
 //!
-//! Null never reaches a serde: it is null in every topic and store.
+//! A serde is never called for null, which stays null in every topic and store.
 
 mod basic;
 mod change;
@@ -22,33 +22,35 @@ pub(crate) use change::change_serde;
 pub(crate) use foreign::{Instruction, Response, Subscription, response_serde, subscription_serde};
 pub use windowed::{SessionWindowedSerde, TimeWindowedSerde};
 
-/// Writes values of one type as bytes, and reads them.
+/// Serializes and deserializes values of one type.
 pub trait Serde: Send + Sync {
-    /// Bytes of a value. An error of class `ClassCastException` says that its type is not the serde's.
+    /// Serializes a value. Fails with a `ClassCast` error if the value has the wrong type.
     fn serialize(&self, topic: &str, value: &Value) -> Result<Bytes>;
 
-    /// Adds the bytes of a value to `_out`, where they need no memory of their own. False if the serde leaves that to
-    /// [`serialize`](Self::serialize).
+    /// Appends the serialized value to `_out`, avoiding an allocation. Returns false if the caller
+    /// must use [`serialize`](Self::serialize) instead.
     fn serialize_into(&self, _topic: &str, _value: &Value, _out: &mut BytesMut) -> Result<bool> {
         Ok(false)
     }
 
-    /// Number of bytes that [`serialize`](Self::serialize) makes of a value, if it cannot fail, and if
-    /// [`deserialize`](Self::deserialize) makes the same value of them. The caches of stores keep such values as they are,
-    /// and have their bytes made when rows leave them: once a commit, not once a record.
+    /// Returns the serialized size in bytes, but only if [`serialize`](Self::serialize) cannot fail
+    /// and [`deserialize`](Self::deserialize) would return an equal value. Store caches keep such
+    /// values unserialized until they are flushed, so they are serialized once per commit rather
+    /// than once per record.
     fn exact_size(&self, _value: &Value) -> Option<usize> {
         None
     }
 
-    /// Bytes whose hash chooses the partition of a key, if they are not all of its bytes.
+    /// Returns the part of a serialized key that is hashed for partitioning, or `None` to hash the
+    /// whole key.
     fn partition_bytes(&self, _bytes: &Bytes) -> Option<Bytes> {
         None
     }
 
-    /// Value of the bytes.
+    /// Deserializes a value.
     fn deserialize(&self, topic: &str, bytes: &Bytes) -> Result<Value>;
 
-    /// Value of the bytes of a record with these headers, which may tell how it was written.
+    /// Deserializes a value with access to the record's headers, which may describe its encoding.
     fn deserialize_with_headers(
         &self,
         topic: &str,
@@ -59,10 +61,10 @@ pub trait Serde: Send + Sync {
     }
 }
 
-/// A serde that many nodes and stores share.
+/// A shared reference to a serde.
 pub type SerdeRef = Arc<dyn Serde>;
 
-/// Part of a record that a serde is for: it decides which default serves where none is named.
+/// Whether a serde is for keys or values, which determines the default serde.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Part {
     Key,
@@ -78,12 +80,12 @@ impl Part {
     }
 }
 
-/// A serde as a topology names it: perhaps not at all, and perhaps inside another one.
+/// An unresolved serde: explicit or default, and optionally wrapped.
 #[derive(Clone)]
 pub(crate) struct SerdeChoice {
     pub part: Part,
     pub named: Option<SerdeRef>,
-    /// Makes the serde that is used of the named or default one.
+    /// Wraps the explicit or default serde to produce the effective serde.
     pub wrap: Option<fn(SerdeRef) -> SerdeRef>,
 }
 
@@ -101,7 +103,7 @@ impl SerdeChoice {
     }
 }
 
-/// A serde that a step uses itself: it is found when the task starts.
+/// A serde that an operator uses directly. It is resolved on first use.
 pub(crate) struct LateSerde {
     choice: SerdeChoice,
     found: OnceLock<SerdeRef>,

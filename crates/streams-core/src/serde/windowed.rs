@@ -10,14 +10,15 @@ use crate::record::Header;
 use crate::value::Value;
 use crate::windows::{Window, WindowedKey};
 
-/// Keys of time windows: the key's bytes, then the window's start.
+/// Serde for time-windowed keys: the inner key followed by the window start.
 pub struct TimeWindowedSerde {
     inner: SerdeRef,
     size: i64,
 }
 
 impl TimeWindowedSerde {
-    /// Serde for windows of a size, which the bytes do not hold.
+    /// Wraps a key serde. The window `size`, in milliseconds, is needed because it is not
+    /// serialized.
     pub fn of(inner: SerdeRef, size: i64) -> SerdeRef {
         Arc::new(Self { inner, size })
     }
@@ -59,13 +60,13 @@ impl Serde for TimeWindowedSerde {
     }
 }
 
-/// Keys of sessions: the key's bytes, then the session's end and its start.
+/// Serde for session keys: the inner key followed by the session's end and start.
 pub struct SessionWindowedSerde {
     inner: SerdeRef,
 }
 
 impl SessionWindowedSerde {
-    /// Serde around that of the keys.
+    /// Wraps a key serde.
     pub fn of(inner: SerdeRef) -> SerdeRef {
         Arc::new(Self { inner })
     }
@@ -108,7 +109,7 @@ impl Serde for SessionWindowedSerde {
     }
 }
 
-/// Bytes followed by numbers of 8 bytes.
+/// Appends 8-byte integers to a copy of `bytes`.
 fn with_suffix(bytes: &[u8], numbers: &[i64]) -> Bytes {
     let mut joined = BytesMut::with_capacity(bytes.len() + 8 * numbers.len());
     joined.put_slice(bytes);
@@ -118,7 +119,7 @@ fn with_suffix(bytes: &[u8], numbers: &[i64]) -> Bytes {
     joined.freeze()
 }
 
-/// Bytes without the numbers at their end, and those numbers.
+/// Splits `N` trailing 8-byte integers off `bytes`.
 fn without_suffix<const N: usize>(bytes: &Bytes) -> Result<(Bytes, [i64; N])> {
     let Some(length) = bytes.len().checked_sub(8 * N) else {
         let message = "the bytes are too short for a windowed key";

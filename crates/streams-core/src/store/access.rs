@@ -1,4 +1,4 @@
-//! Reading and writing a store through its cache, with its changelog behind it.
+//! The read and write paths of a store: through the cache to the underlying rows and the changelog.
 
 use std::ops::Bound;
 
@@ -22,14 +22,15 @@ impl ProcessorContext<'_> {
         &mut self.state.stores[store]
     }
 
-    /// Memory for the bytes of a key, empty. It goes back to `state.place` for the next one.
+    /// Takes the empty scratch buffer for a serialized key. The caller returns it to `state.place`
+    /// for reuse.
     pub(super) fn take_place(&mut self) -> BytesMut {
         let mut place = std::mem::take(&mut self.state.place);
         place.clear();
         place
     }
 
-    /// Row of a store, from its cache if it is there: its value, and its timestamp if the store keeps one.
+    /// Reads a row, checking the cache first. Includes the timestamp if the store is timestamped.
     pub(super) fn read(&mut self, store: usize, key: &[u8]) -> Result<Option<Stamped>> {
         let begun = self.begin();
         let found = self.read_row(store, key);
@@ -49,7 +50,8 @@ impl ProcessorContext<'_> {
                 return found.map(|row| self.slot(store).stamped_of(&row)).transpose();
             }
         }
-        // Queries add nothing: the changelog of a standby task changes its rows behind the cache.
+        // Queries do not populate the cache. Standby updates bypass the cache, so the entries would
+        // go stale.
         let is_processing = self.state.record.is_some();
         let slot = self.slot(store);
         let Some(bytes) = slot.stored(&Bytes::copy_from_slice(key))? else { return Ok(None) };
@@ -71,7 +73,8 @@ impl ProcessorContext<'_> {
         Ok(Some(stamped))
     }
 
-    /// Writes a row to a store's cache, or to the store if it has none. Given are the key and the bytes of its place.
+    /// Writes a row to the cache, or directly to an uncached store. `key` is the key and its
+    /// encoded store key.
     pub(super) fn write(
         &mut self,
         store: usize,
@@ -89,7 +92,7 @@ impl ProcessorContext<'_> {
         written
     }
 
-    /// Refuses a row that the store's changelog would not take.
+    /// Fails if the changelog's gate rejects the row.
     pub(super) fn check_row(&self, store: usize, key: &[u8], value: &RowValue) -> Result<()> {
         let (slot, record) = (&self.state.stores[store], self.state.record.as_ref());
         let (Some(gate), Some(topic)) = (&slot.gate, &slot.changelog) else { return Ok(()) };
@@ -131,7 +134,8 @@ impl ProcessorContext<'_> {
                 };
                 let is_needed = slot.listener.is_some() && slot.key.exact_size(key).is_some();
                 let key = is_needed.then(|| key.clone());
-                // A session that grows is deleted before it is put under its new key: both are written together.
+                // An extended session is deleted and then put under a new key. Skip eviction so
+                // that both are flushed together.
                 let is_growing = value.is_none() && matches!(slot.shape, Shape::Session { .. });
                 cache.put(place, value, Some(Write { context, key }));
                 if is_growing { Ok(()) } else { self.make_room(store) }
@@ -143,7 +147,7 @@ impl ProcessorContext<'_> {
         }
     }
 
-    /// Bytes of a row that leaves for the store.
+    /// Serializes a row for the underlying store.
     fn row_bytes(&mut self, store: usize, row: RowValue) -> Result<Bytes> {
         let (value, timestamp) = match row {
             RowValue::Bytes(bytes) => return Ok(bytes),
@@ -151,7 +155,7 @@ impl ProcessorContext<'_> {
         };
         let slot = &self.state.stores[store];
         if slot.rows.unwritten().is_none() {
-            // Rows in memory stay for long, each by itself.
+            // In-memory rows are long-lived, so each gets its own allocation.
             return slot.value_bytes(&value, timestamp);
         }
         let written = slot.write_value(&value, timestamp, self.state.flushed.memory());
@@ -159,7 +163,7 @@ impl ProcessorContext<'_> {
         written.map(|()| bytes)
     }
 
-    /// Writes a row behind the cache, and to the changelog.
+    /// Writes a row to the underlying store and the changelog.
     fn write_through(&mut self, store: usize, key: &Bytes, value: Option<Bytes>) -> Result<()> {
         self.store_row(store, key, value.clone());
         if let Shape::KeyValue { capacity: Some(capacity), .. } = self.slot(store).shape
@@ -170,14 +174,15 @@ impl ProcessorContext<'_> {
         self.log_row(store, key, value)
     }
 
-    /// Writes a row behind the cache, or drops it if its window's retention has passed.
+    /// Writes a row to the underlying store, or drops it if its window has expired.
     pub(super) fn store_row(&mut self, store: usize, key: &Bytes, value: Option<Bytes>) {
         if !self.slot(store).store(key, value) {
             self.state.dropped += 1;
         }
     }
 
-    /// Changelog record of a row: windowed keys as Kafka writes them, timestamps in the record.
+    /// Writes a row to the changelog. Windowed keys use Kafka's format, and the row's timestamp
+    /// becomes the record timestamp.
     pub(super) fn log_row(
         &mut self,
         store: usize,
@@ -214,7 +219,8 @@ impl ProcessorContext<'_> {
         self.log_at(store, key, value, timestamp)
     }
 
-    /// Adds a record of a time to a store's changelog, if it has one. Topics take none from before 1970.
+    /// Writes a timestamped record to the store's changelog, if any. Fails if the timestamp is
+    /// negative.
     pub(super) fn log_at(
         &mut self,
         store: usize,
@@ -250,7 +256,7 @@ impl ProcessorContext<'_> {
         });
     }
 
-    /// Drops rows from a store's cache until all caches together fit into their limit.
+    /// Evicts from a store's cache until the task's caches fit within their combined limit.
     fn make_room(&mut self, store: usize) -> Result<()> {
         while self.state.cached_bytes() > self.state.settings.cache_size {
             let Some(cache) = &mut self.slot(store).cache else { return Ok(()) };
@@ -266,7 +272,7 @@ impl ProcessorContext<'_> {
         Ok(())
     }
 
-    /// Writes all that a store's cache still holds back.
+    /// Flushes the dirty entries of a store's cache.
     pub(crate) fn flush_cache(&mut self, store: usize) -> Result<()> {
         let begun = self.begin();
         let Some(cache) = &mut self.slot(store).cache else { return Ok(()) };
@@ -292,7 +298,7 @@ impl ProcessorContext<'_> {
         Ok(())
     }
 
-    /// Writes a row that leaves the cache, and forwards it. `key` is its key, if that is known.
+    /// Writes a flushed row and forwards it. `key` is the deserialized key, if available.
     fn flush_row(&mut self, store: usize, row: Dirty, key: Option<Value>) -> Result<()> {
         if let Shape::Window { layout, size, .. } = self.slot(store).shape {
             Window::of_size(layout.read(&row.key).time, size).of_time()?;
@@ -312,7 +318,7 @@ impl ProcessorContext<'_> {
         self.forward_from(listener.node, record)
     }
 
-    /// Record of a table for a row that left the cache, with its new and its old value.
+    /// Builds the table update for a flushed row from its new and old values.
     fn flushed_record(
         &mut self,
         store: usize,
@@ -354,13 +360,13 @@ impl ProcessorContext<'_> {
         Ok(Record { key: Some(key), value, timestamp: window_end.unwrap_or(timestamp), headers })
     }
 
-    /// Rows of a store and its cache in a range, in the order of their bytes.
+    /// Returns the rows in a range from the store and its cache, ordered by encoded key.
     pub(super) fn scan(&mut self, store: usize, bounds: &Bounds) -> Result<Vec<(Bytes, RowValue)>> {
         let oldest = self.slot(store).oldest();
         self.scan_from(store, bounds, oldest)
     }
 
-    /// The same rows, those of windows only from a time on.
+    /// Like `scan`, but `oldest` sets the time before which stored windows are skipped.
     pub(super) fn scan_from(
         &mut self,
         store: usize,
@@ -412,7 +418,7 @@ impl Slot {
         self.key.deserialize(&self.serde_topic, bytes)
     }
 
-    /// Key of the row at a place.
+    /// Deserializes the record key from an encoded store key.
     fn key_at(&self, place: &Bytes) -> Result<Value> {
         match self.windows() {
             Some((layout, _)) => self.key_of(&layout.decode(place).key),
@@ -420,7 +426,7 @@ impl Slot {
         }
     }
 
-    /// Value of the bytes, and its timestamp if the store keeps one.
+    /// Deserializes a stored value, with its timestamp if the store is timestamped.
     pub(super) fn read_value(&self, bytes: &Bytes) -> Result<Stamped> {
         if self.is_timestamped {
             let (timestamp, value) = split_stamp(bytes);
@@ -436,7 +442,8 @@ impl Slot {
     }
 }
 
-/// Key and window of a session's entry. In memory, later starts come first.
+/// Decodes the key and window of a session entry. In-memory stores invert the start so that later
+/// starts sort first.
 pub(super) fn session_of(layout: Layout, key: &Bytes) -> (Bytes, Window) {
     let EntryKey { key, time: end, second } = layout.decode(key);
     let start = if layout == Layout::Memory { i64::MAX.wrapping_sub(second) } else { second };

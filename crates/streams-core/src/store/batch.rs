@@ -1,4 +1,4 @@
-//! Rows of a store in batches, for readers from outside that must not hold a task for long.
+//! Reads a store in batches, so that interactive queries do not block a task for long.
 
 use std::ops::Bound;
 
@@ -9,12 +9,12 @@ use super::rows::{Bounds, overlay};
 use crate::error::Result;
 use crate::task::ProcessorContext;
 
-/// Rows that a batch looks at.
+/// Maximum number of rows examined per batch.
 const ROWS_MAX: usize = 500;
-/// Bytes after which a batch ends.
+/// A batch ends once it reaches this size.
 const BYTES_MAX: usize = 1024 * 1024;
 
-/// Place up to which a store has been read. The default is its beginning.
+/// The position of a batched scan. The default is the start of the store.
 #[derive(Clone, Debug, Default)]
 pub struct Cursor {
     last: Option<Bytes>,
@@ -22,15 +22,15 @@ pub struct Cursor {
 }
 
 impl Cursor {
-    /// True once all rows were read.
+    /// Returns true once the scan is complete.
     pub fn has_ended(&self) -> bool {
         self.has_ended
     }
 }
 
 impl ProcessorContext<'_> {
-    /// Rows that follow a cursor, which moves behind them: none if all that were looked at have expired. Rows that are
-    /// written meanwhile are found if they lie behind it.
+    /// Returns the next batch and advances the cursor. The batch is empty if every examined row has
+    /// expired. Rows written during the scan are seen if they sort after the cursor.
     pub(super) fn next_rows(
         &mut self,
         store: usize,

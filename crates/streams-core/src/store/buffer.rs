@@ -1,4 +1,4 @@
-//! Buffer of updates that wait for their time to leave, each key with its last update alone.
+//! The suppression buffer, which holds the latest update of each key until it is emitted.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -9,21 +9,22 @@ use crate::record::RecordContext;
 use crate::task::ProcessorContext;
 use crate::value::{Change, Value};
 
-/// Updates by the time at which they came in first.
+/// Buffered updates, ordered by the time at which each key was first buffered.
 #[derive(Default)]
 pub(crate) struct SuppressBuffer {
     times: HashMap<Bytes, i64>,
     updates: BTreeMap<(i64, Bytes), Update>,
-    /// Keys that have changed since the last look at the changelog, in order and as a set.
+    /// Keys changed since the last changelog write, in order. `is_dirty` holds the same keys as a
+    /// set.
     dirty: Vec<Bytes>,
     is_dirty: HashSet<Bytes>,
     size: usize,
 }
 
-/// Version of the updates' bytes in the changelog, which a header names.
+/// The changelog format version, sent in the `v` header.
 pub(super) const VERSION: u8 = 3;
 
-/// An update in bytes, with the value that the key had before it was first buffered.
+/// A serialized update. `prior` is the key's value before it was first buffered.
 pub(super) struct Update {
     pub prior: Option<Bytes>,
     pub old: Option<Bytes>,
@@ -52,7 +53,7 @@ impl SuppressBuffer {
     }
 }
 
-/// An update that leaves the buffer.
+/// A deserialized update that is about to be emitted.
 pub(crate) struct Buffered {
     pub key: Value,
     pub change: Change,
@@ -66,7 +67,7 @@ impl Update {
         8 + key.len() + length(&self.prior) + old + length(&self.new) + self.context.size()
     }
 
-    /// Kafka's bytes of the update in the changelog.
+    /// Serializes the update in Kafka's changelog format.
     fn write(&self, time: i64) -> Bytes {
         let mut bytes = BytesMut::new();
         write_context(&mut bytes, &self.context);
@@ -91,7 +92,7 @@ pub(super) fn put_nullable(bytes: &mut BytesMut, value: Option<&Bytes>) {
     }
 }
 
-/// Kafka's bytes of a record's context.
+/// Serializes a record context in Kafka's format.
 pub(super) fn write_context(bytes: &mut BytesMut, context: &RecordContext) {
     bytes.put_i64(context.timestamp);
     bytes.put_i64(context.metadata.offset);
@@ -107,7 +108,7 @@ pub(super) fn write_context(bytes: &mut BytesMut, context: &RecordContext) {
 }
 
 impl ProcessorContext<'_> {
-    /// Puts an update into the buffer, in the place of the key's last one if there is one.
+    /// Buffers an update, replacing any buffered update of the same key.
     pub(crate) fn buffer(
         &mut self,
         store: usize,
@@ -138,13 +139,13 @@ impl ProcessorContext<'_> {
         Ok(())
     }
 
-    /// Time of the oldest update in the buffer.
+    /// Returns the time of the oldest buffered update.
     pub(crate) fn buffered_since(&mut self, store: usize) -> Option<i64> {
         let oldest = self.slot(store).buffer.updates.first_key_value();
         oldest.map(|((time, _), _)| *time)
     }
 
-    /// Oldest update in the buffer. It stays until `forget_buffered`.
+    /// Returns the oldest buffered update. It remains buffered until `forget_buffered` is called.
     pub(crate) fn next_buffered(&mut self, store: usize) -> Result<Option<Buffered>> {
         let slot = self.slot(store);
         let Some(((_, key), update)) = slot.buffer.updates.first_key_value() else {
@@ -171,13 +172,13 @@ impl ProcessorContext<'_> {
         }
     }
 
-    /// Number of updates in the buffer, and the bytes that they take.
+    /// Returns the number of buffered updates and their size in bytes.
     pub(crate) fn buffered(&mut self, store: usize) -> (usize, usize) {
         let buffer = &self.slot(store).buffer;
         (buffer.updates.len(), buffer.size)
     }
 
-    /// Value that a buffered key had before; none if the key is not in the buffer.
+    /// Returns the value that a key had before it was buffered, or `None` if it is not buffered.
     pub(crate) fn prior_of_buffered(
         &mut self,
         store: usize,
@@ -191,7 +192,7 @@ impl ProcessorContext<'_> {
         prior.map(|value| slot.value.deserialize(&slot.serde_topic, value)).transpose().map(Some)
     }
 
-    /// Writes what changed in the buffer since the last time to its changelog.
+    /// Writes the buffer's dirty keys to its changelog.
     pub(crate) fn log_buffer(&mut self, store: usize) {
         self.slot(store).buffer.is_dirty.clear();
         for key in std::mem::take(&mut self.slot(store).buffer.dirty) {

@@ -1,4 +1,4 @@
-//! Declarations of stores: their shapes, serdes and options.
+//! Store suppliers and builders, which declare a store's kind, serdes and options.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,27 +9,27 @@ use crate::serde::{SerdeChoice, SerdeRef};
 
 const SMALLEST_SEGMENT: i64 = 60_000;
 
-/// Kind of a store, with what makes it up.
+/// The kind of a store and its parameters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Shape {
-    /// Rows by key; at most `capacity` of them, if it is given.
+    /// A key-value store. With a `capacity`, it is an LRU map.
     KeyValue { capacity: Option<usize>, in_memory: bool },
-    /// Versions of rows by time.
+    /// A versioned key-value store.
     Versioned { retention: i64 },
     /// Values by key and the start of their window.
     Window { retention: i64, size: i64, duplicates: bool, layout: Layout },
     /// Aggregates by key, start and end of their session.
     Session { retention: i64, layout: Layout },
-    /// Updates that wait for their time to leave.
+    /// A suppression buffer.
     Suppress,
-    /// Records of a stream that wait for a table to catch up.
+    /// The grace period buffer of a stream-table join.
     Held { grace: i64 },
-    /// Records of an outer join that have found no partner yet.
+    /// The unmatched records of a left or outer stream-stream join.
     Outer,
 }
 
 impl Shape {
-    /// Word for stores that are read in the same way.
+    /// Returns the name of the query interface that the store supports.
     pub fn kind(self) -> &'static str {
         match self {
             Self::Versioned { .. } => "versioned",
@@ -39,7 +39,7 @@ impl Shape {
         }
     }
 
-    /// True if a cluster's tasks keep the rows on disk.
+    /// Returns true if the store is persistent when the application runs against a cluster.
     pub fn is_on_disk(self) -> bool {
         match self {
             Self::KeyValue { in_memory, .. } => !in_memory,
@@ -50,12 +50,13 @@ impl Shape {
     }
 }
 
-/// A kind of store with a name, without serdes.
+/// The name and kind of a store, without serdes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreSupplier {
     pub(crate) name: String,
     pub(crate) shape: Shape,
-    /// True for stores on disk that keep plain values: a table's timestamps are lost in them, as in Kafka.
+    /// True for persistent stores without timestamps. As in Kafka Streams, they discard a table's
+    /// timestamps.
     pub(crate) is_plain: bool,
 }
 
@@ -69,32 +70,35 @@ impl StoreSupplier {
     }
 }
 
-/// Makes suppliers and builders of stores, as Kafka's class of this name does.
+/// Creates store suppliers and builders, like Kafka's class of the same name.
+///
+/// Durations are in milliseconds and must not be negative. Persistent stores only use the disk when
+/// the application runs against a cluster.
 pub struct Stores;
 
 impl Stores {
-    /// Rows by key, on disk once the application runs against a cluster. The store keeps no timestamps: those of a table
-    /// in it are -1 when they are read from disk.
+    /// Creates a persistent key-value store without timestamps. A table's rows are read back from
+    /// it with timestamp -1.
     pub fn persistent_key_value_store(name: impl Into<String>) -> StoreSupplier {
         Self::persistent_timestamped_key_value_store(name).plain()
     }
 
-    /// Rows by key with their timestamps, on disk once the application runs against a cluster.
+    /// Creates a persistent key-value store with timestamps.
     pub fn persistent_timestamped_key_value_store(name: impl Into<String>) -> StoreSupplier {
         StoreSupplier::new(name, Shape::KeyValue { capacity: None, in_memory: false })
     }
 
-    /// Rows by key, in memory.
+    /// Creates an in-memory key-value store.
     pub fn in_memory_key_value_store(name: impl Into<String>) -> StoreSupplier {
         StoreSupplier::new(name, Shape::KeyValue { capacity: None, in_memory: true })
     }
 
-    /// The rows that were used last, in memory.
+    /// Creates an in-memory store that keeps the `capacity` most recently used rows.
     pub fn lru_map(name: impl Into<String>, capacity: usize) -> StoreSupplier {
         StoreSupplier::new(name, Shape::KeyValue { capacity: Some(capacity), in_memory: true })
     }
 
-    /// Rows with their versions of the last `retention` milliseconds.
+    /// Creates a persistent store that keeps old versions for `retention` milliseconds.
     pub fn persistent_versioned_key_value_store(
         name: impl Into<String>,
         retention: i64,
@@ -103,7 +107,8 @@ impl Stores {
         Ok(StoreSupplier::new(name, Shape::Versioned { retention }))
     }
 
-    /// The same with the length of the segments into which Kafka divides the history. Here it has no effect.
+    /// Like `persistent_versioned_key_value_store`, with Kafka's segment interval. `segment` must
+    /// be positive but has no effect.
     pub fn persistent_versioned_key_value_store_with_segments(
         name: impl Into<String>,
         retention: i64,
@@ -115,8 +120,8 @@ impl Stores {
         Self::persistent_versioned_key_value_store(name, retention)
     }
 
-    /// Values by window, on disk once the application runs against a cluster. The store keeps no timestamps: those of a
-    /// table in it are -1 when they are read from disk.
+    /// Creates a persistent window store without timestamps. A table's rows are read back from it
+    /// with timestamp -1. Fails if `size` exceeds `retention`.
     pub fn persistent_window_store(
         name: impl Into<String>,
         retention: i64,
@@ -127,7 +132,7 @@ impl Stores {
             .map(StoreSupplier::plain)
     }
 
-    /// Values by window with their timestamps, on disk once the application runs against a cluster.
+    /// Creates a persistent window store with timestamps. Fails if `size` exceeds `retention`.
     pub fn persistent_timestamped_window_store(
         name: impl Into<String>,
         retention: i64,
@@ -138,7 +143,7 @@ impl Stores {
         Self::window_store(name.into(), retention, size, duplicates, layout)
     }
 
-    /// Values by window, in memory.
+    /// Creates an in-memory window store. Fails if `size` exceeds `retention`.
     pub fn in_memory_window_store(
         name: impl Into<String>,
         retention: i64,
@@ -166,7 +171,7 @@ impl Stores {
         Ok(StoreSupplier::new(name, Shape::Window { retention, size, duplicates, layout }))
     }
 
-    /// Sessions, on disk once the application runs against a cluster.
+    /// Creates a persistent session store.
     pub fn persistent_session_store(
         name: impl Into<String>,
         retention: i64,
@@ -175,7 +180,7 @@ impl Stores {
         Self::session_store(name.into(), retention, layout)
     }
 
-    /// Sessions, in memory.
+    /// Creates an in-memory session store.
     pub fn in_memory_session_store(
         name: impl Into<String>,
         retention: i64,
@@ -192,7 +197,7 @@ impl Stores {
         Ok(StoreSupplier::new(name, Shape::Session { retention, layout }))
     }
 
-    /// Builder of a store whose rows are plain values.
+    /// Returns a builder for a store of plain values. A `None` serde uses the configured default.
     pub fn store_builder(
         supplier: StoreSupplier,
         key: Option<SerdeRef>,
@@ -201,7 +206,8 @@ impl Stores {
         StoreBuilder(StoreSpec::new(supplier, key, value))
     }
 
-    /// Builder of a store whose rows have a timestamp.
+    /// Returns a builder for a store of timestamped values. A `None` serde uses the configured
+    /// default.
     pub fn timestamped_store_builder(
         supplier: StoreSupplier,
         key: Option<SerdeRef>,
@@ -213,26 +219,26 @@ impl Stores {
     }
 }
 
-/// A declared store: it can be added to a topology.
+/// A store definition that can be added to a topology.
 #[derive(Clone)]
 pub struct StoreBuilder(pub(crate) StoreSpec);
 
 impl StoreBuilder {
-    /// Puts a cache before the store.
+    /// Enables the record cache.
     #[must_use]
     pub fn with_caching_enabled(mut self) -> Self {
         self.0.is_cached = true;
         self
     }
 
-    /// Takes the cache away again.
+    /// Disables the record cache.
     #[must_use]
     pub fn with_caching_disabled(mut self) -> Self {
         self.0.is_cached = false;
         self
     }
 
-    /// Writes a changelog, as by default, whose topic is created with this configuration.
+    /// Enables the changelog (the default) and sets its topic configuration.
     #[must_use]
     pub fn with_logging_enabled<K: Into<String>, V: Into<String>>(
         mut self,
@@ -245,20 +251,20 @@ impl StoreBuilder {
         self
     }
 
-    /// Writes no changelog: the store is lost with the task.
+    /// Disables the changelog, so the store cannot be restored if the task's local state is lost.
     #[must_use]
     pub fn with_logging_disabled(mut self) -> Self {
         self.0.is_logged = false;
         self
     }
 
-    /// Name of the store.
+    /// Returns the name of the store.
     pub fn name(&self) -> &str {
         &self.0.name
     }
 }
 
-/// All that is known of a store before it is made.
+/// The complete definition of a store.
 #[derive(Clone)]
 pub(crate) struct StoreSpec {
     pub name: String,
@@ -266,15 +272,15 @@ pub(crate) struct StoreSpec {
     pub key: SerdeChoice,
     pub value: SerdeChoice,
     pub is_timestamped: bool,
-    /// True if rows lose their timestamps behind the cache.
+    /// True if the underlying store discards timestamps.
     pub forgets_times: bool,
     pub is_cached: bool,
     pub is_logged: bool,
-    /// Configuration of the changelog's topic that goes over that of the settings.
+    /// Changelog topic configuration, which overrides the `topic.` settings.
     pub changelog_configs: BTreeMap<String, String>,
-    /// True if the changelog is created with `cleanup.policy=delete`: no key of the store comes twice.
+    /// True if the changelog uses `cleanup.policy=delete`, because its keys are unique.
     pub is_uncompacted: bool,
-    /// Tells a store that is declared twice from one that is added twice.
+    /// Distinguishes two stores with the same name from one store that is added twice.
     pub identity: Arc<()>,
 }
 
@@ -296,7 +302,7 @@ impl StoreSpec {
     }
 }
 
-/// Length of a segment of a store that keeps windows for `retention` milliseconds.
+/// Returns the segment interval for a store that retains windows for `retention` milliseconds.
 pub(crate) fn segment_of(retention: i64) -> i64 {
     (retention / 2).max(SMALLEST_SEGMENT)
 }

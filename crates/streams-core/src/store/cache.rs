@@ -1,8 +1,10 @@
-//! Cache of a store: updates of the same row meet here, so that only the last one goes on.
+//! A store's write-back record cache. It coalesces updates to the same key, so that only the latest
+//! is written and forwarded.
 //!
-//! Rows that came lately are on probation; the others are settled, and leave only for rows that are used more often. So
-//! input that visits a few more rows than fit, one after another, misses the same few each time and finds the others. By
-//! the order of last use alone it would find none.
+//! Eviction is a segmented LRU. New entries start on probation, and entries in the protected
+//! ("settled") segment are only displaced by entries that are used more often. If the input cycles
+//! through slightly more keys than fit, the same few keys miss each time and the rest hit. With
+//! plain LRU, every access would miss.
 
 use std::collections::BTreeMap;
 use std::hash::BuildHasher;
@@ -17,38 +19,39 @@ use super::row_value::RowValue;
 use crate::record::RecordContext;
 use crate::value::Value;
 
-/// Bytes that Kafka counts for the links of an entry.
+/// Per-entry overhead in bytes that Kafka charges for list pointers.
 const LINKS: usize = 24;
-/// Place of no entry: the end of a list.
+/// Sentinel index that marks the end of a list.
 const NOWHERE: usize = usize::MAX;
-/// Share of a full cache that is left to rows on probation: one of so many parts. With a smaller one, dirty rows would
-/// leave more often, and all others with them.
+/// The probation segment gets `1 / PROBATION_PART` of a full cache. A smaller segment would evict
+/// dirty entries more often, and each such eviction flushes all dirty entries.
 const PROBATION_PART: usize = 8;
 
-/// Rows that have left the cache and share a set of places.
+/// Number of slots per set in `Departed`.
 const SET: usize = 8;
 
-/// Rows that were read or written. Written ones are dirty until they are flushed.
+/// Recently read or written rows. A written row is dirty until it is flushed.
 #[derive(Default)]
 pub(crate) struct Cache {
     hasher: RandomState,
-    /// Places of the entries by the hashes of their keys.
+    /// Hash table from key to index in `entries`.
     places: HashTable<usize>,
-    /// The same places by the order of keys, from the first look at a range on: many stores are never asked for one.
+    /// The same indexes in key order. Built on the first range scan, since many stores never need
+    /// it.
     ordered: OnceLock<BTreeMap<Bytes, usize>>,
-    /// Entries at their places; free places are listed in `free`.
+    /// Entry slots. Unused slots are listed in `free`.
     entries: Vec<Entry>,
     free: Vec<usize>,
-    /// Settled entries, and those on probation, by their last use.
+    /// LRU lists of the settled and the probation segment.
     settled: List,
     probation: List,
-    /// Written entries, by their last write.
+    /// Dirty entries, ordered by last write.
     dirty: List,
     size: usize,
     settled_size: usize,
-    /// Number of uses so far: the time by which uses are compared.
+    /// Logical clock that advances on each access.
     clock: u64,
-    /// Entry that was used last. To read a row and to write it back is one use.
+    /// The most recently used entry. Reading a row and writing it back counts as one access.
     latest: Option<usize>,
     departed: Departed,
 }
@@ -58,17 +61,17 @@ struct Entry {
     key: Bytes,
     hash: u64,
     value: Option<RowValue>,
-    /// Last write of the row; none unless it is dirty.
+    /// The pending write. `None` if the entry is clean.
     write: Option<Write>,
     size: usize,
-    /// Time of the last use.
+    /// Logical time of the last access.
     used: u64,
     is_settled: bool,
-    /// Neighbours in the list by last use, and in that of the dirty ones.
+    /// Links in the LRU list and in the dirty list.
     links: [Link; 2],
 }
 
-/// Neighbours of an entry.
+/// The previous and next entry in a list.
 #[derive(Clone, Copy)]
 struct Link {
     before: usize,
@@ -81,7 +84,7 @@ impl Default for Link {
     }
 }
 
-/// Ends of a list whose links are in the entries.
+/// The head and tail of an intrusive doubly linked list.
 #[derive(Clone, Copy)]
 struct List {
     first: usize,
@@ -94,7 +97,7 @@ impl Default for List {
     }
 }
 
-/// Numbers of an entry's links.
+/// Indexes into `Entry::links`.
 const USE: usize = 0;
 const DIRTY: usize = 1;
 
@@ -122,18 +125,20 @@ impl List {
     }
 }
 
-/// Marks and last uses of rows that have left the cache: one that comes back soon is settled at once. The places are in
-/// sets that fill a line of the processor's cache, and a set forgets its eldest row first.
+/// Fingerprints and last access times of evicted entries, so that a key that returns soon is
+/// settled immediately. The table is set-associative: each set is the size of a CPU cache line and
+/// replaces its oldest slot first.
 #[derive(Default)]
 struct Departed(Vec<[(u32, u32); SET]>);
 
 impl Departed {
-    /// Set of a hash, and what tells it from others there.
+    /// Returns the set index and fingerprint for a hash.
     fn place(&self, hash: u64) -> (usize, u32) {
         (hash as usize & (self.0.len() - 1), (hash >> 32) as u32)
     }
 
-    /// Takes note of an entry that leaves. There are at least twice as many places as `rows` in the cache.
+    /// Records an evicted entry. Grows the table to at least twice `rows`, the number of cached
+    /// entries.
     fn note(&mut self, entry: &Entry, rows: usize, clock: u64) {
         let sets = (2 * rows).div_ceil(SET).next_power_of_two();
         if self.0.len() < sets {
@@ -147,7 +152,8 @@ impl Departed {
         set[known.or(eldest).unwrap_or_default()] = (mark, entry.used as u32);
     }
 
-    /// Number of uses of other rows since the last one of this row; none if it is forgotten.
+    /// Returns the number of accesses since an evicted key was last used, or `None` if it is not
+    /// remembered.
     fn age(&self, hash: u64, clock: u64) -> Option<u64> {
         if self.0.is_empty() {
             return None;
@@ -158,15 +164,15 @@ impl Departed {
     }
 }
 
-/// Write of a row.
+/// A pending write.
 pub(crate) struct Write {
-    /// Context of the record behind it.
+    /// Context of the record that caused the write.
     pub context: RecordContext,
-    /// Key of the row, if it is needed again and does not have to be made of its bytes.
+    /// The deserialized key, if it was kept to avoid deserializing it on flush.
     pub key: Option<Value>,
 }
 
-/// A row that leaves the cache for the store.
+/// A dirty row to be written to the underlying store.
 pub(crate) struct Dirty {
     pub key: Bytes,
     pub value: Option<RowValue>,
@@ -182,14 +188,14 @@ impl Cache {
         self.places.find(hash, |place| self.entries[*place].key[..] == *key).copied()
     }
 
-    /// Row in the cache: a value, or none if it was deleted.
+    /// Looks up a row. Returns `None` on a miss and `Some(None)` for a cached tombstone.
     pub fn get(&mut self, key: &[u8]) -> Option<Option<RowValue>> {
         let place = self.find(self.hasher.hash_one(key), key)?;
         self.touch(place);
         Some(self.entries[place].value.clone())
     }
 
-    /// Sets a row. Without a write it was only read.
+    /// Caches a row. The entry is dirty if `write` is set, and clean otherwise.
     pub fn put(&mut self, key: &[u8], value: Option<RowValue>, write: Option<Write>) {
         let context_size = write.as_ref().map_or(20, |write| write.context.size());
         let size = key.len() + LINKS + 1 + value.as_ref().map_or(0, RowValue::len) + context_size;
@@ -230,13 +236,14 @@ impl Cache {
             ordered.insert(key, place);
         }
         self.places.insert_unique(hash, place, |place| self.entries[*place].hash);
-        // New rows settle, too, once the settled ones are left alone: as when a new window begins.
+        // Unknown keys get a finite age, so they can displace settled entries that have gone cold,
+        // for example when a new window starts.
         let age = self.departed.age(hash, self.clock);
         self.enter(place, age.unwrap_or(2 * self.places.len() as u64));
         place
     }
 
-    /// Takes note of a use of an entry.
+    /// Records an access to an entry.
     fn touch(&mut self, place: usize) {
         if self.latest.replace(place) == Some(place) {
             return;
@@ -251,8 +258,8 @@ impl Cache {
         }
     }
 
-    /// Settles an entry that was last used `age` uses ago if there is room, or if the eldest of the settled ones was left
-    /// alone for longer. Otherwise the entry is on probation.
+    /// Places an entry whose previous access was `age` accesses ago. It is settled if there is room
+    /// or the oldest settled entry has been idle for longer. Otherwise it goes on probation.
     fn enter(&mut self, place: usize, age: u64) {
         let eldest = self.entries.get(self.settled.first);
         let is_younger = eldest.is_some_and(|eldest| age < self.clock - eldest.used);
@@ -268,7 +275,7 @@ impl Cache {
         }
     }
 
-    /// True if the settled entries leave no more than their share to the others.
+    /// Returns true if the settled segment exceeds its share of the cache.
     fn is_settled_full(&self) -> bool {
         self.settled_size * PROBATION_PART > self.size * (PROBATION_PART - 1)
     }
@@ -285,7 +292,7 @@ impl Cache {
         self.probation.push(&mut self.entries, USE, place);
     }
 
-    /// Takes an entry out of its list by last use.
+    /// Unlinks an entry from its LRU list.
     fn leave(&mut self, place: usize) {
         if self.entries[place].is_settled {
             self.settled_size -= self.entries[place].size;
@@ -295,7 +302,7 @@ impl Cache {
         }
     }
 
-    /// Makes a dirty entry a clean one. Returns its last write.
+    /// Marks an entry clean and returns its pending write.
     fn clean(&mut self, place: usize) -> Option<Write> {
         let write = self.entries[place].write.take()?;
         self.dirty.remove(&mut self.entries, DIRTY, place);
@@ -324,7 +331,7 @@ impl Cache {
         self.free.push(place);
     }
 
-    /// Rows to write to the store, in the order in which they were written to the cache. They stay as clean ones.
+    /// Returns the dirty rows in write order and marks them clean. They remain cached.
     pub fn take_dirty(&mut self) -> Vec<Dirty> {
         let mut rows = Vec::new();
         while self.dirty.first != NOWHERE {
@@ -336,21 +343,24 @@ impl Cache {
         rows
     }
 
-    /// Place of the row that goes next. One that has just come stays as long as there are others.
+    /// Returns the index of the next entry to evict, sparing a just-used probation entry if there
+    /// are settled entries.
     fn next(&self) -> usize {
         let (first, eldest) = (self.probation.first, self.settled.first);
         let is_candidate = first != NOWHERE && self.latest != Some(first);
         if is_candidate || eldest == NOWHERE { first } else { eldest }
     }
 
-    /// True if the row that goes next is dirty. All dirty rows are written first then, while they can still be read here:
-    /// what one leads to may ask for another.
+    /// Returns true if the next entry to evict is dirty. The caller then flushes before evicting,
+    /// because forwarding one row may trigger a lookup of another row that is not in the underlying
+    /// store yet.
     pub fn is_next_dirty(&self) -> bool {
         self.entries.get(self.next()).is_some_and(|entry| entry.write.is_some())
     }
 
-    /// Drops a row. If it is dirty, it and all other dirty rows must be written: a session that has grown must not be deleted
-    /// in the changelog before it is there under its new key. None if the cache is empty.
+    /// Evicts one entry and returns the rows to write, or `None` if the cache is empty. Evicting a
+    /// dirty entry flushes all dirty entries, so that an extended session's tombstone never reaches
+    /// the changelog without its replacement.
     pub fn evict(&mut self) -> Option<Vec<Dirty>> {
         let place = self.next();
         self.entries.get(place)?;
@@ -365,7 +375,7 @@ impl Cache {
         Some(rows)
     }
 
-    /// Rows in a range of keys, deleted ones as well.
+    /// Returns the cached rows in a key range, including tombstones.
     pub fn range(
         &self,
         range: impl RangeBounds<Bytes>,
@@ -402,7 +412,8 @@ mod tests {
         rows.iter().map(|row| number(&row.key)).collect()
     }
 
-    /// Reads a row, and adds it if it is not there, with room for so many. Returns whether it was there.
+    /// Reads a row and inserts it on a miss, keeping at most `rows_max` rows. Returns true on a
+    /// hit.
     fn visit(cache: &mut Cache, number: u32, rows_max: usize) -> bool {
         let is_there = cache.get(&key(number)).is_some();
         if !is_there {

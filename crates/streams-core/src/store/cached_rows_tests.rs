@@ -1,4 +1,4 @@
-//! Rows that are read and written through a cache.
+//! Tests reading and writing rows through the cache.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -18,10 +18,10 @@ use crate::topology::TaskOptions;
 use crate::value::Value;
 use crate::{Consumed, Materialized, Result, StreamsBuilder, StreamsConfig};
 
-/// Serde that counts what it writes.
+/// Serde that counts its serializations.
 struct Counting {
     inner: SerdeRef,
-    /// True if caches may keep its values as they are.
+    /// True if the cache may keep values unserialized.
     is_exact: bool,
     written: Arc<AtomicUsize>,
 }
@@ -100,7 +100,7 @@ fn standby_tasks_have_their_newest_rows_after_a_query() {
     }
 }
 
-/// Latest values by key, as a reader of a topic has them.
+/// The latest value of each key, as a consumer of the topic would see it.
 type Rows = BTreeMap<String, String>;
 
 fn text(bytes: &Bytes) -> String {
@@ -114,7 +114,7 @@ fn rows_of(task: &mut Task) -> Rows {
     rows.iter().map(|(key, row)| (text(key), text(&row.value))).collect()
 }
 
-/// Gate that takes values of 20 bytes at most, and keeps the sizes and times that it was asked about.
+/// Gate that accepts values of up to 20 bytes and records the sizes and timestamps that it checks.
 #[derive(Default)]
 struct Narrow(Mutex<Vec<(Option<usize>, i64)>>);
 

@@ -1,4 +1,4 @@
-//! Changed rows of a store that wait for the disk.
+//! Buffers a store's changes until they are written to disk.
 
 use std::collections::BTreeMap;
 use std::hash::BuildHasher;
@@ -15,9 +15,10 @@ use super::rows::{Bounds, RowChange};
 pub(super) struct Changes {
     hasher: RandomState,
     rows: Vec<RowChange>,
-    /// Places of the rows by the hashes of their keys.
+    /// Hash table from key to index in `rows`.
     places: HashTable<usize>,
-    /// The same places by the order of keys, from the first look at a range on: many stores are never asked for one.
+    /// The same indexes in key order. Built on the first range scan, since many stores never need
+    /// it.
     ordered: OnceLock<BTreeMap<Bytes, usize>>,
 }
 
@@ -26,14 +27,14 @@ impl Changes {
         self.rows.len()
     }
 
-    /// Last change of a row: a value, or none if it was deleted.
+    /// Returns the buffered change of a key, if any. An inner `None` is a deletion.
     pub fn get(&self, key: &[u8]) -> Option<&Option<Bytes>> {
         let is_same = |place: &usize| self.rows[*place].0[..] == *key;
         let place = self.places.find(self.hasher.hash_one(key), is_same)?;
         Some(&self.rows[*place].1)
     }
 
-    /// Sets a row, or deletes it. Returns its change until now.
+    /// Buffers a write or deletion. Returns the change that it replaces.
     pub fn set(&mut self, key: &Bytes, value: Option<Bytes>) -> Option<Option<Bytes>> {
         let hash = self.hasher.hash_one(&key[..]);
         let is_same = |place: &usize| self.rows[*place].0 == *key;
@@ -49,19 +50,19 @@ impl Changes {
         None
     }
 
-    /// Changes in a range, by their keys.
+    /// Returns the changes in a range, in key order.
     pub fn range(&self, bounds: Bounds) -> impl Iterator<Item = (&Bytes, Option<Bytes>)> {
         let by_key = || (0..).zip(&self.rows).map(|(place, (key, _))| (key.clone(), place));
         let rows = self.ordered.get_or_init(|| by_key().collect()).range(bounds);
         rows.map(|(key, place)| (key, self.rows[*place].1.clone()))
     }
 
-    /// Some row: another one for each number up to that of the rows.
+    /// Returns the key at index `number`, modulo the number of changes.
     pub fn some_key(&self, number: usize) -> Option<&Bytes> {
         self.rows.get(number % self.rows.len().max(1)).map(|(key, _)| key)
     }
 
-    /// Drops the changes before a key, and returns them.
+    /// Removes and returns the changes whose keys sort before `key`.
     pub fn take_before(&mut self, key: &[u8]) -> Vec<RowChange> {
         if self.rows.iter().all(|(row, _)| row[..] >= *key) {
             return Vec::new();
@@ -74,9 +75,9 @@ impl Changes {
         dropped
     }
 
-    /// Takes all changes, by their keys.
+    /// Removes and returns all changes, in key order.
     pub fn take(&mut self) -> Vec<RowChange> {
-        // The next ones will be about as many.
+        // The next batch is likely to be of similar size.
         let next = Vec::with_capacity(self.rows.len());
         let mut rows = std::mem::replace(&mut self.rows, next);
         self.places.clear();

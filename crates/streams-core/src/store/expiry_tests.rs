@@ -1,4 +1,4 @@
-//! Expired rows leave the disk, however fast new ones come.
+//! Tests that deletion of expired rows from disk keeps up with any write rate.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::serde::Basic;
 /// Rows between two commits.
 const ROWS: i64 = 20_000;
 
-/// Store without rows in memory, as after a start.
+/// Opens a store with nothing in memory, as after a restart.
 fn open(supplier: &StoreSupplier, disk: &Disk) -> Slot {
     let serde = <Bytes as Basic>::serde();
     let spec = StoreSpec::new(supplier.clone(), None, None);
@@ -25,7 +25,8 @@ fn open(supplier: &StoreSupplier, disk: &Disk) -> Slot {
     slot
 }
 
-/// Writes a row a millisecond over 100 commits, with a restart in between. Returns the most rows that lay on disk.
+/// Writes one row per millisecond for 100 commits, restarting along the way. Returns the peak
+/// number of rows on disk.
 fn most_rows(supplier: &StoreSupplier, put: impl Fn(&mut Slot, i64)) -> usize {
     let disk = Disk::default();
     let mut slot = open(supplier, &disk);
@@ -43,7 +44,8 @@ fn most_rows(supplier: &StoreSupplier, put: impl Fn(&mut Slot, i64)) -> usize {
 
 #[test]
 fn expired_windows_leave_the_disk_at_any_rate() {
-    // 60 seconds of retention in segments of 60 seconds: the rows of 6 commits live, and those of 3 expire at once.
+    // With 60-second retention and 60-second segments, 6 commits' worth of rows are live and 3
+    // commits' worth expire at once.
     let put = |slot: &mut Slot, time: i64| {
         let (layout, _) = slot.windows().expect("windows");
         let key = Bytes::copy_from_slice(&(time % 1000).to_be_bytes());
@@ -71,7 +73,7 @@ fn versions_of_keys_without_new_ones_leave_the_disk() {
             slot.rows.put_version(&key, value, at, at - retention).expect("written");
         }
     });
-    // Values and deletions of 3 commits live.
+    // The values and tombstones of 3 commits are live.
     assert!(most < 14 * ROWS as usize / 20, "{most} versions on disk");
 }
 
@@ -98,7 +100,7 @@ fn a_look_for_expired_versions_keeps_those_that_can_be_asked_for() {
     slot.rows.observed = 1000;
     disk.write(slot.take_changes().expect("readable"));
     for _ in 0..4 {
-        // Other rows drive the look on.
+        // Writes to other keys advance the sweep.
         for number in 0..10_u8 {
             let key = Bytes::copy_from_slice(&[number]);
             slot.rows.put_version(&key, value("n"), 1000, 900).expect("written");

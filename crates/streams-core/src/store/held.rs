@@ -1,4 +1,5 @@
-//! Records of a stream that wait until a versioned table has caught up with their time.
+//! The grace period buffer of a stream-table join, which delays stream records so that the
+//! versioned table can catch up.
 
 use std::ops::Bound;
 
@@ -10,13 +11,14 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::record::{Record, RecordContext};
 use crate::task::ProcessorContext;
 
-/// Record that is held back, with the context that it came in.
+/// A buffered record with its original context.
 pub(crate) struct HeldRecord {
     pub(super) record: Record,
     pub(super) context: RecordContext,
 }
 
-/// First bytes of the place of a record of a time: Kafka's mark for keys that begin with it, then the time.
+/// Returns the store key prefix for a timestamp: Kafka's time-first marker byte, then the
+/// timestamp.
 fn place_of(timestamp: i64) -> [u8; 9] {
     let mut place = [0; 9];
     place[1..].copy_from_slice(&timestamp.to_be_bytes());
@@ -24,8 +26,8 @@ fn place_of(timestamp: i64) -> [u8; 9] {
 }
 
 impl ProcessorContext<'_> {
-    /// Holds a record back. False if its time has passed already. As in Kafka, a record without a key is an error, even in
-    /// a left join.
+    /// Buffers a record. Returns false if its grace period has already elapsed. As in Kafka
+    /// Streams, a null key is an error, even in a left join.
     pub(crate) fn hold(&mut self, store: usize, record: &Record) -> Result<bool> {
         let (Some(key), Some(value)) = (&record.key, &record.value) else {
             let part = if record.key.is_none() { "key" } else { "value" };
@@ -56,7 +58,7 @@ impl ProcessorContext<'_> {
         Ok(true)
     }
 
-    /// Oldest record whose time has passed, with its context.
+    /// Removes and returns the oldest record whose grace period has elapsed, with its context.
     pub(crate) fn release(&mut self, store: usize) -> Option<(Record, RecordContext)> {
         let slot = self.slot(store);
         let Shape::Held { grace } = slot.shape else { return None };

@@ -1,4 +1,4 @@
-//! Rows by key, as a processor sees them.
+//! The processor API of key-value stores.
 
 use std::ops::Bound;
 
@@ -19,7 +19,7 @@ pub struct KeyValueStore<'c, 'a> {
 }
 
 impl KeyValueStore<'_, '_> {
-    /// Row of a key.
+    /// Returns the row of `key`, or `None` if it is absent.
     pub fn get(&mut self, key: &Value) -> Result<Option<Row>> {
         let place = self.place(key)?;
         let found = self.context.read(self.id, &place)?;
@@ -27,7 +27,7 @@ impl KeyValueStore<'_, '_> {
         Ok(found.map(|(value, timestamp)| Row { value, timestamp }))
     }
 
-    /// Row of a key as it is behind the cache.
+    /// Returns the row of `key` from the underlying store, bypassing the cache.
     pub fn get_uncached(&mut self, key: &Value) -> Result<Option<Row>> {
         let slot = self.context.slot(self.id);
         let key = slot.key_bytes(key)?;
@@ -36,7 +36,8 @@ impl KeyValueStore<'_, '_> {
         Ok(Some(Row { value, timestamp }))
     }
 
-    /// Sets the row of a key; null deletes it. The timestamp is kept if the store keeps timestamps.
+    /// Sets the row of `key`. `None` deletes it. `timestamp` is ignored unless the store is
+    /// timestamped.
     pub fn put(&mut self, key: &Value, value: Option<&Value>, timestamp: i64) -> Result<()> {
         self.check_writable()?;
         let place = self.place(key)?;
@@ -47,14 +48,14 @@ impl KeyValueStore<'_, '_> {
         Ok(())
     }
 
-    /// Bytes of a key, in memory that goes back to the task.
+    /// Serializes a key into the task's scratch buffer, which the caller must return.
     fn place(&mut self, key: &Value) -> Result<BytesMut> {
         let mut place = self.context.take_place();
         self.context.slot(self.id).write_key(key, &mut place)?;
         Ok(place)
     }
 
-    /// Sets the row of a key that has none; returns the row that is there already.
+    /// Sets the row of `key` only if it is absent. Returns the existing row, if any.
     pub fn put_if_absent(
         &mut self,
         key: &Value,
@@ -75,17 +76,17 @@ impl KeyValueStore<'_, '_> {
         Ok(found)
     }
 
-    /// All rows, by the bytes of their keys.
+    /// Returns all rows, ordered by serialized key.
     pub fn all(&mut self) -> Result<Vec<(Value, Row)>> {
         self.rows(&(Bound::Unbounded, Bound::Unbounded))
     }
 
-    /// All rows, the last key first.
+    /// Returns all rows in descending key order.
     pub fn reverse_all(&mut self) -> Result<Vec<(Value, Row)>> {
         self.all().map(reversed)
     }
 
-    /// Rows from one key to another, both included; none stands for no bound.
+    /// Returns the rows in an inclusive key range. `None` means unbounded.
     pub fn range(&mut self, from: Option<&Value>, to: Option<&Value>) -> Result<Vec<(Value, Row)>> {
         let slot = self.context.slot(self.id);
         let bound = |key: Option<&Value>| match key {
@@ -96,7 +97,7 @@ impl KeyValueStore<'_, '_> {
         self.rows(&bounds)
     }
 
-    /// The same rows, the last key first.
+    /// Like `range`, in descending key order.
     pub fn reverse_range(
         &mut self,
         from: Option<&Value>,
@@ -105,18 +106,18 @@ impl KeyValueStore<'_, '_> {
         self.range(from, to).map(reversed)
     }
 
-    /// Rows whose key's bytes begin with a prefix.
+    /// Returns the rows whose serialized key starts with `prefix`.
     pub fn prefix_scan(&mut self, prefix: &Bytes) -> Result<Vec<(Value, Row)>> {
         let end = after_prefix(prefix).map_or(Bound::Unbounded, Bound::Excluded);
         self.rows(&(Bound::Included(prefix.clone()), end))
     }
 
-    /// Number of rows, without those that only the cache holds.
+    /// Returns the approximate number of rows, excluding rows that exist only in the cache.
     pub fn approximate_num_entries(&mut self) -> usize {
         self.context.slot(self.id).rows.len()
     }
 
-    /// Some rows that follow a cursor, by the bytes of their keys.
+    /// Returns the next batch of rows, ordered by serialized key, and advances `cursor`.
     pub fn next_batch(&mut self, cursor: &mut Cursor) -> Result<Vec<(Value, Row)>> {
         let rows = self.context.next_rows(self.id, cursor)?;
         self.decoded(rows)
@@ -153,7 +154,8 @@ pub(super) fn reversed<T>(mut rows: Vec<T>) -> Vec<T> {
     rows
 }
 
-/// First bytes after all those that begin with a prefix; none if there are none.
+/// Returns the exclusive upper bound of all keys that start with `prefix`, or `None` if there is no
+/// such bound.
 pub(crate) fn after_prefix(prefix: &Bytes) -> Option<Bytes> {
     let end = prefix.iter().rposition(|byte| *byte != u8::MAX)?;
     let mut next = prefix[..=end].to_vec();

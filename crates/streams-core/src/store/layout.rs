@@ -1,6 +1,7 @@
-//! Keys of windowed stores: bytes whose order is the order in which Kafka's stores list their entries.
+//! Key encodings for window and session stores. They sort in the order in which Kafka's stores
+//! iterate.
 //!
-//! Every key begins with the number of its segment, a span of time that is dropped as a whole.
+//! Every key starts with its segment ID. A segment is a time span whose entries expire together.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -9,15 +10,16 @@ use crate::error::Result;
 /// Order of a windowed store's entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Layout {
-    /// By segment, then by key: a store on disk.
+    /// By segment, then by key. The default for persistent stores.
     KeyFirst { segment: i64 },
-    /// By segment, then by time: a store on disk for results that leave when their window closes.
+    /// By segment, then by time. For persistent stores that emit on window close.
     TimeFirst { segment: i64 },
     /// By time, then by key.
     Memory,
 }
 
-/// Key of an entry: of a window its start and a number that tells duplicates apart, of a session its end and start.
+/// A decoded entry key. For a window, `time` is the start and `second` is a sequence number for
+/// duplicates. For a session, they are the end and the start.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct EntryKey {
     pub key: Bytes,
@@ -26,14 +28,15 @@ pub(crate) struct EntryKey {
 }
 
 impl EntryKey {
-    /// Key of a session's entry. In memory, later starts come first.
+    /// Creates the key of a session entry. In-memory stores invert the start so that later starts
+    /// sort first.
     pub fn of_session(layout: Layout, key: Bytes, (start, end): (i64, i64)) -> Self {
         let second = if layout == Layout::Memory { i64::MAX.wrapping_sub(start) } else { start };
         Self { key, time: end, second }
     }
 }
 
-/// The same in the memory of its bytes.
+/// An `EntryKey` that borrows from the encoded bytes.
 pub(crate) struct EntryRef<'a> {
     pub key: &'a [u8],
     pub time: i64,
@@ -48,7 +51,7 @@ impl Layout {
         }
     }
 
-    /// Bytes of an entry's key.
+    /// Encodes an entry key.
     pub fn encode(self, entry: &EntryKey) -> Bytes {
         let mut bytes = BytesMut::with_capacity(entry.key.len() + 24);
         let key = |bytes: &mut BytesMut| {
@@ -56,11 +59,11 @@ impl Layout {
             Ok(())
         };
         let written = self.write(&mut bytes, (entry.time, entry.second), key);
-        debug_assert!(written.is_ok(), "the key has its bytes already");
+        debug_assert!(written.is_ok(), "the key is already serialized");
         bytes.freeze()
     }
 
-    /// Adds the bytes of an entry's key to others. The function adds those of the key itself.
+    /// Appends an encoded entry key to `bytes`. The `key` callback appends the record key.
     pub fn write(
         self,
         bytes: &mut BytesMut,
@@ -82,13 +85,13 @@ impl Layout {
         Ok(())
     }
 
-    /// Key of an entry from its bytes.
+    /// Decodes an entry key.
     pub fn decode(self, bytes: &Bytes) -> EntryKey {
         let EntryRef { key, time, second } = self.read(bytes);
         EntryKey { key: bytes.slice_ref(key), time, second }
     }
 
-    /// Key of an entry in the memory of its bytes.
+    /// Decodes an entry key, borrowing from `bytes`.
     pub fn read(self, bytes: &[u8]) -> EntryRef<'_> {
         let number = |at: usize| {
             let mut number = [0; 8];
@@ -103,7 +106,7 @@ impl Layout {
         EntryRef { key, time, second: number(end) }
     }
 
-    /// First bytes that an entry of this or a later time can have.
+    /// Returns a lower bound for the keys of entries at or after `time`.
     pub fn first_of(self, time: i64) -> Bytes {
         let time = time.max(0);
         let mut bytes = BytesMut::with_capacity(16);
@@ -114,13 +117,13 @@ impl Layout {
         bytes.freeze()
     }
 
-    /// First bytes of the segment after this one; none after the last.
+    /// Returns the key prefix of the next segment, or `None` on overflow.
     pub fn after_segment(segment: i64) -> Option<Bytes> {
         let next = segment.checked_add(1)?;
         Some(Bytes::copy_from_slice(&next.to_be_bytes()))
     }
 
-    /// Number of the segment that the bytes lie in.
+    /// Returns the segment ID of an encoded key.
     pub fn segment_of(bytes: &Bytes) -> i64 {
         let mut number = [0; 8];
         number.copy_from_slice(&bytes[..8]);

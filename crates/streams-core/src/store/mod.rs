@@ -1,4 +1,5 @@
-//! Stores: a processor's memory, kept as ordered bytes, with a cache before and a changelog behind it.
+//! State stores. Each store is an ordered map of bytes, with an optional record cache and
+//! changelog.
 
 mod access;
 mod batch;

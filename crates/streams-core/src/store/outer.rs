@@ -1,4 +1,4 @@
-//! Records of an outer join that have found no partner yet, by time, side and key.
+//! The store for unmatched records of a left or outer join, ordered by time, side and key.
 
 use std::ops::Bound;
 
@@ -10,7 +10,7 @@ use crate::serde::LateSerde;
 use crate::task::ProcessorContext;
 use crate::value::Value;
 
-/// Side of a join. At the same time, those of the right leave first.
+/// A side of a join. For equal timestamps, right records are emitted first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Side {
     Right = 0,
@@ -27,7 +27,7 @@ pub(crate) struct OuterEntry {
 }
 
 impl ProcessorContext<'_> {
-    /// Bytes of an entry's place: its time, its side and its key.
+    /// Encodes a store key from a timestamp, a side and a record key.
     pub(crate) fn outer_place(
         &mut self,
         store: usize,
@@ -38,7 +38,7 @@ impl ProcessorContext<'_> {
         Ok([&timestamp.to_be_bytes()[..], &[side as u8], &key[..]].concat().into())
     }
 
-    /// Adds a value to those of its place.
+    /// Appends a value to the list under a store key.
     pub(crate) fn outer_add(
         &mut self,
         store: usize,
@@ -48,7 +48,7 @@ impl ProcessorContext<'_> {
     ) -> Result<()> {
         let value = serde.get(self)?.serialize(&self.slot(store).serde_topic, value)?;
         let slot = self.slot(store);
-        // The first byte says which side the value is of.
+        // The first byte identifies the value's side.
         let value = [&place[8..9], &value[..]].concat();
         let mut values = slot.rows.get(place)?.as_ref().map(read_list).unwrap_or_default();
         values.push(value.into());
@@ -58,7 +58,7 @@ impl ProcessorContext<'_> {
         Ok(())
     }
 
-    /// Removes all values of a place, if there are any.
+    /// Removes all values under a store key, if there are any.
     pub(crate) fn outer_remove(&mut self, store: usize, place: &Bytes) -> Result<()> {
         if self.slot(store).rows.get(place)?.is_some() {
             self.outer_set(store, place, None);
@@ -72,7 +72,7 @@ impl ProcessorContext<'_> {
         self.log(store, place.clone(), values, Some(timestamp));
     }
 
-    /// First entry after a place, or the first of all.
+    /// Returns the first entry after the store key `after`, or the very first entry for `None`.
     pub(crate) fn outer_next(
         &mut self,
         store: usize,
@@ -95,7 +95,7 @@ impl ProcessorContext<'_> {
     }
 }
 
-/// Kafka's bytes of a list of values of any length.
+/// Serializes a list of variable-length values in Kafka's format.
 fn write_list(values: &[Bytes]) -> Bytes {
     let mut bytes = BytesMut::new();
     bytes.put_u8(1);

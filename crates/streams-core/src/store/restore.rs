@@ -15,7 +15,7 @@ impl Slot {
     /// Applies a record of the changelog.
     pub(crate) fn restore(&mut self, record: &InputRecord) -> Result<()> {
         let Some(key) = &record.key else { return Ok(()) };
-        // Copies: these bytes lie in the memory of a whole fetch, and rows stay for long.
+        // Copy, because long-lived slices would keep the whole fetch buffer alive.
         let key = &Bytes::copy_from_slice(key);
         let value = record.value.as_ref().map(|value| match self.is_timestamped {
             true => stamped(record.timestamp, value),
@@ -100,7 +100,7 @@ impl Slot {
 
     fn unreadable(&self) -> Error {
         let message =
-            format!("the changelog of store {} has a record of an unknown form", self.name);
+            format!("the changelog of store {} has a record in an unknown format", self.name);
         Error::new(ErrorKind::ProcessorState, message)
     }
 }
@@ -112,13 +112,13 @@ fn stamped(timestamp: i64, value: &Bytes) -> Bytes {
     bytes.freeze()
 }
 
-/// Bytes without their last `length`, and those.
+/// Splits off the last `length` bytes.
 fn split_end(bytes: &Bytes, length: usize) -> Option<(Bytes, Bytes)> {
     let at = bytes.len().checked_sub(length)?;
     Some((bytes.slice(..at), bytes.slice(at..)))
 }
 
-/// Bytes with their length before them; `Some(None)` for null, none if the bytes end too early.
+/// Reads length-prefixed bytes. Returns `Some(None)` for null and `None` if the input is truncated.
 fn read_nullable(bytes: &mut Bytes) -> Option<Option<Bytes>> {
     let length = bytes.try_get_i32().ok()?;
     let Ok(length) = usize::try_from(length) else { return Some(None) };
@@ -141,7 +141,7 @@ fn read_context(bytes: &mut Bytes) -> Option<RecordContext> {
 }
 
 impl Update {
-    /// Update in Kafka's bytes; none if they end too early.
+    /// Reads an update in Kafka's format. Returns `None` if the input is truncated.
     fn read(bytes: &mut Bytes) -> Option<Self> {
         let context = read_context(bytes)?;
         let prior = read_nullable(bytes)?;

@@ -1,4 +1,4 @@
-//! Value of a row in a cache: its bytes, or the value that they are made of when the row leaves.
+//! Cached row values, which are either serialized already or serialized lazily on flush.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -10,20 +10,21 @@ use crate::value::Value;
 /// A value, and its timestamp if the store keeps one.
 pub(super) type Stamped = (Value, Option<i64>);
 
-/// Bytes of a timestamp before a value.
+/// Size of the timestamp prefix of a value.
 pub(super) const STAMP: usize = 8;
 
 /// Value of a row.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum RowValue {
-    /// Bytes as the store keeps them.
+    /// A value in its stored form.
     Bytes(Bytes),
-    /// A value that its serde can write at any time: with its timestamp, it will take `size` bytes.
+    /// A value whose serialization is deferred and cannot fail. `size` is its stored size,
+    /// including any timestamp.
     Value { value: Value, timestamp: i64, size: usize },
 }
 
 impl RowValue {
-    /// Number of bytes that the store keeps of it.
+    /// Returns the stored size in bytes.
     pub fn len(&self) -> usize {
         match self {
             Self::Bytes(bytes) => bytes.len(),
@@ -33,7 +34,7 @@ impl RowValue {
 }
 
 impl Slot {
-    /// Value of a row to write.
+    /// Prepares a value for writing, deferring serialization if possible.
     pub fn row_value(&self, value: &Value, timestamp: i64) -> Result<RowValue> {
         match self.value.exact_size(value).filter(|_| self.cache.is_some()) {
             Some(size) => {
@@ -44,7 +45,7 @@ impl Slot {
         }
     }
 
-    /// The value, and its timestamp if the store keeps one.
+    /// Returns a row's value, with its timestamp if the store is timestamped.
     pub fn stamped_of(&self, row: &RowValue) -> Result<Stamped> {
         match row {
             RowValue::Bytes(bytes) => self.read_value(bytes),
@@ -54,7 +55,7 @@ impl Slot {
         }
     }
 
-    /// Bytes of a value, with its timestamp before it if the store keeps one.
+    /// Serializes a value, prefixed with its timestamp if the store is timestamped.
     pub fn value_bytes(&self, value: &Value, timestamp: i64) -> Result<Bytes> {
         match (self.is_timestamped, self.value.exact_size(value)) {
             (false, _) => self.value.serialize(&self.serde_topic, value),
@@ -70,7 +71,7 @@ impl Slot {
         }
     }
 
-    /// Adds the same bytes to others.
+    /// Like `value_bytes`, but appends to `out`.
     pub fn write_value(&self, value: &Value, timestamp: i64, out: &mut BytesMut) -> Result<()> {
         if self.is_timestamped {
             out.put_i64(timestamp);
@@ -78,7 +79,7 @@ impl Slot {
         write(&*self.value, &self.serde_topic, value, out)
     }
 
-    /// Adds the bytes of a key to others.
+    /// Appends a serialized key to `out`.
     pub fn write_key(&self, key: &Value, out: &mut BytesMut) -> Result<()> {
         write(&*self.key, &self.serde_topic, key, out)
     }

@@ -1,4 +1,5 @@
-//! Ordered rows of a store: in memory, or on disk with the last changes before it.
+//! The ordered rows of a store, held either in memory, or on disk with an in-memory overlay of
+//! recent changes.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -12,31 +13,31 @@ use crate::error::Result;
 /// Bounds of a range of keys.
 pub type Bounds = (Bound<Bytes>, Bound<Bytes>);
 
-/// Rows in a range, by their keys.
+/// An iterator over a range of rows, in key order.
 pub type StoredRange<'a> = Box<dyn Iterator<Item = Result<(Bytes, Bytes)>> + 'a>;
 
-/// Rows that lie on disk, as of the last [`Task::take_changes`](crate::task::Task::take_changes).
+/// The rows on disk, as of the last [`Task::take_changes`](crate::task::Task::take_changes).
 pub trait StoredRows: Send + Sync {
-    /// Value of a key.
+    /// Returns the value of `key`, or `None` if it is absent.
     fn get(&self, key: &Bytes) -> Result<Option<Bytes>>;
 
-    /// Rows in a range.
+    /// Returns the rows within `bounds`, in key order.
     fn range(&self, bounds: Bounds) -> StoredRange<'_>;
 
-    /// Number of rows, about.
+    /// Returns the approximate number of rows.
     fn approximate_len(&self) -> usize;
 }
 
-/// Memory that a changed row takes beside the bytes of its key and value, about.
+/// Approximate memory overhead of a buffered change, in addition to its key and value.
 const CHANGE_BYTES: usize = 128;
 
-/// A change of a row that has to go to disk; none deletes the row.
+/// A key and value to write to disk. `None` deletes the row.
 pub type RowChange = (Bytes, Option<Bytes>);
 
-/// Rows by their bytes.
+/// Serialized rows, ordered by key.
 #[derive(Default)]
 pub(crate) struct Rows {
-    /// All rows, if none lie on disk.
+    /// All rows of an in-memory store. Empty if `disk` is set.
     memory: BTreeMap<Bytes, Bytes>,
     disk: Option<Box<dyn StoredRows>>,
     /// Rows that have changed since the last write to disk.
@@ -44,15 +45,16 @@ pub(crate) struct Rows {
     changed_bytes: usize,
     /// Rows on disk before this key have expired.
     start: Option<Bytes>,
-    /// Rows on disk before this key are deleted already: a look for expired ones need not pass over their marks again.
+    /// Rows before this key are already deleted from disk, so expiry scans can skip their
+    /// tombstones.
     deleted: Option<Bytes>,
-    /// Place up to which a versioned store was looked through for expired versions.
+    /// Progress of a versioned store's sweep for expired versions.
     pub(super) swept: Option<Swept>,
-    /// Greatest time of an entry so far; -1 before the first.
+    /// Highest entry time seen so far, or -1.
     pub observed: i64,
-    /// Number of the last entry, in stores that keep duplicates.
+    /// The last sequence number used, in stores that retain duplicates.
     pub sequence: i64,
-    /// Keys by the time of their last use, in stores of a limited size.
+    /// Keys ordered by last access, in LRU stores.
     recent: BTreeMap<u64, Bytes>,
     used: BTreeMap<Bytes, u64>,
     clock: u64,
@@ -63,7 +65,7 @@ impl Rows {
         Self { observed: -1, ..Self::default() }
     }
 
-    /// Puts what lies on disk behind the rows in memory.
+    /// Attaches on-disk storage. Rows already in memory become buffered changes.
     pub fn keep_on(&mut self, disk: Box<dyn StoredRows>) {
         self.disk = Some(disk);
         for (key, value) in std::mem::take(&mut self.memory) {
@@ -98,7 +100,7 @@ impl Rows {
         }
     }
 
-    /// Rows in a range, by their keys.
+    /// Returns the rows in a range, in key order.
     pub fn range(&self, bounds: Bounds) -> impl Iterator<Item = Result<(Bytes, Bytes)>> {
         let stored = self.disk.as_ref().and_then(|disk| {
             let (from, to) = bounds.clone();
@@ -114,11 +116,11 @@ impl Rows {
         });
         let memory = self.memory.range(bounds.clone());
         let memory = memory.map(|(key, value)| (key, Some(value.clone())));
-        // One of the two is empty.
+        // Either `memory` or `changed` is empty, so chaining them preserves the order.
         overlay(memory.chain(self.changed.range(bounds)), stored.into_iter().flatten())
     }
 
-    /// First row in a range.
+    /// Returns the first row in a range.
     pub fn first(&self, bounds: Bounds) -> Result<Option<(Bytes, Bytes)>> {
         if is_empty(&bounds) { Ok(None) } else { self.range(bounds).next().transpose() }
     }
@@ -136,23 +138,23 @@ impl Rows {
         }
     }
 
-    /// Number of rows; about, if they lie on disk.
+    /// Returns the number of rows, which is approximate for a persistent store.
     pub fn len(&self) -> usize {
         let stored = self.disk.as_ref().map_or(0, |disk| disk.approximate_len());
         stored + self.changed.len() + self.memory.len()
     }
 
-    /// Memory of what waits for the next write to disk, about.
+    /// Returns the approximate memory used by buffered changes.
     pub fn unwritten_bytes(&self) -> usize {
         self.changed_bytes
     }
 
-    /// Number of rows that have changed since the last write to disk; none if all rows are in memory.
+    /// Returns the number of buffered changes, or `None` for an in-memory store.
     pub fn unwritten(&self) -> Option<usize> {
         self.disk.as_ref().map(|_| self.changed.len())
     }
 
-    /// Key of a changed row: another one each time that other rows have changed.
+    /// Returns an arbitrary changed key. The choice varies as the observed time advances.
     pub fn some_changed_key(&self) -> Option<&Bytes> {
         let number = usize::try_from(self.observed).unwrap_or_default();
         match &self.disk {
@@ -161,8 +163,9 @@ impl Rows {
         }
     }
 
-    /// Takes the changes that have to go to disk: deletions of expired rows, then all others. Of the expired rows it takes
-    /// `expired_min`, or twice as many as others if those are more: so they leave faster than new ones can come.
+    /// Takes the changes to write to disk: deletions of expired rows, then the buffered changes.
+    /// Deletes up to `expired_min` rows or twice the number of buffered changes, whichever is
+    /// greater, so that expiry outpaces new writes.
     pub fn take_changes(&mut self, expired_min: usize) -> Result<Vec<RowChange>> {
         let expired_max = expired_min.max(self.changed.len().saturating_mul(2));
         let mut changes = self.take_expired(expired_max)?;
@@ -171,7 +174,7 @@ impl Rows {
         Ok(changes)
     }
 
-    /// Deletions of the first expired rows on disk.
+    /// Returns deletions for up to `rows_max` expired rows on disk.
     fn take_expired(&mut self, rows_max: usize) -> Result<Vec<RowChange>> {
         let (Some(disk), Some(start)) = (&self.disk, &self.start) else { return Ok(Vec::new()) };
         let from = self.deleted.clone().map_or(Bound::Unbounded, Bound::Included);
@@ -186,7 +189,8 @@ impl Rows {
         Ok(expired)
     }
 
-    /// Notes that a row was used; returns the row that has to go if there are more than `capacity`.
+    /// Records an access in an LRU store. If the store exceeds `capacity`, evicts the least
+    /// recently used row and returns its key.
     pub fn touch(&mut self, key: &Bytes, capacity: usize) -> Option<Bytes> {
         self.clock += 1;
         if let Some(last) = self.used.remove(key) {
@@ -207,12 +211,12 @@ impl Rows {
     }
 }
 
-/// Memory of a changed row, about.
+/// Returns the approximate memory used by a buffered change.
 fn change_bytes(key: &Bytes, value: Option<&Bytes>) -> usize {
     CHANGE_BYTES + key.len() + value.map_or(0, Bytes::len)
 }
 
-/// Rows by their keys out of two parts: changed ones hide those that are stored.
+/// Merges two sorted iterators. A changed row shadows the stored row with the same key.
 pub(super) fn overlay<'a, V>(
     changed: impl Iterator<Item = (&'a Bytes, Option<V>)>,
     stored: impl Iterator<Item = Result<(Bytes, V)>>,
@@ -238,7 +242,7 @@ pub(super) fn overlay<'a, V>(
     })
 }
 
-/// True for bounds that hold nothing, or that `BTreeMap::range` would panic on.
+/// Returns true if the range is empty or would make `BTreeMap::range` panic.
 pub(super) fn is_empty((from, to): &Bounds) -> bool {
     match (from, to) {
         (Bound::Included(from), Bound::Included(to)) => from > to,

@@ -1,4 +1,4 @@
-//! Aggregates of sessions, as a processor sees them.
+//! The processor API of session stores.
 
 use bytes::Bytes;
 
@@ -13,7 +13,7 @@ use crate::task::ProcessorContext;
 use crate::value::Value;
 use crate::windows::{Window, WindowedKey};
 
-/// A session store.
+/// A session store. Times are in milliseconds since the Unix epoch.
 pub struct SessionStore<'c, 'a> {
     pub(crate) context: &'c mut ProcessorContext<'a>,
     pub(crate) id: usize,
@@ -24,7 +24,7 @@ impl SessionStore<'_, '_> {
     fn layout(&mut self) -> Result<Layout> {
         match self.context.slot(self.id).shape {
             Shape::Session { layout, .. } => Ok(layout),
-            _ => Err(Error::unsupported("the store keeps no sessions")),
+            _ => Err(Error::unsupported("the store is not a session store")),
         }
     }
 
@@ -34,7 +34,7 @@ impl SessionStore<'_, '_> {
         Ok(layout.encode(&EntryKey::of_session(layout, key, (window.start, window.end))))
     }
 
-    /// Sets the aggregate of a session; null deletes it.
+    /// Sets the aggregate of a session. `None` deletes it.
     pub fn put(&mut self, key: &Value, window: Window, aggregate: Option<&Value>) -> Result<()> {
         check_writable(self.is_read_only)?;
         let entry = self.entry(key, window.of_session()?)?;
@@ -48,13 +48,14 @@ impl SessionStore<'_, '_> {
         self.put(key, window, None)
     }
 
-    /// Aggregate of a session.
+    /// Returns the aggregate of a session, or `None` if there is no such session.
     pub fn fetch_session(&mut self, key: &Value, window: Window) -> Result<Option<Value>> {
         let entry = self.entry(key, window)?;
         Ok(self.context.read(self.id, &entry)?.map(|(value, _)| value))
     }
 
-    /// Sessions of a key that end at `earliest_end` or later and begin at `latest_start` or earlier.
+    /// Returns the sessions of `key` that end at or after `earliest_end` and start at or before
+    /// `latest_start`.
     pub fn find_sessions(
         &mut self,
         key: &Value,
@@ -69,7 +70,7 @@ impl SessionStore<'_, '_> {
         self.sessions(entries.collect(), |window| window.start <= latest_start)
     }
 
-    /// The same sessions, the last first.
+    /// Like `find_sessions`, in reverse order.
     pub fn backward_find_sessions(
         &mut self,
         key: &Value,
@@ -79,8 +80,8 @@ impl SessionStore<'_, '_> {
         self.find_sessions(key, earliest_end, latest_start).map(reversed)
     }
 
-    /// Sessions of all keys that end within a time, both ends included. Not offered by stores on disk that are
-    /// ordered by key.
+    /// Returns the sessions of all keys that end in `earliest_end..=latest_end`. Fails for
+    /// persistent stores that are ordered by key.
     pub fn find_ended_sessions(
         &mut self,
         earliest_end: i64,
@@ -92,20 +93,21 @@ impl SessionStore<'_, '_> {
                 "This API is not supported by this implementation of SessionStore.",
             ));
         }
-        // Sessions whose retention has passed are still there as long as their segment is.
+        // Sessions past their retention remain visible until their segment is dropped.
         let bounds = layout.span(earliest_end, latest_end);
         let entries = self.context.scan_from(self.id, &bounds, None)?;
         self.sessions(entries, |window| window.end >= earliest_end && window.end <= latest_end)
     }
 
-    /// All sessions.
+    /// Returns all sessions.
     pub fn all(&mut self) -> Result<Vec<(WindowedKey, Value)>> {
         let bounds = self.layout()?.span(0, i64::MAX);
         let entries = self.context.scan(self.id, &bounds)?;
         self.sessions(entries, |_| true)
     }
 
-    /// Some sessions that follow a cursor, in the order of [`all`](Self::all).
+    /// Returns the next batch of sessions in the order of [`all`](Self::all), and advances
+    /// `cursor`.
     pub fn next_batch(&mut self, cursor: &mut Cursor) -> Result<Vec<(WindowedKey, Value)>> {
         self.layout()?;
         let entries = self.context.next_rows(self.id, cursor)?;

@@ -1,4 +1,4 @@
-//! A store of a running task: its rows, its cache, and what it needs to write them.
+//! The runtime state of one store in a task: its rows, cache, serdes and changelog.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -18,55 +18,55 @@ use crate::gate::GateRef;
 use crate::record::RecordMetadata;
 use crate::serde::SerdeRef;
 
-/// Node that sends on the updates which leave a store's cache.
+/// The node that forwards updates when a store's cache is flushed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Listener {
     pub node: usize,
     pub sends_old: bool,
 }
 
-/// Expired rows that a write to disk deletes at least, if there are as many.
+/// Minimum number of expired rows that each disk write deletes, if that many exist.
 const EXPIRED_MIN: usize = 10_000;
-/// Rows of a versioned store that are looked at for each changed one, for versions that have expired.
+/// Number of rows that a versioned store sweeps for expired versions per changed row.
 const SWEPT_PER_CHANGE: usize = 4;
 
-/// Timestamp of rows whose store keeps none.
+/// The timestamp written by stores that discard timestamps.
 const NO_TIME: [u8; 8] = (-1_i64).to_be_bytes();
 
 /// Offsets by topic and partition.
 pub type Position = BTreeMap<(Arc<str>, i32), i64>;
 
-/// A store as a task holds it.
+/// A store instance owned by a task.
 pub(crate) struct Slot {
     pub name: Arc<str>,
     pub shape: Shape,
     pub key: SerdeRef,
     pub value: SerdeRef,
     pub is_timestamped: bool,
-    /// True if rows lose their timestamps behind the cache.
+    /// True if the underlying store discards timestamps.
     forgets_times: bool,
-    /// True if every task may read the store and only its own topic writes it.
+    /// True for a global store, which all tasks can read but only its source topic updates.
     pub is_global: bool,
-    /// Topic that gets every change; none if the store is not logged.
+    /// The changelog topic, or `None` if logging is disabled.
     pub changelog: Option<Arc<str>>,
-    /// Decides whether the changelog takes a row.
+    /// Checks whether the changelog would accept a row.
     pub gate: Option<GateRef>,
-    /// Topic whose name the serdes see.
+    /// The topic name passed to the serdes.
     pub serde_topic: Arc<str>,
     pub cache: Option<Cache>,
     pub listener: Option<Listener>,
     pub rows: Rows,
-    /// Offset of the last record of each partition that has changed the store.
+    /// For each input partition, the offset of the last record that updated the store.
     pub position: Position,
     pub buffer: SuppressBuffer,
-    /// Records that are held back, by their place.
+    /// The records in a join's grace period buffer, by store key.
     pub held: BTreeMap<Bytes, HeldRecord>,
 }
 
 impl Slot {
-    /// Store without rows.
+    /// Creates an empty store.
     pub fn new(spec: &StoreSpec, key: SerdeRef, value: SerdeRef, serde_topic: Arc<str>) -> Self {
-        // A cache would make one row of duplicates.
+        // A cache would collapse duplicates into one row.
         let is_cached =
             spec.is_cached && !matches!(spec.shape, Shape::Window { duplicates: true, .. });
         Self {
@@ -89,10 +89,10 @@ impl Slot {
         }
     }
 
-    /// Takes note of the record behind a change.
+    /// Advances the store's position to the record that caused a write.
     pub fn move_on(&mut self, record: &RecordMetadata) {
         let Some(topic) = &record.topic else { return };
-        // There are few partitions, and most records are of the topic that is known already.
+        // A linear search is enough: there are few partitions, and the entry usually exists.
         let mut known = self.position.iter_mut().filter(|((_, of), _)| *of == record.partition);
         match known.find(|((known, _), _)| Arc::ptr_eq(known, topic) || known == topic) {
             Some((_, offset)) => *offset = record.offset.max(*offset),
@@ -102,7 +102,7 @@ impl Slot {
         }
     }
 
-    /// Layout and retention of a windowed store.
+    /// Returns the layout and retention of a window or session store.
     pub fn windows(&self) -> Option<(Layout, i64)> {
         match self.shape {
             Shape::Window { retention, layout, .. } | Shape::Session { retention, layout } => {
@@ -112,8 +112,8 @@ impl Slot {
         }
     }
 
-    /// Layout of a windowed store, and the first time whose entries are still live. Windows that are found by time live
-    /// a millisecond longer: that is when they are sent.
+    /// Returns a windowed store's layout and earliest unexpired time. Time-ordered windows live one
+    /// millisecond longer, because that is when they are emitted.
     pub fn oldest(&self) -> Option<(Layout, i64)> {
         let (layout, retention) = self.windows()?;
         let is_sent_last =
@@ -121,8 +121,8 @@ impl Slot {
         Some((layout, self.rows.observed - retention + i64::from(!is_sent_last)))
     }
 
-    /// First time whose entries can be found once the store has one of this time. Sessions can be found for as long as
-    /// their segment lives.
+    /// Returns the earliest time that stays readable after an entry at `time` is stored. Sessions
+    /// stay readable until their segment is dropped.
     pub fn found_from(&self, time: i64) -> i64 {
         let Some((layout, retention)) = self.windows() else { return i64::MIN };
         let oldest = time - retention;
@@ -136,7 +136,7 @@ impl Slot {
         }
     }
 
-    /// Time of the latest record behind a windowed store's entries; none if there are none.
+    /// Returns the highest record timestamp in a windowed store, or `None` if it is empty.
     pub fn latest_record(&self) -> Result<Option<i64>> {
         let Some((layout, _)) = self.windows() else { return Ok(None) };
         let mut latest = None;
@@ -148,7 +148,7 @@ impl Slot {
         Ok(latest)
     }
 
-    /// Row in the store behind the cache; a window whose retention has passed is gone.
+    /// Reads a row from the underlying store. Expired windows are treated as absent.
     pub fn stored(&mut self, key: &Bytes) -> Result<Option<Bytes>> {
         if self.oldest().is_some_and(|(layout, oldest)| layout.read(key).time < oldest) {
             return Ok(None);
@@ -160,7 +160,7 @@ impl Slot {
         Ok(value)
     }
 
-    /// Bytes of a row as the store keeps them.
+    /// Returns a value in its stored form, clearing the timestamp if the store discards timestamps.
     pub fn kept(&self, value: Bytes) -> Bytes {
         match self.forgets_times {
             true => [&NO_TIME[..], &value[NO_TIME.len()..]].concat().into(),
@@ -168,7 +168,7 @@ impl Slot {
         }
     }
 
-    /// Writes a row behind the cache. False if its window's retention has passed.
+    /// Writes a row to the underlying store. Returns false if its window has expired.
     pub fn store(&mut self, key: &Bytes, value: Option<Bytes>) -> bool {
         let value = value.map(|value| self.kept(value));
         if let Some((layout, retention)) = self.windows() {
@@ -187,7 +187,7 @@ impl Slot {
                 self.rows.drop_before(&first.to_be_bytes());
             }
             if time < 0 && layout == Layout::Memory {
-                // Kafka deletes what is from before 1970 at the next call.
+                // Kafka Streams would delete an entry with a negative time on the next access.
                 return true;
             }
         }
@@ -195,7 +195,7 @@ impl Slot {
         true
     }
 
-    /// Takes the changes that have to go to disk, with deletions of what has expired there.
+    /// Takes the changes to write to disk, including deletions of expired rows.
     pub fn take_changes(&mut self) -> Result<Vec<RowChange>> {
         if let (Shape::Versioned { retention }, Some(unwritten)) =
             (self.shape, self.rows.unwritten())
@@ -206,7 +206,7 @@ impl Slot {
         self.rows.take_changes(EXPIRED_MIN)
     }
 
-    /// Number of the first segment with a row, in the store or its cache, from these bytes on.
+    /// Returns the segment ID of the first stored or cached row at or after `start`.
     pub fn segment_from(&self, start: Bytes) -> Result<Option<i64>> {
         let stored = self.rows.first((Bound::Included(start.clone()), Bound::Unbounded))?;
         let cached = self.cache.as_ref().and_then(|cache| cache.range(start..).next());

@@ -1,4 +1,4 @@
-//! Rows "on disk" of a test.
+//! An in-memory stand-in for on-disk storage in tests.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
@@ -8,7 +8,7 @@ use bytes::Bytes;
 use super::rows::{Bounds, RowChange, StoredRange, StoredRows};
 use crate::error::Result;
 
-/// Rows that stay when their store is closed.
+/// Rows that survive closing their store.
 #[derive(Clone, Default)]
 pub(crate) struct Disk(Arc<RwLock<BTreeMap<Bytes, Bytes>>>);
 

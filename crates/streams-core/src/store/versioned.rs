@@ -1,4 +1,4 @@
-//! Rows with their history, as a processor sees them.
+//! Versioned key-value stores: their storage format, expiry and processor API.
 
 use std::ops::Bound;
 
@@ -11,9 +11,9 @@ use crate::error::{Error, Result};
 use crate::task::ProcessorContext;
 use crate::value::Value;
 
-/// Answer to a put whose version is the newest.
+/// Returned by `put` when the new version is the latest.
 pub(crate) const VALID_TO_UNDEFINED: i64 = -1;
-/// Answer to a put that came too late.
+/// Returned by `put` when the timestamp is older than the history retention.
 pub(crate) const NOT_PUT: i64 = i64::MIN;
 
 /// Version of a row.
@@ -21,37 +21,37 @@ pub(crate) const NOT_PUT: i64 = i64::MIN;
 pub struct VersionedRecord {
     /// The value.
     pub value: Value,
-    /// Time from which on it was valid.
+    /// When this version became valid, in milliseconds since the Unix epoch.
     pub timestamp: i64,
-    /// Time at which the next version came; none for the newest.
+    /// Timestamp of the next version, or `None` for the latest version.
     pub valid_to: Option<i64>,
 }
 
-/// A version in bytes, with its time and that of the next one.
+/// A serialized version with its validity interval.
 struct StoredVersion {
     value: Option<Bytes>,
     timestamp: i64,
     valid_to: Option<i64>,
 }
 
-/// Last row at which a look for expired versions has stopped.
+/// The row at which the last sweep for expired versions stopped.
 pub(super) struct Swept {
     place: Bytes,
-    /// True if the versions of the same key that follow have expired.
+    /// True if the remaining, older versions of the same key have expired.
     is_covered: bool,
 }
 
-/// Time before all versions.
+/// A timestamp earlier than any version.
 const FIRST: i64 = i64::MIN;
 
-/// Place of a version among the rows: that of its key, the newest first.
+/// Encodes the store key of a version. Versions of the same key are adjacent and sort newest first.
 fn place_of(key: &Bytes, timestamp: i64) -> Bytes {
     let length = u32::try_from(key.len()).unwrap_or(u32::MAX);
     let age = i64::MAX.wrapping_sub(timestamp);
     [&length.to_be_bytes()[..], key, &age.to_be_bytes()].concat().into()
 }
 
-/// Part of a place that all versions of a key have.
+/// Returns the store key prefix that all versions of a key share.
 fn key_part(place: &Bytes) -> &[u8] {
     &place[..place.len().saturating_sub(8)]
 }
@@ -60,9 +60,9 @@ fn time_of(place: &Bytes) -> i64 {
     i64::MAX.wrapping_sub((&place[place.len() - 8..]).get_i64())
 }
 
-/// Versions of rows: each is a row of its own, with a byte before its value that says whether there is one.
+/// Each version is a separate row. Its first byte is 1 for a value and 0 for a tombstone.
 impl Rows {
-    /// Adds a version and returns the time of the next one.
+    /// Adds a version and returns the timestamp of the next version, or `VALID_TO_UNDEFINED`.
     pub(super) fn put_version(
         &mut self,
         key: &Bytes,
@@ -73,24 +73,26 @@ impl Rows {
         let place = place_of(key, timestamp);
         let value = value.map_or_else(|| vec![0], |value| [&[1], &value[..]].concat());
         self.set(&place, Some(value.into()));
-        // The version that was valid at the oldest time is still needed, those before it are not.
+        // Keep the version that is valid at `oldest`, and delete all earlier versions.
         let old = (Bound::Included(place_of(key, oldest)), Bound::Included(place_of(key, FIRST)));
         let needless = self.range(old).skip(1).map(|row| Ok(row?.0)).collect::<Result<Vec<_>>>()?;
         needless.iter().for_each(|place| self.set(place, None));
         Ok(self.next_version(key, &place)?.unwrap_or(VALID_TO_UNDEFINED))
     }
 
-    /// Deletes versions that were over at the oldest time, and marks of keys that were deleted by then. A put does so for
-    /// its own key; this is for keys that get no other. Looks at a number of rows, and goes on behind them the next time.
+    /// Deletes versions that were superseded by `oldest`, and tombstones that are at least that
+    /// old. A put cleans up its own key, so this sweep is for keys that are no longer written. Each
+    /// call examines up to `rows_max` rows, and the next call resumes after them.
     pub(super) fn sweep_versions(&mut self, oldest: i64, rows_max: usize) -> Result<()> {
         let (from, mut is_covered) = match self.swept.take() {
             Some(Swept { place, is_covered }) => (Some(place), is_covered),
-            // Anywhere: an application that restarts often would never come to the end.
+            // Start at an arbitrary key, or an application that restarts often would never sweep
+            // the last keys.
             None => (self.some_changed_key().cloned(), false),
         };
         let Some(mut last) = from else { return Ok(()) };
         let mut needless = Vec::new();
-        // A mark hides older versions. It goes once those are gone.
+        // A tombstone hides older versions, so it can only be deleted once they are gone.
         let mut mark = None;
         let rows = self.range((Bound::Excluded(last.clone()), Bound::Unbounded));
         let mut rows_left = rows_max;
@@ -119,14 +121,14 @@ impl Rows {
         Ok(())
     }
 
-    /// Time of the version that follows the one at a place.
+    /// Returns the timestamp of the version that supersedes the version at a store key.
     fn next_version(&self, key: &Bytes, place: &Bytes) -> Result<Option<i64>> {
         let newer = (Bound::Included(place_of(key, i64::MAX)), Bound::Excluded(place.clone()));
         let last = self.range(newer).last().transpose()?;
         Ok(last.map(|(place, _)| time_of(&place)))
     }
 
-    /// Version that was valid at a time.
+    /// Returns the version that was valid at `time`.
     fn version_at(&self, key: &Bytes, time: i64) -> Result<Option<StoredVersion>> {
         let older = (Bound::Included(place_of(key, time)), Bound::Included(place_of(key, FIRST)));
         let Some((place, value)) = self.first(older)? else { return Ok(None) };
@@ -136,7 +138,7 @@ impl Rows {
     }
 }
 
-/// A versioned key-value store.
+/// A versioned key-value store. Times are in milliseconds since the Unix epoch.
 pub struct VersionedStore<'c, 'a> {
     pub(crate) context: &'c mut ProcessorContext<'a>,
     pub(crate) id: usize,
@@ -147,12 +149,13 @@ impl VersionedStore<'_, '_> {
     fn retention(&mut self) -> Result<i64> {
         match self.context.slot(self.id).shape {
             Shape::Versioned { retention } => Ok(retention),
-            _ => Err(Error::unsupported("the store keeps no versions")),
+            _ => Err(Error::unsupported("the store is not a versioned store")),
         }
     }
 
-    /// Adds a version; null marks the row as deleted from then on. Returns the time of the next version, -1 if this
-    /// is the newest, or `i64::MIN` if the time lies beyond the history that is kept.
+    /// Adds a version, or a tombstone if `value` is `None`. Returns the timestamp of the next
+    /// version, -1 if this version is the latest, or `i64::MIN` if it is older than the history
+    /// retention.
     pub fn put(&mut self, key: &Value, value: Option<&Value>, timestamp: i64) -> Result<i64> {
         check_writable(self.is_read_only)?;
         let retention = self.retention()?;
@@ -173,7 +176,7 @@ impl VersionedStore<'_, '_> {
         Ok(valid_to)
     }
 
-    /// Marks a row as deleted from a time on, and returns the version that was valid then.
+    /// Deletes `key` as of `timestamp` and returns the version that was valid then, if any.
     pub fn delete(&mut self, key: &Value, timestamp: i64) -> Result<Option<VersionedRecord>> {
         let retention = self.retention()?;
         let is_late = timestamp < self.context.slot(self.id).rows.observed - retention;
@@ -182,7 +185,7 @@ impl VersionedStore<'_, '_> {
         Ok(existing)
     }
 
-    /// Newest version of a row.
+    /// Returns the latest version of `key`, or `None` if it is absent or deleted.
     pub fn get(&mut self, key: &Value) -> Result<Option<VersionedRecord>> {
         let slot = self.context.slot(self.id);
         let key = slot.key_bytes(key)?;
@@ -193,7 +196,7 @@ impl VersionedStore<'_, '_> {
         Ok(Some(VersionedRecord { value, timestamp, valid_to: None }))
     }
 
-    /// Versions of a row that were valid within a time, both ends included, the newest first.
+    /// Returns the versions of `key` that were valid at any time in `from..=to`, newest first.
     pub fn get_versions(
         &mut self,
         key: &Value,
@@ -222,7 +225,8 @@ impl VersionedStore<'_, '_> {
         Ok(versions)
     }
 
-    /// Version of a row that was valid at a time. Beyond the history that is kept only the newest is found.
+    /// Returns the version of `key` that was valid at `time`, if any. For times older than the
+    /// history retention, only the latest version can match.
     pub fn get_as_of(&mut self, key: &Value, time: i64) -> Result<Option<VersionedRecord>> {
         let retention = self.retention()?;
         let slot = self.context.slot(self.id);

@@ -1,4 +1,4 @@
-//! Values by key and window, as a processor sees them.
+//! The processor API of window stores.
 
 use std::ops::Bound;
 
@@ -15,14 +15,14 @@ use crate::task::ProcessorContext;
 use crate::value::{Row, Value};
 use crate::windows::{Window, WindowedKey};
 
-/// A window store, plain or with timestamps.
+/// A window store, plain or timestamped. Times are in milliseconds since the Unix epoch.
 pub struct WindowStore<'c, 'a> {
     pub(crate) context: &'c mut ProcessorContext<'a>,
     pub(crate) id: usize,
     pub(crate) is_read_only: bool,
 }
 
-/// Shape of a window store, taken apart.
+/// The fields of `Shape::Window` that this module uses.
 struct WindowShape {
     size: i64,
     duplicates: bool,
@@ -35,11 +35,11 @@ impl WindowStore<'_, '_> {
             Shape::Window { size, duplicates, layout, .. } => {
                 Ok(WindowShape { size, duplicates, layout })
             }
-            _ => Err(Error::unsupported("the store keeps no windows")),
+            _ => Err(Error::unsupported("the store is not a window store")),
         }
     }
 
-    /// Sets the value of a window; null deletes it, but not in a store that keeps duplicates.
+    /// Sets the value of a window. `None` deletes it, except in a store that retains duplicates.
     pub fn put(
         &mut self,
         key: &Value,
@@ -52,7 +52,7 @@ impl WindowStore<'_, '_> {
         self.put_at((key, place), value, timestamp)
     }
 
-    /// Value of the window of a key that begins at a time.
+    /// Returns the row of `key` in the window that starts at `window_start`, if any.
     pub fn fetch(&mut self, key: &Value, window_start: i64) -> Result<Option<Row>> {
         let place = self.place(key, window_start)?;
         let found = self.fetch_at(&place)?;
@@ -60,8 +60,8 @@ impl WindowStore<'_, '_> {
         Ok(found)
     }
 
-    /// Place of a window in the store, in memory that goes back to the task. A step that reads and writes the same window
-    /// finds it once.
+    /// Encodes a window's store key into the task's scratch buffer. An operator that reads and then
+    /// writes the same window only has to encode it once.
     pub(crate) fn place(&mut self, key: &Value, window_start: i64) -> Result<BytesMut> {
         let layout = self.shape()?.layout;
         let mut place = self.context.take_place();
@@ -71,7 +71,7 @@ impl WindowStore<'_, '_> {
         Ok(place)
     }
 
-    /// Sets the value of the window of a key at its place.
+    /// Like `put`, with an already encoded store key.
     pub(crate) fn put_at(
         &mut self,
         (key, mut place): (&Value, BytesMut),
@@ -82,12 +82,13 @@ impl WindowStore<'_, '_> {
         let slot = self.context.slot(self.id);
         let value = value.map(|value| slot.row_value(value, timestamp)).transpose()?;
         if shape.duplicates {
-            // Every entry has a number of its own, which is the end of its bytes.
+            // Each entry's store key ends with a unique sequence number.
             slot.rows.sequence = (slot.rows.sequence + 1) & 0x7FFF_FFFF;
             let end = place.len() - size_of::<i64>();
             place[end..].copy_from_slice(&slot.rows.sequence.to_be_bytes());
             if value.is_none() {
-                // There is nothing to delete, but time goes on in memory, and the changelog has the record nevertheless.
+                // There is nothing to delete, but an in-memory store still advances its time, and
+                // the tombstone is still logged.
                 let place = place.freeze();
                 if shape.layout == Layout::Memory {
                     self.context.store_row(self.id, &place, None);
@@ -109,7 +110,7 @@ impl WindowStore<'_, '_> {
         Ok(found.map(|(value, timestamp)| Row { value, timestamp }))
     }
 
-    /// Windows of a key that begin within a time, both ends included, by their start.
+    /// Returns the windows of `key` that start in `from..=to`, ordered by start time.
     pub fn fetch_range(&mut self, key: &Value, from: i64, to: i64) -> Result<Vec<(i64, Row)>> {
         let layout = self.shape()?.layout;
         let slot = self.context.slot(self.id);
@@ -123,7 +124,7 @@ impl WindowStore<'_, '_> {
         entries.into_iter().map(row).collect()
     }
 
-    /// The same windows, the latest first.
+    /// Like `fetch_range`, with the latest window first.
     pub fn backward_fetch_range(
         &mut self,
         key: &Value,
@@ -133,14 +134,14 @@ impl WindowStore<'_, '_> {
         self.fetch_range(key, from, to).map(reversed)
     }
 
-    /// Windows of all keys that begin within a time, both ends included.
+    /// Returns the windows that start in `from..=to`, for all keys.
     pub fn fetch_all(&mut self, from: i64, to: i64) -> Result<Vec<(WindowedKey, Row)>> {
         let bounds = self.shape()?.layout.span(from, to);
         let entries = self.context.scan(self.id, &bounds)?;
         self.windows(entries, (from, to))
     }
 
-    /// Some windows that follow a cursor, in the order of [`all`](Self::all).
+    /// Returns the next batch of windows in the order of [`all`](Self::all), and advances `cursor`.
     pub fn next_batch(&mut self, cursor: &mut Cursor) -> Result<Vec<(WindowedKey, Row)>> {
         self.shape()?;
         let entries = self.context.next_rows(self.id, cursor)?;
@@ -168,19 +169,19 @@ impl WindowStore<'_, '_> {
         Ok(windows)
     }
 
-    /// All windows.
+    /// Returns all windows.
     pub fn all(&mut self) -> Result<Vec<(WindowedKey, Row)>> {
         self.fetch_all(0, i64::MAX)
     }
 
-    /// All windows, the last first.
+    /// Returns all windows in reverse order.
     pub fn backward_all(&mut self) -> Result<Vec<(WindowedKey, Row)>> {
         self.all().map(reversed)
     }
 }
 
 impl Layout {
-    /// Bounds of the segments that lie within a time.
+    /// Returns key bounds that cover all entries with a time in `from..=to`.
     pub(super) fn span(self, from: i64, to: i64) -> Bounds {
         let end = Self::after_segment(self.segment(to)).map_or(Bound::Unbounded, Bound::Excluded);
         (Bound::Included(self.first_of(from)), end)
@@ -188,7 +189,7 @@ impl Layout {
 }
 
 impl ProcessorContext<'_> {
-    /// Entries of one key within a time, in the order of the store.
+    /// Returns the entries of one key within a time range, in store order.
     pub(super) fn fetch_key(
         &mut self,
         store: usize,
@@ -210,7 +211,8 @@ impl ProcessorContext<'_> {
         Ok(found)
     }
 
-    /// Ranges that hold all entries of a key within a time: one in each segment that has rows.
+    /// Returns the key ranges to scan for one key and time range. A key-first layout needs one
+    /// range per non-empty segment.
     fn ranges_of(
         &mut self,
         store: usize,

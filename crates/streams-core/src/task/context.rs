@@ -1,4 +1,4 @@
-//! Context of a processor: what it may do while it runs.
+//! The processor context, through which a processor interacts with its task.
 
 use std::sync::{Arc, Mutex, OnceLock};
 
@@ -10,10 +10,10 @@ use crate::handlers::{ErrorHandler, Failure};
 use crate::record::{Record, RecordContext, RecordMetadata, check_timestamp};
 use crate::store::{KeyValueStore, Position, SessionStore, VersionedStore, WindowStore};
 
-/// Node that stands for none: that of a test driver or a query.
+/// Sentinel node index for access from outside the topology, by a test driver or a query.
 pub(super) const NO_NODE: usize = usize::MAX;
 
-/// Access of a processor to its task: it forwards records, schedules punctuations and uses stores.
+/// Lets a processor forward records, schedule punctuations and access state stores.
 pub struct ProcessorContext<'a> {
     pub(crate) nodes: &'a [Node],
     pub(crate) state: &'a mut TaskState,
@@ -36,7 +36,7 @@ impl ProcessorContext<'_> {
     fn check_key(&self, _record: &Record) -> Result<()> {
         match self.nodes.get(self.node).map(|node| &node.role) {
             Some(Role::Processor(operator)) if operator.keeps_key() => Err(Error::unsupported(
-                "a fixed-key processor forwards the records that it was given",
+                "a fixed-key processor can only forward the records that it receives",
             )),
             _ => Ok(()),
         }
@@ -77,7 +77,8 @@ impl ProcessorContext<'_> {
         outcome
     }
 
-    /// Makes the record's time and headers those of the context; returns the context until now if that changed it.
+    /// Sets the record context's timestamp and headers from `record`. Returns the previous context
+    /// if it changed.
     fn enter(&mut self, record: &Record) -> Option<RecordContext> {
         let context = self.state.record.as_mut()?;
         if context.timestamp == record.timestamp && context.headers.is_same(&record.headers) {
@@ -89,7 +90,7 @@ impl ProcessorContext<'_> {
         Some(last)
     }
 
-    /// Forwards a record as if another node did.
+    /// Forwards a record on behalf of another node.
     pub(crate) fn forward_from(&mut self, node: usize, record: Record) -> Result<()> {
         let current = std::mem::replace(&mut self.node, node);
         let outcome = self.send(record, None);
@@ -119,18 +120,18 @@ impl ProcessorContext<'_> {
                 };
                 outcome.or_else(|error| self.failed(error))
             }
-            Role::Source(_) => Err(Error::streams("a source has no parents")),
+            Role::Source(_) => Err(Error::streams("a source node cannot have parents")),
         };
         self.node = parent;
         outcome
     }
 
-    /// Has the handler decide about an error of the current node.
+    /// Passes an error from the current node to the processing exception handler.
     fn failed(&mut self, error: Error) -> Result<()> {
         match error.kind() {
-            // No handler decides about these: the record comes again.
+            // These errors bypass the handler. The record will be reprocessed.
             ErrorKind::FailedProcessing | ErrorKind::TaskCorrupted => Err(error),
-            // The gate of a changelog has told of it.
+            // The changelog's gate has already reported this error.
             ErrorKind::InvalidRecord => {
                 self.state.dropped += 1;
                 Ok(())
@@ -170,8 +171,8 @@ impl ProcessorContext<'_> {
         )
     }
 
-    /// Asks a handler whether to go on after an error, and takes its dead letters. An error says that these cannot be
-    /// written.
+    /// Calls an exception handler and queues its dead-letter records. Returns true to resume. Fails
+    /// if a dead-letter record has an invalid timestamp.
     pub(crate) fn ask(&mut self, handler: &dyn ErrorHandler, error: &Error) -> Result<bool> {
         let context = self.record_context();
         let raw = context.raw.as_deref().cloned().unwrap_or_default();
@@ -187,7 +188,7 @@ impl ProcessorContext<'_> {
         });
         let mut times = response.dead_letters.iter().filter_map(|letter| letter.timestamp);
         times.try_for_each(check_timestamp)?;
-        // Whatever fills global stores writes no records.
+        // Global store updates never produce records.
         if !self.state.is_global {
             self.state.produced.extend(response.dead_letters);
         }
@@ -198,32 +199,34 @@ impl ProcessorContext<'_> {
         self.nodes.get(self.node).map_or("", |node| &node.name)
     }
 
-    /// Context of the record that is being processed, or an empty one.
+    /// Returns the context of the current record, or an empty context.
     pub(crate) fn record_context(&self) -> RecordContext {
         self.state.record.clone().unwrap_or_else(|| RecordContext::of_punctuation(0))
     }
 
-    /// Origin of the record that is being processed.
+    /// Returns the topic, partition and offset of the current record, or `None` outside of
+    /// processing.
     pub fn record_metadata(&self) -> Option<RecordMetadata> {
         self.state.record.as_ref().map(|context| context.metadata.clone())
     }
 
-    /// Greatest timestamp of the task's records so far; -1 before the first.
+    /// Returns the stream time: the highest record timestamp that the task has seen, or -1.
     pub fn current_stream_time_ms(&self) -> i64 {
         self.state.stream_time
     }
 
-    /// Time of the clock.
+    /// Returns the task's wall-clock time, in milliseconds since the Unix epoch.
     pub fn current_system_time_ms(&self) -> i64 {
         self.state.wall_clock
     }
 
-    /// Asks for a commit as soon as possible.
+    /// Requests a commit as soon as possible.
     pub fn commit(&mut self) {
         self.state.wants_commit = true;
     }
 
-    /// Calls a function every `interval` milliseconds. Stream time is counted from 0, the clock from now.
+    /// Schedules a punctuation every `interval` milliseconds, measured from 0 for stream time and
+    /// from now for wall-clock time. Fails if `interval` is less than 1.
     pub fn schedule(
         &mut self,
         interval: i64,
@@ -237,7 +240,8 @@ impl ProcessorContext<'_> {
         self.add_schedule(first, interval, time, punctuator)
     }
 
-    /// Calls a function every `interval` milliseconds, counted from `start`.
+    /// Schedules a punctuation every `interval` milliseconds, aligned to `start`. Fails if `start`
+    /// is negative or `interval` is less than 1.
     pub fn schedule_from(
         &mut self,
         start: i64,
@@ -275,19 +279,20 @@ impl ProcessorContext<'_> {
         Ok(handle)
     }
 
-    /// Kind of a store: `key-value`, `versioned`, `window` or `session`.
+    /// Returns the kind of a store: `key-value`, `versioned`, `window` or `session`.
     pub fn store_kind(&self, name: &str) -> Result<&'static str> {
         let (id, _) = self.find_store(name)?;
         Ok(self.state.stores[id].shape.kind())
     }
 
-    /// Offsets of the records that have changed a store last.
+    /// Returns the offset of the last record from each input partition that updated a store.
     pub fn position(&self, name: &str) -> Result<Position> {
         let (id, _) = self.find_store(name)?;
         Ok(self.state.stores[id].position.clone())
     }
 
-    /// Number of a store that the current node may use, and whether it may only read it.
+    /// Returns the index of a store that the current node can access, and whether access is
+    /// read-only.
     pub(crate) fn find_store(&self, name: &str) -> Result<(usize, bool)> {
         let found = self.state.stores.iter().position(|store| *store.name == *name);
         let id = found.filter(|id| match self.nodes.get(self.node) {
@@ -305,7 +310,7 @@ impl ProcessorContext<'_> {
     }
 }
 
-/// A store that a step uses: found by its name once, then by its number.
+/// An operator's reference to a store. It is resolved by name once and then cached as an index.
 pub(crate) struct StoreRef {
     name: String,
     id: OnceLock<usize>,
@@ -330,7 +335,7 @@ impl StoreRef {
 }
 
 impl Clone for StoreRef {
-    /// Reference to the store of the same name in another task.
+    /// Returns an unresolved reference, for use in another task.
     fn clone(&self) -> Self {
         Self::new(self.name.clone())
     }
@@ -353,8 +358,8 @@ macro_rules! stores {
 }
 
 stores! {
-    key_value_store, rows, KeyValueStore, "A key-value store, plain or with timestamps.";
-    versioned_store, versions, VersionedStore, "A versioned key-value store.";
-    window_store, windows, WindowStore, "A window store, plain or with timestamps.";
-    session_store, sessions, SessionStore, "A session store.";
+    key_value_store, rows, KeyValueStore, "Returns a connected key-value store, plain or timestamped.";
+    versioned_store, versions, VersionedStore, "Returns a connected versioned key-value store.";
+    window_store, windows, WindowStore, "Returns a connected window store, plain or timestamped.";
+    session_store, sessions, SessionStore, "Returns a connected session store.";
 }

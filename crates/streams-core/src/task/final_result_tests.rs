@@ -1,4 +1,4 @@
-//! Results that are sent when their window closes: each comes once, however long the pause between two looks for them is.
+//! Tests that each final window result is emitted exactly once, regardless of the emit interval.
 
 use bytes::Bytes;
 
@@ -19,7 +19,7 @@ enum Kind {
     Sessions,
 }
 
-/// Number of lines, at the end of each window.
+/// Builds a topology that emits the line count of each window when it closes.
 fn counts(kind: Kind) -> Topology {
     let builder = StreamsBuilder::new(&StreamsConfig::default());
     let lines: KStream<String, String> = builder.stream("lines");
@@ -47,12 +47,12 @@ fn counts(kind: Kind) -> Topology {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Committed {
     All,
-    /// That of the records, as by earlier versions, and not until when results had been sent.
+    /// Only the partition time and not the last emitted close time, as in earlier releases.
     RecordTime,
     Nothing,
 }
 
-/// A task that can end at any commit, and whose clock stands still meanwhile.
+/// A task that can be restarted after any commit. Its wall clock does not advance.
 struct Run {
     topology: Topology,
     config: StreamsConfig,
@@ -60,7 +60,7 @@ struct Run {
     disk: Disk,
     store: String,
     task: Task,
-    /// Starts of the windows whose results came, in seconds.
+    /// Start times of the emitted windows, in seconds.
     sent: Vec<i64>,
 }
 
@@ -98,7 +98,7 @@ impl Run {
         }
     }
 
-    /// Begins again out of what lies on disk.
+    /// Restarts the task from its on-disk state.
     fn restart(&mut self, committed: Committed) {
         let options = TaskOptions { emit_interval: self.interval, ..TaskOptions::default() };
         let mut task = self.topology.task(&self.config, &options).expect("a task");
@@ -116,7 +116,7 @@ impl Run {
 
 #[test]
 fn results_come_once_while_an_hour_passes_in_an_instant() {
-    // The first cache holds all, the second next to nothing, and there is no third.
+    // A cache that holds everything, a tiny cache, and no cache.
     for cache in ["10000000", "500", "0"] {
         for commits_every in [1, 50, 1000] {
             let mut run = Run::new(Kind::Windows, cache);

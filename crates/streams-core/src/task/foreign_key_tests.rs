@@ -1,4 +1,4 @@
-//! Foreign-key joins whose subscriptions and answers are delayed by later updates.
+//! Tests foreign-key joins in which later updates overtake subscriptions and responses.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -13,7 +13,8 @@ use crate::typed::{KTable, StreamsBuilder};
 
 type Table = BTreeMap<String, String>;
 
-/// A task with all sub-topologies of an inner join. A left value names its right row by its first letter.
+/// A task with all subtopologies of an inner join. The foreign key is the first letter of the left
+/// value.
 struct Join {
     task: Task,
     /// Records of the internal topics that were not delivered yet.

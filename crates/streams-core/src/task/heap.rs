@@ -1,7 +1,7 @@
-//! Binary heap that gives equal times out in the order of Java's `PriorityQueue`.
+//! A binary heap that breaks ties in the same way as Java's `PriorityQueue`.
 
-/// Elements by their time, the smallest first. Among equal times the order is that of Java's heap, since it
-/// decides which of two records is processed first.
+/// A min-heap keyed by time. Ties follow Java's heap, because they decide which of two records is
+/// processed first.
 #[derive(Default)]
 pub(crate) struct TimeHeap<T>(Vec<(i64, T)>);
 

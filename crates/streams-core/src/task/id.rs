@@ -1,21 +1,21 @@
-//! Names of tasks.
+//! Task IDs.
 
 use std::fmt;
 use std::str::FromStr;
 
 use crate::error::{Error, Result};
 
-/// Name of a task: its sub-topology and the partition that it reads, written as `0_1`.
+/// Identifies a task by subtopology and input partition, written as `0_1`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TaskId {
-    /// Number of the sub-topology.
+    /// Index of the subtopology.
     pub subtopology: i32,
-    /// Partition of each of its topics.
+    /// The partition that the task reads from each source topic.
     pub partition: i32,
 }
 
 impl TaskId {
-    /// Task of a sub-topology for a partition.
+    /// Creates a task ID.
     pub fn new(subtopology: i32, partition: i32) -> Self {
         Self { subtopology, partition }
     }
@@ -34,7 +34,7 @@ impl FromStr for TaskId {
         let numbers = text.split_once('_').and_then(|(subtopology, partition)| {
             Some(Self::new(subtopology.parse().ok()?, partition.parse().ok()?))
         });
-        numbers.ok_or_else(|| Error::argument(format!("{text} is no task id")))
+        numbers.ok_or_else(|| Error::argument(format!("{text} is not a valid task ID")))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Measurements of a task, its nodes, stores and caches, with Kafka's groups and names.
+//! Task, node, store and cache metrics, using the same names and groups as Kafka Streams.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::metrics::{Meter, Metric, number};
 use crate::record::RecordContext;
 use crate::store::{Layout, Shape, Slot};
 
-/// Clock that only moves on, for the time that something takes.
+/// A monotonic clock for measuring latency.
 pub type Stopwatch = Arc<dyn Fn() -> Duration + Send + Sync>;
 
 const TASK: &str = "stream-task-metrics";
@@ -23,7 +23,7 @@ const CACHE: &str = "stream-record-cache-metrics";
 /// Bytes that Kafka counts for the timestamp and the partition of a record.
 const TIME_AND_PARTITION: usize = 12;
 
-/// Call of a store.
+/// A store operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Operation {
     Put,
@@ -36,7 +36,7 @@ pub(crate) enum Operation {
     Flush,
 }
 
-/// All calls, by their numbers, with their names in metrics.
+/// All operations in discriminant order, with their metric names.
 const OPERATIONS: [(Operation, &str); 8] = [
     (Operation::Put, "put"),
     (Operation::Get, "get"),
@@ -50,13 +50,13 @@ const OPERATIONS: [(Operation, &str); 8] = [
 
 /// Meters of a task.
 pub(crate) struct TaskMeters {
-    /// Measures what is shown with `metrics.recording.level=DEBUG` alone; none if that is not asked for.
+    /// Clock for the metrics of `metrics.recording.level=DEBUG`. `None` disables them.
     pub stopwatch: Option<Stopwatch>,
     pub process: Meter,
     pub punctuate: Meter,
     /// Milliseconds by which records are older than the stream time.
     pub lateness: Meter,
-    /// Records that were processed although other topics had none.
+    /// Records processed while another input had no buffered records.
     pub enforced: Meter,
     dropped: Meter,
     seen_dropped: u64,
@@ -67,7 +67,7 @@ pub(crate) struct TaskMeters {
 /// Meters of a node.
 struct NodeMeters {
     processed: Meter,
-    /// Milliseconds from a record's own time until it was processed here.
+    /// End-to-end latency: milliseconds from a record's timestamp until it reached this node.
     latency: Meter,
     /// Bytes of the records of each topic that a source reads or a sink writes.
     topics: Vec<(Arc<str>, Meter)>,
@@ -77,7 +77,7 @@ struct NodeMeters {
 #[derive(Clone, Copy)]
 struct StoreMeters {
     calls: [Meter; OPERATIONS.len()],
-    /// 1 for each row that was in the cache, 0 for others.
+    /// Records 1 for each cache hit and 0 for each miss.
     hits: Meter,
 }
 
@@ -98,7 +98,7 @@ impl TaskMeters {
         }
     }
 
-    /// Takes note of the number of records that were dropped so far.
+    /// Updates the dropped records meter from the running total.
     pub fn dropped(&mut self, total: u64, now: i64) {
         let new = total - self.seen_dropped;
         if new > 0 {
@@ -107,7 +107,7 @@ impl TaskMeters {
         }
     }
 
-    /// Takes note of a record that a source has read, while the stream time was `stream_time`.
+    /// Updates the meters for a record that a source consumed at `stream_time`.
     pub fn consumed(&mut self, node: usize, record: &RecordContext, stream_time: i64, now: i64) {
         if self.stopwatch.is_some() {
             self.lateness.record(signed((stream_time - record.timestamp).max(0)), now);
@@ -120,7 +120,7 @@ impl TaskMeters {
         }
     }
 
-    /// Takes note of a record that a sink writes.
+    /// Updates the meters for a record that a sink produced.
     pub fn produced(&mut self, node: usize, record: &ProducerRecord, now: i64) {
         let headers = record.headers.iter().map(|(key, value)| key.len() + length(value));
         let fields = record.topic.len() + TIME_AND_PARTITION + headers.sum::<usize>();
@@ -128,7 +128,7 @@ impl TaskMeters {
         self.nodes[node].add_bytes(&record.topic, bytes, now);
     }
 
-    /// Takes note of a record that has come to a node where its way begins or ends.
+    /// Records the end-to-end latency at a source or terminal node.
     pub fn reached(&mut self, node: usize, time: i64, now: i64) {
         self.nodes[node].latency.record(signed(now - time), now);
     }
@@ -147,19 +147,19 @@ impl NodeMeters {
 }
 
 impl ProcessorContext<'_> {
-    /// Begins to measure a call; none if calls are not measured.
+    /// Starts a latency measurement. Returns `None` if debug metrics are disabled.
     pub(crate) fn begin(&self) -> Option<Duration> {
         self.state.meters.stopwatch.as_ref().map(|stopwatch| stopwatch())
     }
 
-    /// Takes note of a call of a store that began with [`begin`](Self::begin).
+    /// Records the latency of a store operation that was started with [`begin`](Self::begin).
     pub(crate) fn end(&mut self, store: usize, operation: Operation, begun: Option<Duration>) {
         let (Some(begun), Some(now)) = (begun, self.begin()) else { return };
         let (taken, time) = ((now - begun).as_secs_f64() * 1e9, self.state.wall_clock);
         self.state.meters.stores[store].calls[operation as usize].record(taken, time);
     }
 
-    /// Takes note whether a row was in a store's cache.
+    /// Records a cache hit or miss.
     pub(crate) fn looked_up(&mut self, store: usize, is_cached: bool) {
         if self.state.meters.stopwatch.is_some() {
             let now = self.state.wall_clock;
@@ -168,7 +168,7 @@ impl ProcessorContext<'_> {
     }
 }
 
-/// Reads the meters of a task; `tags` names its thread.
+/// Converts a task's meters to metrics. `tags` identifies the thread and task.
 pub(super) struct Reader<'a> {
     pub tags: Vec<(&'static str, String)>,
     pub nodes: &'a [Node],
@@ -226,7 +226,7 @@ impl Reader<'_> {
         let mut tags = self.tags.clone();
         tags.push((scope(store.shape), store.name.to_string()));
         for ((_, name), calls) in OPERATIONS.iter().zip(&mut meters.calls) {
-            // Kafka shows those calls alone that a kind of store has.
+            // Kafka Streams only reports the operations that a kind of store supports.
             if calls.total() > 0.0 {
                 let rate = calls.rate(self.now);
                 self.metrics.push(Metric::number(STORE, format!("{name}-rate"), &tags, rate));
@@ -269,7 +269,7 @@ impl Reader<'_> {
     }
 }
 
-/// Kafka's tag for the name of a store of this kind.
+/// Returns the metric tag that Kafka Streams uses for this kind of store.
 fn scope(shape: Shape) -> &'static str {
     match shape {
         Shape::KeyValue { capacity: Some(_), .. } => "in-memory-lru-state-id",

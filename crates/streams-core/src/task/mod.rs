@@ -1,6 +1,6 @@
-//! A task: records go in, and records to write, changes of stores and offsets to commit come out.
+//! Tasks. A task turns input records into output records, store changes and offsets to commit.
 //!
-//! Nothing here does IO or reads a clock: the time is an input like the records.
+//! Nothing here performs I/O or reads a clock. Time is an input, like the records.
 
 mod context;
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Nodes of a task: what processes records, and where they come from and go to.
+//! The source, processor and sink nodes of a task, and the traits for custom processors.
 
 use std::sync::{Arc, Mutex};
 
@@ -11,9 +11,9 @@ use crate::record::{Headers, Record};
 use crate::serde::SerdeRef;
 use crate::value::Value;
 
-/// A step of a topology that an application writes itself.
+/// A custom processing step.
 pub trait Processor: Send {
-    /// Called once before the first record: the place to schedule punctuations.
+    /// Called once before the first record. Schedule punctuations here.
     fn init(&mut self, _context: &mut ProcessorContext<'_>) -> Result<()> {
         Ok(())
     }
@@ -27,12 +27,12 @@ pub trait Processor: Send {
 
 /// A processor that can change everything about a record but its key.
 pub trait FixedKeyProcessor: Send {
-    /// Called once before the first record: the place to schedule punctuations.
+    /// Called once before the first record. Schedule punctuations here.
     fn init(&mut self, _context: &mut ProcessorContext<'_>) -> Result<()> {
         Ok(())
     }
 
-    /// Called for each record. [`FixedKeyRecord::forward`] passes it on.
+    /// Called for each record. Use [`FixedKeyRecord::forward`] to forward it.
     fn process(&mut self, context: &mut ProcessorContext<'_>, record: FixedKeyRecord)
     -> Result<()>;
 
@@ -40,20 +40,20 @@ pub trait FixedKeyProcessor: Send {
     fn close(&mut self) {}
 }
 
-/// A record whose key stays as it is.
+/// A record whose key cannot be changed.
 #[derive(Clone, Debug)]
 pub struct FixedKeyRecord {
     key: Option<Value>,
     /// Value, or null.
     pub value: Option<Value>,
-    /// Milliseconds since 1970.
+    /// Milliseconds since the Unix epoch.
     pub timestamp: i64,
-    /// Headers.
+    /// The record's headers.
     pub headers: Headers,
 }
 
 impl FixedKeyRecord {
-    /// Key of the record.
+    /// Returns the key, or `None` if it is null.
     pub fn key(&self) -> Option<&Value> {
         self.key.as_ref()
     }
@@ -65,7 +65,8 @@ impl FixedKeyRecord {
     }
 }
 
-/// A step as tasks run it. It can be entered again while it runs: a full cache makes room at any time.
+/// The internal form of a processor. It must be reentrant, because a cache eviction can forward
+/// records during any store access.
 pub(crate) trait Operator: Send + Sync {
     fn init(&self, _context: &mut ProcessorContext<'_>) -> Result<()> {
         Ok(())
@@ -81,16 +82,16 @@ pub(crate) trait Operator: Send + Sync {
     }
 }
 
-/// Runs a processor of the application.
+/// Adapts a custom `Processor` to `Operator`.
 pub(crate) struct UserProcessor(pub Mutex<Box<dyn Processor>>);
 
-/// Runs a fixed-key processor of the application.
+/// Adapts a custom `FixedKeyProcessor` to `Operator`.
 pub(crate) struct UserFixedKeyProcessor(pub Mutex<Box<dyn FixedKeyProcessor>>);
 
-/// Refusal of a processor that is reached through its own store's cache while it runs.
+/// Returns the error for a custom processor that a cache eviction reentered.
 fn reentered<T>(_: T) -> Error {
-    let message = "the cache of a store made room while a processor that depends on the store was running; \
-                   a larger statestore.cache.max.bytes avoids this";
+    let message = "a store's cache evicted records while a processor that depends on the store was running; \
+         a larger statestore.cache.max.bytes avoids this";
     Error::new(ErrorKind::IllegalState, message)
 }
 

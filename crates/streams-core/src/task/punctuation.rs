@@ -1,4 +1,4 @@
-//! Punctuations: functions that a processor has called again and again as time passes.
+//! Punctuations: periodic callbacks that processors schedule.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -10,21 +10,21 @@ use crate::error::Result;
 /// Which time drives a punctuation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PunctuationType {
-    /// Greatest timestamp of the records so far: without records, no punctuations.
+    /// Stream time, the highest record timestamp seen. It only advances when records arrive.
     StreamTime,
-    /// The clock.
+    /// Wall-clock time.
     WallClockTime,
 }
 
-/// Function that a punctuation calls, with the time that it is due at.
+/// A punctuation callback. It receives the current stream time or wall-clock time in milliseconds.
 pub type Punctuator = Box<dyn FnMut(&mut ProcessorContext<'_>, i64) -> Result<()> + Send>;
 
-/// Handle that ends a punctuation.
+/// A handle for canceling a punctuation.
 #[derive(Clone, Debug, Default)]
 pub struct Cancellable(Arc<AtomicBool>);
 
 impl Cancellable {
-    /// Ends the punctuation, even from within itself.
+    /// Cancels the punctuation. May be called from within the callback.
     pub fn cancel(&self) {
         self.0.store(true, Ordering::Relaxed);
     }
@@ -34,7 +34,7 @@ impl Cancellable {
     }
 }
 
-/// A punctuation and the node that asked for it.
+/// A punctuation and the node that scheduled it.
 pub(crate) struct Schedule {
     pub node: usize,
     pub interval: i64,
@@ -54,7 +54,8 @@ impl Punctuations {
         self.0.push(first, schedule);
     }
 
-    /// Next punctuation that is due, and its time; cancelled ones are left out.
+    /// Removes and returns the next due punctuation with its due time, skipping canceled
+    /// punctuations.
     pub fn take_due(&mut self, now: i64) -> Option<(i64, Schedule)> {
         while self.0.peek_time().is_some_and(|time| time <= now) {
             match self.0.pop() {
@@ -65,7 +66,7 @@ impl Punctuations {
         None
     }
 
-    /// Puts a punctuation back for its next time, which keeps to the interval even if some were missed.
+    /// Reschedules a punctuation at its next interval boundary, skipping any missed intervals.
     pub fn repeat(&mut self, time: i64, now: i64, schedule: Schedule) {
         if schedule.handle.is_cancelled() {
             return;

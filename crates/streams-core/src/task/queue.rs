@@ -1,4 +1,4 @@
-//! Records of a topic that wait for their turn, with the first one read already.
+//! Input queues. Each buffers one topic's raw records and keeps its head record deserialized.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,32 +12,32 @@ use crate::extractor::ConsumedRecord;
 use crate::record::{Header, Headers, RawRecord, Record, RecordContext, RecordMetadata};
 use crate::serde::SerdeRef;
 
-/// A record as it lies in a topic.
+/// A serialized record, as read from a topic.
 #[derive(Clone, Debug)]
 pub struct InputRecord {
-    /// Topic.
+    /// The topic that the record was read from.
     pub topic: Arc<str>,
-    /// Partition.
+    /// The partition that the record was read from.
     pub partition: i32,
     /// Offset in the partition.
     pub offset: i64,
-    /// Timestamp.
+    /// Milliseconds since the Unix epoch.
     pub timestamp: i64,
     /// Key, or null.
     pub key: Option<Bytes>,
     /// Value, or null.
     pub value: Option<Bytes>,
-    /// Headers.
+    /// The record's headers.
     pub headers: Vec<Header>,
 }
 
-/// A record that was read and knows its time.
+/// A deserialized record with its extracted timestamp.
 pub(super) struct ReadRecord {
     pub record: Record,
     pub context: RecordContext,
 }
 
-/// First record of a queue: one to process, or one that could not be read and only moves the offset on.
+/// The head of a queue: a record to process, or a corrupt record that only advances the offset.
 pub(super) enum Head {
     Readable(ReadRecord),
     Unreadable(RecordMetadata),
@@ -57,16 +57,18 @@ pub(super) struct Queue {
     /// Source that reads the topic.
     pub node: usize,
     pub topic: Arc<str>,
-    /// The only partition that the queue takes, if the task merges the partitions of the topic.
+    /// The partition that this queue is restricted to, if the task merges several partitions of the
+    /// topic.
     pub partition: Option<i32>,
     pub waiting: VecDeque<InputRecord>,
     pub head: Option<Head>,
     pub partition_time: i64,
-    /// Records of the topic that were not fetched yet; none if that is not known.
+    /// Number of records not fetched yet, or `None` if unknown.
     pub lag: Option<i64>,
-    /// Smallest timestamp of the records that other tasks have yet to write to the topic; none if there are no such records.
+    /// Lowest timestamp that other tasks have yet to write to the topic, or `None` if nothing is
+    /// pending.
     pub watermark: Option<i64>,
-    /// Time until which the task waits for a record.
+    /// Wall-clock time at which the task stops idling for this queue.
     pub deadline: Option<i64>,
 }
 
@@ -85,7 +87,7 @@ impl Queue {
         }
     }
 
-    /// Number of records in the queue.
+    /// Returns the number of buffered records.
     pub fn len(&self) -> usize {
         self.waiting.len() + usize::from(self.head.is_some())
     }
@@ -95,7 +97,7 @@ impl Queue {
         self.partition.is_none_or(|own| own == partition) && *self.topic == *topic
     }
 
-    /// Reads waiting records until one can be processed.
+    /// Deserializes buffered records until the head is a record that can be processed.
     pub fn read_head(
         &mut self,
         context: &mut ProcessorContext<'_>,
@@ -119,13 +121,13 @@ impl Queue {
 
 pub(super) enum Outcome {
     Read(ReadRecord),
-    /// Its bytes are no record for the source's serdes.
+    /// The record failed to deserialize.
     Unreadable(RecordMetadata),
-    /// Its extractor gave it no time.
+    /// The extractor returned a negative timestamp.
     Untimely,
 }
 
-/// Reads a record with its source's serdes and finds its time.
+/// Deserializes a record and extracts its timestamp.
 pub(super) fn read(
     context: &mut ProcessorContext<'_>,
     source: &SourceNode,
@@ -156,7 +158,7 @@ pub(super) fn read(
     let wall_clock = context.state.wall_clock;
     let consumed = ConsumedRecord { topic, offset, key, value, timestamp, wall_clock };
     let extracted = match source.is_global {
-        // Records of global stores keep their own time.
+        // Global stores always use the embedded timestamp.
         true => Ok(timestamp),
         false => source.extractor.extract(&consumed, partition_time),
     };
@@ -176,7 +178,7 @@ pub(super) fn read(
     Ok(Outcome::Read(ReadRecord { record: Record { key, value, timestamp, headers }, context }))
 }
 
-/// Has the handler decide about a record that cannot be read.
+/// Passes a corrupt record to the deserialization exception handler.
 fn refuse(context: &mut ProcessorContext<'_>, record: RecordContext, error: Error) -> Result<()> {
     let last = context.state.record.replace(record);
     let handler = context.state.settings.deserialization.clone();

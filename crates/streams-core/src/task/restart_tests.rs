@@ -1,4 +1,5 @@
-//! Tasks that end and begin again out of their changelogs give the results of those that never ended.
+//! Tests that a task restored from its changelogs produces the same results as a task that was
+//! never restarted.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -113,7 +114,7 @@ fn unmatched_rows_of_a_join_leave_with_the_next_record_after_a_restart() {
     assert_eq!(keys, [Some(Bytes::from_static(b"a"))]);
 }
 
-/// Output without its order.
+/// Returns the output, sorted so that comparisons ignore order.
 fn sorted(run: &Run<'_>) -> Vec<(Option<Bytes>, Option<Bytes>, Option<i64>)> {
     let rows = run.output.iter();
     let mut rows: Vec<_> =
@@ -122,8 +123,8 @@ fn sorted(run: &Run<'_>) -> Vec<(Option<Bytes>, Option<Bytes>, Option<i64>)> {
     rows
 }
 
-/// When unmatched rows leave does depend on restarts, in Kafka as well: a task that begins looks for them at once, one
-/// that runs only if it knows of an old one.
+/// As in Kafka Streams, restarts affect when unmatched records are emitted. A new task checks for
+/// them immediately, while a running task only checks if it knows of an old enough record.
 #[test]
 fn outer_joins_lose_and_repeat_nothing_in_a_restart() {
     for grace in [0_i64, 10] {
@@ -166,7 +167,7 @@ fn results_of_aggregates_do_not_depend_on_restarts() {
         let last = Suppressed::until_window_closes(BufferConfig::unbounded()).expect("valid");
         count.suppress(last).to_stream_with_key(|key, _| key.key.to_owned()).to("out");
     });
-    // Windows, sliding windows and sessions whose last results alone are sent.
+    // Time, sliding and session windows that emit only final results.
     let [windows, sliding, gaps] = [0, 1, 2].map(|kind| {
         built(|left, right| {
             let grouped = left.merge(right).group_by_key();

@@ -1,4 +1,5 @@
-//! The task itself: it takes records, processes one after another, and hands out what they led to.
+//! The `Task` type, which buffers input records, processes them in timestamp order and collects the
+//! output.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,18 +17,19 @@ use crate::metrics::Metric;
 use crate::record::{RecordContext, RecordMetadata};
 use crate::store::{RowChange, Shape, StoredRows};
 
-/// Offsets to commit: those of the next records, by topic and partition.
+/// Offsets to commit, by topic and partition. Each is the offset of the next record to process.
 pub type Offsets = BTreeMap<(Arc<str>, i32), i64>;
 
-/// A topology at work on one partition of each of its topics.
+/// An instance of a topology that processes one partition of each source topic.
 ///
-/// Whatever runs it adds records, has them processed, and commits; then it writes the records in
-/// [`take_produced`](Task::take_produced), those of changelogs among them, before it commits the offsets.
+/// The caller adds records, processes them, and calls `commit`. It must then write all records from
+/// [`take_produced`](Task::take_produced), which include changelog records, before it commits the
+/// offsets.
 pub struct Task {
     nodes: Vec<Node>,
     state: TaskState,
     queues: Vec<Queue>,
-    /// Queues with records, by the time of their first one.
+    /// The non-empty queues, ordered by the timestamp of their head record.
     next: TimeHeap<usize>,
     offsets: Offsets,
     /// Topic of the last added record, with its queue.
@@ -38,7 +40,7 @@ pub struct Task {
 
 impl Task {
     pub(crate) fn new(nodes: Vec<Node>, state: TaskState) -> Self {
-        // Topics that match a pattern get theirs once they are known.
+        // Queues for topics that match a pattern are created once the topics are known.
         let queues = nodes.iter().enumerate().flat_map(|(id, node)| match &node.role {
             Role::Source(SourceNode {
                 topics: Topics::Named(topics), is_global: false, ..
@@ -51,7 +53,7 @@ impl Task {
         Self { nodes, state, queues, next, offsets: Offsets::new(), last_topic, last_offset }
     }
 
-    /// Prepares the processors for the first record.
+    /// Initializes the processors. Call this before processing the first record.
     pub fn init(&mut self) -> Result<()> {
         for id in 0..self.nodes.len() {
             let mut context = self.context();
@@ -66,7 +68,7 @@ impl Task {
         Ok(())
     }
 
-    /// Access to the stores from outside of the topology.
+    /// Returns a context for accessing the stores from outside the topology.
     pub fn context(&mut self) -> ProcessorContext<'_> {
         ProcessorContext { nodes: &self.nodes, state: &mut self.state, node: NO_NODE }
     }
@@ -84,14 +86,15 @@ impl Task {
         self.state.stores.iter().any(|store| *store.name == *name)
     }
 
-    /// Names of the stores whose rows belong on disk, once there is one.
+    /// Returns the names of the persistent stores, excluding global stores.
     pub fn stores_on_disk(&self) -> Vec<Arc<str>> {
         let stores = self.state.stores.iter().filter(|store| !store.is_global);
         let stores = stores.filter(|store| store.shape.is_on_disk());
         stores.map(|store| store.name.clone()).collect()
     }
 
-    /// Reads the rows of a store from disk from now on. Changes stay in memory until they are taken.
+    /// Backs a store with on-disk rows. Changes are buffered in memory until `take_changes` is
+    /// called.
     pub fn keep_on_disk(&mut self, store: &str, rows: Box<dyn StoredRows>) {
         let now = self.state.wall_clock;
         if let Some(slot) = self.state.stores.iter_mut().find(|slot| *slot.name == *store) {
@@ -100,13 +103,14 @@ impl Task {
                 slot.cache = None;
             }
             if matches!(slot.shape, Shape::Window { duplicates: true, .. }) {
-                // Numbers from before the start must not come again.
+                // Seed from the clock to avoid reusing sequence numbers from before a restart.
                 slot.rows.sequence = now & 0x7FFF_FFFF;
             }
         }
     }
 
-    /// Changes of a store on disk since the last call. They have to be written before the store is used again.
+    /// Returns a persistent store's changes since the last call. The caller must write them before
+    /// the store is used again.
     pub fn take_changes(&mut self, store: &str) -> Result<Vec<RowChange>> {
         match self.state.stores.iter_mut().find(|slot| *slot.name == *store) {
             Some(slot) => slot.take_changes(),
@@ -114,17 +118,17 @@ impl Task {
         }
     }
 
-    /// Bytes of changes that wait in memory for the disk.
+    /// Returns the size in bytes of the changes that have not been written to disk.
     pub fn unwritten_bytes(&self) -> usize {
         self.state.stores.iter().map(|store| store.rows.unwritten_bytes()).sum()
     }
 
-    /// Number of records of a topic that wait.
+    /// Returns the number of buffered records of a topic.
     pub fn waiting_records(&self, topic: &str) -> usize {
         self.queues.iter().filter(|queue| *queue.topic == *topic).map(Queue::len).sum()
     }
 
-    /// Number of waiting records in the queue that takes the records of a partition.
+    /// Returns the number of buffered records in the queue that serves a partition.
     pub fn waiting_records_of(&self, topic: &str, partition: i32) -> usize {
         self.queues.iter().find(|queue| queue.takes(topic, partition)).map_or(0, Queue::len)
     }
@@ -143,28 +147,28 @@ impl Task {
         }));
     }
 
-    /// Takes note how many records of a topic were not fetched yet: the task waits for them before it processes later
-    /// ones of its other topics.
+    /// Sets the number of unfetched records of a topic, or `None` if it is unknown. The task waits
+    /// for them before it processes later records from its other topics.
     pub fn set_lag(&mut self, topic: &str, lag: Option<i64>) {
         if let Some(queue) = self.queue_of(topic) {
             self.queues[queue].lag = lag;
         }
     }
 
-    /// Sets the smallest timestamp of the records that other tasks have yet to write to a topic. While the topic has no waiting
-    /// record, the task processes no later records of its other topics.
+    /// Sets the lowest timestamp that other tasks have yet to write to a topic. While that topic's
+    /// queue is empty, the task does not process later records from its other topics.
     pub fn set_watermark(&mut self, topic: &str, watermark: Option<i64>) {
         if let Some(queue) = self.queue_of(topic) {
             self.queues[queue].watermark = watermark;
         }
     }
 
-    /// Greatest timestamp of a topic's records so far; -1 before the first.
+    /// Returns the highest timestamp processed from a topic, or -1.
     pub fn partition_time(&self, topic: &str) -> i64 {
         self.queue_of(topic).map_or(-1, |queue| self.queues[queue].partition_time)
     }
 
-    /// Goes on with the time that a topic had at the last commit.
+    /// Restores a topic's partition time from the last commit.
     pub fn set_partition_time(&mut self, topic: &str, time: i64) {
         if let Some(queue) = self.queue_of(topic) {
             self.queues[queue].partition_time = time;
@@ -172,14 +176,14 @@ impl Task {
         }
     }
 
-    /// Times to commit with the offsets, by the store of the processor that goes on with them: until when the results of
-    /// its closed windows were sent. Kafka's `ProcessorMetadata`.
+    /// Returns the times to commit with the offsets, like Kafka's `ProcessorMetadata`. For each
+    /// store, this is the window close time up to which final results have been emitted.
     pub fn processor_metadata(&self) -> &BTreeMap<String, i64> {
         &self.state.processor_metadata
     }
 
-    /// Goes on with times that were committed, before [`init`](Self::init). Of two times of a processor the later one
-    /// counts.
+    /// Merges in committed processor times, keeping the later time for each store. Call this before
+    /// [`init`](Self::init).
     pub fn add_processor_metadata(&mut self, committed: &BTreeMap<String, i64>) {
         for (store, time) in committed {
             let known = self.state.processor_metadata.entry(store.clone()).or_insert(*time);
@@ -187,7 +191,8 @@ impl Task {
         }
     }
 
-    /// Has all stores begin with the position that a commit stands for: `next` is the offset after the last record.
+    /// Initializes every store's position from a committed offset. `next` is the offset after the
+    /// last processed record.
     pub fn set_position(&mut self, topic: &Arc<str>, partition: i32, next: i64) {
         let metadata = RecordMetadata { topic: Some(topic.clone()), partition, offset: next - 1 };
         if next > 0 {
@@ -195,17 +200,18 @@ impl Task {
         }
     }
 
-    /// Says how many partitions a topic has, for the application's partitioners. Without it, each topic has one.
+    /// Sets the partition count lookup for custom partitioners. By default, every topic has one
+    /// partition.
     pub fn count_partitions_by(&mut self, count: PartitionCount) {
         self.state.settings.partition_count = count;
     }
 
-    /// Limits the bytes that the caches of all stores hold together.
+    /// Sets the combined size limit of the task's caches, in bytes.
     pub fn limit_caches(&mut self, bytes: usize) {
         self.state.settings.cache_size = bytes;
     }
 
-    /// Tells the task the time of the clock.
+    /// Sets the wall-clock time, in milliseconds since the Unix epoch.
     pub fn set_time(&mut self, now: i64) {
         self.state.wall_clock = now;
     }
@@ -215,8 +221,8 @@ impl Task {
         self.source_of(topic, false).is_some()
     }
 
-    /// Reads these topics from now on, and no others. New ones may match a pattern, and a topic may be deleted: then its
-    /// waiting records are dropped, and so are its offsets.
+    /// Replaces the set of input topics, which changes when a new topic matches a pattern or a
+    /// topic is deleted. Discards the buffered records and offsets of removed topics.
     pub fn read_topics(&mut self, topics: &BTreeSet<Arc<str>>) {
         if !self.queues.iter().all(|queue| topics.contains(&queue.topic)) {
             self.queues.retain(|queue| topics.contains(&queue.topic));
@@ -235,7 +241,7 @@ impl Task {
         }
     }
 
-    /// True if the topic fills a global store.
+    /// Returns true if the topic populates a global store.
     pub fn reads_globally(&self, topic: &str) -> bool {
         self.source_of(topic, true).is_some()
     }
@@ -247,7 +253,7 @@ impl Task {
         })
     }
 
-    /// Source that reads a topic, for global stores or for the tasks.
+    /// Returns the global or regular source node that reads a topic.
     fn source_of(&self, topic: &str, is_global: bool) -> Option<usize> {
         let mut sources = self.sources().filter(|(_, source)| source.is_global == is_global);
         sources.find(|(_, source)| source.topics.contain(topic)).map(|(id, _)| id)
@@ -257,7 +263,7 @@ impl Task {
         self.queues.iter().position(|queue| *queue.topic == *topic)
     }
 
-    /// Queue of a topic, which is made if a source reads the topic.
+    /// Returns a topic's queue, creating it if a source reads the topic.
     fn queue_for(&mut self, topic: &Arc<str>) -> Option<usize> {
         if let Some(queue) = self.queue_of(topic) {
             return Some(queue);
@@ -310,18 +316,20 @@ impl Task {
         }
     }
 
-    /// True if a record waits.
+    /// Returns true if any record is buffered.
     pub fn has_records(&self) -> bool {
         !self.next.is_empty()
     }
 
-    /// Timestamp of the record that would be processed next; -1 if that record cannot be read.
+    /// Returns the timestamp of the next record, -1 if that record is corrupt, or `None` if no
+    /// record is buffered.
     pub fn next_timestamp(&self) -> Option<i64> {
         self.next.peek_time()
     }
 
-    /// The smallest timestamp that the next record can have, among those that wait and those that are known to come. It is
-    /// `i64::MIN` if records may not have been fetched yet, and `None` if nothing waits or is to come.
+    /// Returns a lower bound for the next record's timestamp, considering both buffered and
+    /// expected records. Returns `i64::MIN` if there may be unfetched records, and `None` if
+    /// nothing is buffered or expected.
     pub fn earliest_timestamp(&self) -> Option<i64> {
         let may_wait = self.state.settings.idle >= 0;
         let empty = self.queues.iter().filter(|queue| may_wait && queue.head.is_none());
@@ -332,7 +340,7 @@ impl Task {
         expected.chain(self.next_timestamp()).min()
     }
 
-    /// True unless the task should wait for records of topics that have none.
+    /// Returns false if the task must wait for records on an input whose queue is empty.
     pub fn is_ready(&mut self) -> bool {
         let (idle, now) = (self.state.settings.idle, self.state.wall_clock);
         let next_timestamp = self.next_timestamp();
@@ -350,8 +358,8 @@ impl Task {
         is_ready
     }
 
-    /// Processes the waiting record with the smallest time. False if there is none, or if the task waits for records
-    /// of its other topics first, as `max.task.idle.ms` has it do.
+    /// Processes the head record with the lowest timestamp. Returns false if there is no record, or
+    /// if the task is waiting for another input as `max.task.idle.ms` requires.
     pub fn process(&mut self) -> Result<bool> {
         if !self.has_records() || !self.is_ready() {
             return Ok(false);
@@ -391,7 +399,8 @@ impl Task {
         Ok(true)
     }
 
-    /// Takes note of the next offset of a partition. Most records come from the partition of the one before.
+    /// Records a partition's next offset, with a fast path for consecutive records from the same
+    /// partition.
     fn processed(&mut self, topic: Arc<str>, partition: i32, next: i64) {
         match &mut self.last_offset {
             Some((last, of, offset)) if Arc::ptr_eq(last, &topic) && *of == partition => {
@@ -449,7 +458,8 @@ impl Task {
         Ok(())
     }
 
-    /// Empties the caches and returns the offsets to commit once all that the task produced is written.
+    /// Flushes the caches and returns the offsets to commit after all the task's output has been
+    /// written.
     pub fn commit(&mut self) -> Result<Offsets> {
         self.state.wants_commit = false;
         let mut context = self.context();
@@ -466,38 +476,39 @@ impl Task {
         Ok(std::mem::take(&mut self.offsets))
     }
 
-    /// True if a processor asked for a commit.
+    /// Returns true if a processor requested a commit.
     pub fn wants_commit(&self) -> bool {
         self.state.wants_commit
     }
 
-    /// Records to write, in order: those of sinks, changelogs and dead letters.
+    /// Takes the pending sink, changelog and dead-letter records, in order.
     pub fn take_produced(&mut self) -> Vec<ProducerRecord> {
         std::mem::take(&mut self.state.produced)
     }
 
-    /// As [`take_produced`](Self::take_produced), in exchange for an empty list whose memory is used again.
+    /// Like [`take_produced`](Self::take_produced), but swaps the records into `empty` so that its
+    /// allocation is reused.
     pub fn exchange_produced(&mut self, empty: &mut Vec<ProducerRecord>) {
         empty.clear();
         std::mem::swap(&mut self.state.produced, empty);
     }
 
-    /// Keeps forwarded records from now on instead of sending them to other processors.
+    /// Starts capturing forwarded records instead of sending them to child nodes.
     pub(crate) fn capture(&mut self) {
         self.state.captured = Some(Vec::new());
     }
 
-    /// Measures with a clock also what Kafka shows with `metrics.recording.level=DEBUG` alone.
+    /// Enables the metrics of `metrics.recording.level=DEBUG`, measured with `stopwatch`.
     pub fn measure_by(&mut self, stopwatch: Stopwatch) {
         self.state.meters.stopwatch = Some(stopwatch);
     }
 
-    /// Number of punctuations so far.
+    /// Returns the total number of punctuations.
     pub fn punctuations(&self) -> u64 {
         self.state.meters.punctuate.events()
     }
 
-    /// Metrics of the task, its nodes, stores and caches. Their tags begin with those given here.
+    /// Returns the metrics of the task and its nodes, stores and caches, with `tags` prepended.
     pub fn metrics(&mut self, mut tags: Vec<(&'static str, String)>) -> Vec<Metric> {
         tags.push(("task-id", self.state.settings.task_id.clone()));
         let now = self.state.wall_clock;
@@ -507,12 +518,12 @@ impl Task {
         reader.read(&mut self.state.meters)
     }
 
-    /// Number of records that were dropped so far.
+    /// Returns the total number of dropped records.
     pub fn dropped_records(&self) -> u64 {
         self.state.dropped
     }
 
-    /// Takes a record into its global store.
+    /// Applies a record to its global store.
     pub fn update_global(&mut self, record: InputRecord) -> Result<()> {
         self.state.is_global = true;
         let outcome = self.update_global_store(record);
@@ -557,7 +568,7 @@ impl Topics {
     }
 }
 
-/// Error that ends the application after a record could not be processed.
+/// Converts an unhandled processing error to the fatal error that the application sees.
 fn final_error(error: Error, where_it_failed: String) -> Error {
     match error.kind() {
         ErrorKind::FailedProcessing => {
@@ -573,7 +584,7 @@ fn final_error(error: Error, where_it_failed: String) -> Error {
 }
 
 impl ProcessorContext<'_> {
-    /// Has the handler decide about an error of a punctuation.
+    /// Passes a punctuation error to the processing exception handler.
     fn punctuation_failed(&mut self, error: Error) -> Result<()> {
         let cause = match error.kind() {
             ErrorKind::FailedProcessing => error.into_cause(),

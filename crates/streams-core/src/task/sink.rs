@@ -1,4 +1,4 @@
-//! Sinks: records leave the topology as bytes.
+//! Sink nodes, which serialize and partition output records.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,19 +17,19 @@ use crate::value::Value;
 /// A record to write to a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProducerRecord {
-    /// Topic.
+    /// The destination topic.
     pub topic: Arc<str>,
-    /// Partition; none if the key decides.
+    /// The destination partition. `None` partitions by key.
     pub partition: Option<i32>,
-    /// Bytes whose hash chooses the partition, if they are not the key's.
+    /// The bytes to hash for partitioning. `None` hashes the key.
     pub partition_by: Option<Bytes>,
     /// Key, or null.
     pub key: Option<Bytes>,
     /// Value, or null.
     pub value: Option<Bytes>,
-    /// Timestamp; none for the time of writing.
+    /// Milliseconds since the Unix epoch. `None` uses the send time.
     pub timestamp: Option<i64>,
-    /// Headers.
+    /// The record's headers.
     pub headers: Vec<Header>,
 }
 
@@ -38,7 +38,7 @@ pub struct ProducerRecord {
 pub struct TopicNameExtractor {
     /// Name that `Topology::describe` shows.
     pub name: String,
-    /// Topic for a key, a value and the origin of their record.
+    /// Returns the topic, given a record's key, value and source metadata.
     pub extract: ExtractTopic,
 }
 
@@ -46,15 +46,15 @@ pub struct TopicNameExtractor {
 pub type ExtractTopic =
     Arc<dyn Fn(Nullable<'_>, Nullable<'_>, &RecordMetadata) -> Result<String> + Send + Sync>;
 
-/// Chooses the partitions of each record: Kafka's `StreamPartitioner`.
+/// Chooses the partitions of each record, like Kafka's `StreamPartitioner`.
 ///
-/// Given are topic, key, value and the number of the topic's partitions. Several partitions each get the record, and
-/// with none it is dropped; no answer leaves the choice to the key.
+/// The arguments are the topic, key, value and partition count. The record is sent to every
+/// returned partition, so an empty set drops it. `None` partitions by key.
 pub type StreamPartitioner = Arc<
     dyn Fn(&str, Nullable<'_>, Nullable<'_>, i32) -> Result<Option<BTreeSet<i32>>> + Send + Sync,
 >;
 
-/// Finds the number of a topic's partitions.
+/// Returns the partition count of a topic.
 pub type PartitionCount = Arc<dyn Fn(&str) -> Result<i32> + Send + Sync>;
 
 /// Topic that a sink writes to.
@@ -83,7 +83,8 @@ impl SinkNode {
         };
         let content = (Part::Value, value, &self.value);
         let Some(value) = self.write(context, &topic, record, content)? else { return Ok(()) };
-        // An answer goes back to the partition of the row that asked, unless the application partitions that table.
+        // A foreign-key join response returns to the subscriber's partition, unless that table has
+        // a custom partitioner.
         let response = record.value.as_ref().filter(|_| self.partitioner.is_none());
         let response = response.and_then(Value::get::<Response>);
         let written = ProducerRecord {
@@ -112,7 +113,7 @@ impl SinkNode {
         Ok(())
     }
 
-    /// True unless the topic's gate refuses a record.
+    /// Returns true unless the topic's gate rejects the record.
     fn takes(&self, context: &ProcessorContext<'_>, record: &ProducerRecord) -> bool {
         let Some(gate) = &self.gate else { return true };
         gate.takes(&LeavingRecord {
@@ -124,7 +125,7 @@ impl SinkNode {
         })
     }
 
-    /// Partitions that the application chooses for a record; none leaves them to its key.
+    /// Returns the partitions chosen by the custom partitioner, or `None` to partition by key.
     fn partitions(
         &self,
         context: &ProcessorContext<'_>,
@@ -136,7 +137,7 @@ impl SinkNode {
         partitioner(topic, record.key.as_ref(), record.value.as_ref(), count)
     }
 
-    /// Bytes of a key or value. None if it cannot be written, and the record is left out for it.
+    /// Serializes a key or value. Returns `None` if that failed and the record is to be dropped.
     fn write(
         &self,
         context: &mut ProcessorContext<'_>,
@@ -169,19 +170,21 @@ impl SinkNode {
             "Unable to serialize record. ProducerRecord(topic=[{topic}], partition=[null], timestamp=[{}]",
             record.timestamp
         );
-        // The processor above has failed, too: its handler is asked as well.
+        // The error propagates to the parent processor, so the processing exception handler sees it
+        // too.
         Err(Error::streams(message).caused_by(error))
     }
 }
 
-/// Memory that the keys and values of many records share.
+/// An arena that the serialized keys and values of many records share.
 #[derive(Default)]
 pub(crate) struct Written(BytesMut);
 
 impl Written {
     /// Bytes to allocate at a time.
     const BLOCK: usize = 16 * 1024;
-    /// Room that has to be left for another key or value; a larger one gets a block of its own.
+    /// A new block is allocated when less than this remains. A value that does not fit gets its own
+    /// allocation.
     const ROOM: usize = 1024;
 
     fn write(&mut self, topic: &str, content: &Value, serde: &dyn Serde) -> Result<Bytes> {
@@ -190,7 +193,7 @@ impl Written {
         if is_written? { Ok(bytes) } else { serde.serialize(topic, content) }
     }
 
-    /// Empty memory to write to.
+    /// Returns an empty buffer to write to.
     pub fn memory(&mut self) -> &mut BytesMut {
         if self.0.capacity() < Self::ROOM {
             self.0 = BytesMut::with_capacity(Self::BLOCK);
@@ -198,7 +201,7 @@ impl Written {
         &mut self.0
     }
 
-    /// Takes what was written.
+    /// Takes the bytes written since the last call.
     pub fn take(&mut self) -> Bytes {
         self.0.split().freeze()
     }

@@ -1,4 +1,4 @@
-//! State of a task: everything that changes while it runs.
+//! The settings and mutable state of a task.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -21,20 +21,21 @@ pub(crate) struct TaskSettings {
     pub config: StreamsConfig,
     pub task_id: String,
     pub partition: i32,
-    /// Bytes that all caches together may hold.
+    /// Combined size limit of the task's caches, in bytes.
     pub cache_size: usize,
-    /// Milliseconds to wait for topics without records; -1 for not at all.
+    /// `max.task.idle.ms`. -1 disables idling.
     pub idle: i64,
-    /// Least time between two looks for results whose window has closed.
+    /// Minimum interval between checks for closed windows, in milliseconds.
     pub emit_interval: i64,
     pub deserialization: ErrorHandlerRef,
     pub processing: ErrorHandlerRef,
     pub production: ErrorHandlerRef,
     pub dead_letter_topic: Option<Arc<str>>,
-    /// True if somebody may ask for the source's record after an error in what leaves a cache.
+    /// True if cache entries keep the raw source record, because an exception handler may need it
+    /// during a flush.
     pub keeps_source: bool,
     pub partition_count: PartitionCount,
-    /// Wrapper around all processors, if the settings name one.
+    /// The processor wrapper, if configured.
     pub wrapper: Option<ProcessorWrapperRef>,
 }
 
@@ -48,20 +49,20 @@ pub(crate) struct TaskState {
     by_stream_time: Punctuations,
     by_wall_clock: Punctuations,
     pub produced: Vec<ProducerRecord>,
-    /// Memory for their keys and values.
+    /// Arena for the keys and values in `produced`.
     pub written: Written,
-    /// Memory for rows on their way to disk.
+    /// Arena for flushed rows that are waiting to be written to disk.
     pub flushed: Written,
-    /// Memory for the bytes of a key, by which a row is found.
+    /// Scratch buffer for encoding store keys.
     pub place: BytesMut,
     pub dropped: u64,
     pub wants_commit: bool,
     /// True while a record of a global store is being processed.
     pub is_global: bool,
     pub meters: TaskMeters,
-    /// Forwarded records with the child that they are for, in the test of a single processor.
+    /// Forwarded records and their target child, captured when unit testing a processor.
     pub captured: Option<Vec<(Record, Option<String>)>>,
-    /// Times that are committed with the offsets, by the store of the processor that goes on with them.
+    /// Processor times that are committed with the offsets, by store name.
     pub processor_metadata: BTreeMap<String, i64>,
     /// Times that the two sides of a stream join share, by the join's name.
     pub join_times: HashMap<String, Arc<SharedTime>>,
@@ -99,7 +100,7 @@ impl TaskState {
         }
     }
 
-    /// Bytes that all caches together hold.
+    /// Returns the combined size of the task's caches.
     pub fn cached_bytes(&self) -> usize {
         self.stores.iter().filter_map(|store| store.cache.as_ref()).map(|cache| cache.size()).sum()
     }

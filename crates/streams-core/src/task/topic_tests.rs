@@ -1,4 +1,4 @@
-//! Topics that a running task begins to read, and those that it loses.
+//! Tests adding and removing the input topics of a running task.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use crate::topology::TaskOptions;
 use crate::typed::{KStream, StreamsBuilder};
 use crate::{StreamsConfig, TopicSelection};
 
-/// Task that passes on what it reads from `also` and from all topics that begin with `in-`.
+/// Creates a task that copies records from `also` and from all topics that start with `in-`.
 fn task() -> Task {
     let config = StreamsConfig::new([("application.id", "app")]);
     let builder = StreamsBuilder::new(&config);
@@ -34,7 +34,7 @@ fn give(task: &mut Task, topic: &str, offset: i64, timestamp: i64) {
         .expect("taken");
 }
 
-/// Values that come out once all records are processed.
+/// Processes all records and returns the output values.
 fn output(task: &mut Task) -> Vec<String> {
     while task.process().expect("processed") {}
     let produced = task.take_produced().into_iter();

@@ -1,4 +1,4 @@
-//! Driver for tests: runs a topology without a cluster, with the clock in the test's hand.
+//! The test driver, which runs a topology without a cluster and lets the test control the clock.
 
 mod run;
 mod topics;
@@ -20,24 +20,25 @@ use run::Run;
 
 pub use topics::{TestInputTopic, TestOutputTopic, TestRecord};
 
-/// Runs a whole topology as one task, with one partition of each topic.
+/// Runs a whole topology as one task, with one partition per topic.
 ///
-/// Every record is processed at once, with all that it leads to: what is written to a topic that the topology reads
-/// goes back into it. Then the caches are emptied, as at a commit.
+/// Each input record is processed synchronously, and output to a topic that the topology reads is
+/// fed back in. Caches are flushed after every record, as on a commit.
 pub struct TopologyTestDriver(Rc<RefCell<Run>>);
 
 impl TopologyTestDriver {
-    /// Driver whose clock shows `now`, in milliseconds since 1970.
+    /// Creates a driver whose wall clock starts at `now`, in milliseconds since the Unix epoch.
     pub fn new(topology: &Topology, config: &StreamsConfig, now: i64) -> Result<Self> {
         Run::new(topology, config, now).map(|run| Self(Rc::new(RefCell::new(run))))
     }
 
-    /// A topic that the test writes to. Its records get the time that the driver's clock shows now.
+    /// Returns a handle for writing to a topic. Its default record timestamp starts at the driver's
+    /// current time.
     pub fn create_input_topic<K: Data, V: Data>(&self, topic: &str) -> TestInputTopic<K, V> {
         self.create_input_topic_with(topic, K::serde(), V::serde())
     }
 
-    /// The same with serdes other than those of the types.
+    /// Like `create_input_topic`, with explicit serdes.
     pub fn create_input_topic_with<K: Data, V: Data>(
         &self,
         topic: &str,
@@ -47,12 +48,12 @@ impl TopologyTestDriver {
         TestInputTopic::new(self.0.clone(), topic, (key_serde, value_serde))
     }
 
-    /// A topic that the test reads.
+    /// Returns a handle for reading from a topic.
     pub fn create_output_topic<K: Data, V: Data>(&self, topic: &str) -> TestOutputTopic<K, V> {
         self.create_output_topic_with(topic, K::serde(), V::serde())
     }
 
-    /// The same with serdes other than those of the types.
+    /// Like `create_output_topic`, with explicit serdes.
     pub fn create_output_topic_with<K: Data, V: Data>(
         &self,
         topic: &str,
@@ -62,7 +63,7 @@ impl TopologyTestDriver {
         TestOutputTopic::new(self.0.clone(), topic, (key_serde, value_serde))
     }
 
-    /// Writes a record as bytes to a topic and runs all that it leads to.
+    /// Writes a serialized record to a topic and processes it to completion.
     pub fn pipe_input(
         &mut self,
         topic: &str,
@@ -73,12 +74,12 @@ impl TopologyTestDriver {
         self.0.borrow_mut().pipe(topic, record, timestamp, headers)
     }
 
-    /// Moves the clock on and runs the punctuations that are due.
+    /// Advances the wall clock and runs the punctuations that are due.
     pub fn advance_wall_clock_time(&self, time: impl Milliseconds) -> Result<()> {
         self.0.borrow_mut().advance(time.milliseconds())
     }
 
-    /// Names of the topics that were written so far.
+    /// Returns the names of the topics that the topology has written to.
     pub fn produced_topic_names(&self) -> Vec<String> {
         self.0.borrow().output.keys().map(|topic| topic.to_string()).collect()
     }
@@ -88,27 +89,28 @@ impl TopologyTestDriver {
         self.0.borrow_mut().output.get_mut(topic).map(std::mem::take).unwrap_or_default().into()
     }
 
-    /// Access to the stores.
+    /// Returns a handle for accessing the stores.
     pub fn stores(&self) -> TestStores<'_> {
         TestStores(self.0.borrow_mut())
     }
 
-    /// Number of records that were dropped so far.
+    /// Returns the total number of dropped records.
     pub fn dropped_records(&self) -> u64 {
         self.0.borrow().task.dropped_records()
     }
 }
 
-/// Stores of a topology under test. While it is there, the driver cannot run.
+/// The stores of a topology under test. Drop this handle before using the driver again, or the
+/// driver panics.
 pub struct TestStores<'d>(RefMut<'d, Run>);
 
 impl TestStores<'_> {
-    /// A store with types, such as `KeyValueStore<String, i64>`.
+    /// Returns a typed store, such as `KeyValueStore<String, i64>`.
     pub fn get_state_store<'c, S: StateStore<'c>>(&'c mut self, name: &str) -> Result<S> {
         S::open(self.untyped(), name)
     }
 
-    /// Access to the stores without types.
+    /// Returns a context for untyped access to the stores.
     pub fn untyped(&mut self) -> ProcessorContext<'_> {
         self.0.task.context()
     }

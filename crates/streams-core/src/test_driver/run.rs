@@ -1,4 +1,4 @@
-//! A task that is fed by a test.
+//! Runs the test driver's task and simulates its topics.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -30,7 +30,7 @@ impl Run {
         Ok(Self { task, now, offsets: BTreeMap::new(), output: BTreeMap::new() })
     }
 
-    /// Writes a record to a topic and runs all that it leads to.
+    /// Writes a record to a topic and processes it to completion.
     pub fn pipe(
         &mut self,
         topic: &str,
@@ -69,7 +69,7 @@ impl Run {
         Ok(())
     }
 
-    /// Keeps what was written, and feeds what the topology reads back into it.
+    /// Collects the output, and feeds back the records for topics that the topology reads.
     fn capture(&mut self) -> Result<()> {
         for record in self.task.take_produced() {
             let topic = record.topic.clone();
@@ -82,7 +82,7 @@ impl Run {
         Ok(())
     }
 
-    /// Moves the clock on and runs the punctuations that are due.
+    /// Advances the wall clock and runs the punctuations that are due.
     pub fn advance(&mut self, milliseconds: i64) -> Result<()> {
         self.now += milliseconds;
         self.task.set_time(self.now);

@@ -1,4 +1,4 @@
-//! Topics of a test, with types.
+//! The test driver's typed input and output topics.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -21,7 +21,7 @@ pub struct TestInputTopic<K, V> {
     topic: String,
     key: SerdeRef,
     value: SerdeRef,
-    /// Time of the next record without one of its own.
+    /// Default timestamp for the next record.
     time: Cell<i64>,
     types: PhantomData<fn(K, V)>,
 }
@@ -35,21 +35,21 @@ pub struct TestOutputTopic<K, V> {
     types: PhantomData<fn() -> (K, V)>,
 }
 
-/// A record of a test's topic.
+/// A record written to or read from a test topic.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TestRecord<K, V> {
-    /// Key.
+    /// The record's key.
     pub key: K,
-    /// Value.
+    /// The record's value.
     pub value: V,
-    /// Milliseconds since 1970.
+    /// Milliseconds since the Unix epoch.
     pub timestamp: i64,
-    /// Headers.
+    /// The record's headers.
     pub headers: Vec<Header>,
 }
 
 impl<K, V> TestRecord<K, V> {
-    /// Record without headers.
+    /// Creates a record with no headers.
     pub fn new(key: K, value: V, timestamp: i64) -> Self {
         Self { key, value, timestamp, headers: Vec::new() }
     }
@@ -65,17 +65,17 @@ impl<K: Data, V: Data> TestInputTopic<K, V> {
         Self { run, topic: topic.to_owned(), key, value, time, types: PhantomData }
     }
 
-    /// Writes a record and runs all that it leads to.
+    /// Writes a record and processes it to completion.
     pub fn pipe_input(&self, key: K::Ref<'_>, value: V::Ref<'_>) -> Result<()> {
         self.pipe_input_at(key, value, self.time.get())
     }
 
-    /// Writes a record with a timestamp, in milliseconds since 1970.
+    /// Writes a record with a timestamp, in milliseconds since the Unix epoch.
     pub fn pipe_input_at(&self, key: K::Ref<'_>, value: V::Ref<'_>, timestamp: i64) -> Result<()> {
         self.pipe_record(TestRecord::new(K::own(key), V::own(value), timestamp))
     }
 
-    /// Writes a record with all its parts.
+    /// Writes a record with a timestamp and headers.
     pub fn pipe_record(&self, record: TestRecord<K, V>) -> Result<()> {
         let TestRecord { key, value, timestamp, headers } = record;
         let write = |value: Option<crate::value::Value>, serde: &SerdeRef| {
@@ -85,7 +85,7 @@ impl<K: Data, V: Data> TestInputTopic<K, V> {
         self.run.borrow_mut().pipe(&self.topic, pair, timestamp, headers)
     }
 
-    /// Moves on the time that records without a timestamp get. The driver's clock stays as it is.
+    /// Advances the default record timestamp. Does not affect the driver's wall clock.
     pub fn advance_time(&self, time: impl Milliseconds) {
         self.time.set(self.time.get() + time.milliseconds());
     }
@@ -100,7 +100,7 @@ impl<K: Data, V: Data> TestOutputTopic<K, V> {
         Self { run, topic: topic.to_owned(), key, value, types: PhantomData }
     }
 
-    /// Takes the next record. It is an error if there is none.
+    /// Takes the next record. Fails if the topic is empty.
     pub fn read_record(&self) -> Result<TestRecord<K, V>> {
         let next = self
             .run
@@ -147,12 +147,12 @@ impl<K: Data, V: Data> TestOutputTopic<K, V> {
         Ok(self.read_key_values_to_list()?.into_iter().collect())
     }
 
-    /// True if all records have been taken.
+    /// Returns true if there are no unread records.
     pub fn is_empty(&self) -> bool {
         self.get_queue_size() == 0
     }
 
-    /// Number of records that have not been taken.
+    /// Returns the number of unread records.
     pub fn get_queue_size(&self) -> usize {
         self.run.borrow().output.get(&self.topic[..]).map_or(0, |records| records.len())
     }

@@ -1,7 +1,7 @@
-//! Groups of copartitioned topics, as Kafka Streams tells them to the brokers of a streams group.
+//! Copartition groups, in the form that Kafka Streams sends to the coordinator of a streams group.
 //!
-//! The brokers compare the topologies of members list by list, and Kafka Streams takes these lists out of hash sets. So
-//! their order here is that of Java's sets.
+//! The coordinator compares members' topologies as ordered lists, and Kafka Streams builds those
+//! lists from hash sets. This module therefore reproduces the iteration order of Java's `HashSet`.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -15,7 +15,8 @@ use crate::config::StreamsConfig;
 use crate::dsl::TopicSelection;
 
 impl Topology {
-    /// Topics that must have the same number of partitions. Joins that share a topic make one group.
+    /// Returns the groups of topics that must have the same partition count. Joins that share a
+    /// topic form one group.
     pub fn copartition_groups(&self, config: &StreamsConfig) -> Vec<Vec<Arc<str>>> {
         merged(self.copartitioned.iter().map(|sources| self.topics_read_by(sources, config)))
     }
@@ -35,8 +36,8 @@ impl Topology {
     }
 }
 
-/// Adds the topics of each join to the first group that has one of them. As in Kafka Streams, a join that connects two
-/// groups does not unite them.
+/// Adds the topics of each join to the first group that contains any of them. As in Kafka Streams,
+/// a join that connects two groups does not merge them.
 fn merged(joins: impl Iterator<Item = Vec<Arc<str>>>) -> Vec<Vec<Arc<str>>> {
     let mut groups: Vec<Vec<Arc<str>>> = Vec::new();
     // Topics in the order of their first join, and the latest group of each.
@@ -60,7 +61,7 @@ fn merged(joins: impl Iterator<Item = Vec<Arc<str>>>) -> Vec<Vec<Arc<str>>> {
     let mut distinct: Vec<(i32, Vec<Arc<str>>)> = Vec::new();
     for topic in &topics {
         let group = std::mem::take(&mut groups[places[topic]]);
-        // The hash code of a set is the sum of those of its elements.
+        // A Java set's hash code is the sum of its elements' hash codes.
         let hash = group.iter().fold(0, |sum: i32, topic| sum.wrapping_add(topic.hash_code()));
         distinct.extend((!group.is_empty()).then_some((hash, group)));
     }
@@ -69,7 +70,7 @@ fn merged(joins: impl Iterator<Item = Vec<Arc<str>>>) -> Vec<Vec<Arc<str>>> {
     distinct.into_iter().map(|(_, group)| group).collect()
 }
 
-/// Adds topics to a list that stands for a `HashSet`.
+/// Adds topics to a list that emulates a Java `HashSet`.
 fn add(set: &mut Vec<Arc<str>>, topics: Vec<Arc<str>>) {
     for topic in topics {
         if !set.contains(&topic) {

@@ -1,4 +1,4 @@
-//! Text of a topology, as Kafka prints it.
+//! Formats a topology description in the same way as Kafka Streams.
 
 use std::fmt::Write;
 
@@ -10,7 +10,7 @@ use crate::dsl::TopicSelection;
 use crate::task::Destination;
 
 impl Topology {
-    /// Text of all sub-topologies with their nodes, stores and topics.
+    /// Returns a description of all subtopologies with their nodes, stores and topics.
     pub fn describe(&self) -> String {
         let mut text = "Topologies:\n ".to_owned();
         for (id, nodes) in self.subtopologies().iter().enumerate() {
@@ -40,7 +40,7 @@ impl Topology {
     }
 }
 
-/// Names in the order of a `HashSet` that was made of another collection.
+/// Joins names in the iteration order of a `HashSet` copied from another collection.
 fn names<'n>(names: impl IntoIterator<Item = &'n String>) -> String {
     let mut names: Vec<&str> = names.into_iter().map(String::as_str).collect();
     sort_as_copied_hash_set(&mut names, |name| name);

@@ -1,8 +1,8 @@
-//! Sub-topologies: nodes that hang together, directly or through a store.
+//! Groups nodes into subtopologies, whose nodes are connected directly or through a shared store.
 
 use std::collections::HashMap;
 
-/// Sets of names that are merged step by step.
+/// A union-find structure over node names.
 #[derive(Clone, Default)]
 pub(super) struct Groups {
     parents: HashMap<String, String>,
@@ -18,7 +18,7 @@ impl Groups {
         self.parents.insert(one, other);
     }
 
-    /// Name that stands for the whole group.
+    /// Returns the representative of a name's group.
     pub fn root<'a>(&'a self, name: &'a str) -> &'a str {
         let mut at = name;
         while let Some(parent) = self.parents.get(at).filter(|parent| *parent != at) {

@@ -1,7 +1,7 @@
-//! Java's `TreeSet`, for elements whose order changes while they are in it.
+//! Emulates Java's `TreeSet` for elements whose ordering changes after insertion.
 //!
-//! A new element is compared with those on its way down the tree alone. Where the elements are no longer in order, its
-//! place follows from the shape of the tree.
+//! A new element is only compared with the elements on its search path. Once the existing elements
+//! are out of order, its position depends on the exact shape of the tree.
 
 use std::cmp::Ordering;
 
@@ -22,7 +22,7 @@ struct Entry {
 }
 
 impl TreeSet {
-    /// Adds a number that is not there yet.
+    /// Inserts a value unless it compares equal to an element on its search path.
     pub fn insert(&mut self, value: usize, order: impl Fn(usize, usize) -> Ordering) {
         let (mut parent, mut side, mut next) = (None, 0, self.root);
         while let Some(place) = next {
@@ -43,7 +43,7 @@ impl TreeSet {
         self.balance(new);
     }
 
-    /// Restores the rules of the tree above a new entry.
+    /// Restores the red-black invariants after an insertion.
     fn balance(&mut self, mut place: usize) {
         while let Some(mut parent) = self.entries[place].parent.filter(|at| self.is_red(*at)) {
             let Some(above) = self.entries[parent].parent else { break };
@@ -78,7 +78,7 @@ impl TreeSet {
         usize::from(self.entries[parent].children[1] == Some(child))
     }
 
-    /// Moves an entry down to one side; its child on the other side takes its place.
+    /// Rotates an entry down toward `side`. Its child on the other side replaces it.
     fn rotate(&mut self, place: usize, side: usize) {
         let Some(risen) = self.entries[place].children[1 - side] else { return };
         let between = self.entries[risen].children[side];
@@ -99,7 +99,7 @@ impl TreeSet {
         self.entries[place].parent = Some(risen);
     }
 
-    /// Numbers from left to right.
+    /// Returns the values by in-order traversal.
     pub fn values(&self) -> Vec<usize> {
         let (mut found, mut above, mut next) = (Vec::new(), Vec::new(), self.root);
         loop {

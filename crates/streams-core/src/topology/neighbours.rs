@@ -1,4 +1,5 @@
-//! Neighbours of nodes in the order of Java's collections, which shows in the text of a topology.
+//! Orders each node's parents and children as Java's collections do, because the order is visible
+//! in topology descriptions.
 
 use std::cmp::Ordering;
 use std::collections::HashMap;
@@ -8,13 +9,13 @@ use ottla_java::order::sort_as_hash_map;
 use super::NodeSpec;
 use super::java_tree::TreeSet;
 
-/// Nodes of a sub-topology, parents first, with their neighbours in Kafka's order.
+/// The nodes of a subtopology, parents first, with their neighbors in Kafka's order.
 ///
-/// A node's size counts itself and all below it, once for every way there. Neighbours are sorted by the sizes that they
-/// had when they were connected, so the order of the connections matters, too.
+/// A node's size counts the node and its descendants, once per path. Neighbors are sorted by their
+/// sizes at the time they were connected, so the order of the connections matters too.
 pub(super) struct Neighbours<'a> {
     nodes: &'a [&'a NodeSpec],
-    /// Nodes below each one, as far as they are connected.
+    /// The children connected to each node so far.
     below: Vec<Vec<usize>>,
     parents: Vec<TreeSet>,
     children: Vec<TreeSet>,
@@ -54,7 +55,7 @@ impl<'a> Neighbours<'a> {
         sizes
     }
 
-    /// All nodes, the largest first, each with the names of its parents and its children.
+    /// Returns all nodes, largest first, with the names of their parents and children.
     pub fn in_order(&self) -> Vec<(&'a NodeSpec, String, String)> {
         let sizes = self.sizes();
         let mut nodes: Vec<usize> = (0..self.nodes.len()).collect();
@@ -70,7 +71,7 @@ impl<'a> Neighbours<'a> {
     }
 }
 
-/// The larger node first; of equal ones by name.
+/// Orders nodes by descending size, then by name.
 fn order(nodes: &[&NodeSpec], sizes: &[u64], one: usize, other: usize) -> Ordering {
     sizes[other].cmp(&sizes[one]).then_with(|| nodes[one].name.cmp(&nodes[other].name))
 }

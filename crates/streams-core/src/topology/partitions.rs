@@ -1,4 +1,4 @@
-//! Numbers of partitions: what internal topics need, and the tasks that follow.
+//! Derives the partition counts of internal topics and the resulting tasks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,30 +7,30 @@ use super::{SubtopologyTopics, compiled};
 use crate::error::{Error, ErrorKind, Result};
 use crate::task::TaskId;
 
-/// Numbers of partitions by topic.
+/// Partition counts by topic.
 pub type PartitionCounts = BTreeMap<Arc<str>, i32>;
 
-/// A topic that belongs to the application itself.
+/// A repartition or changelog topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InternalTopic {
-    /// Name in the cluster.
+    /// Full topic name, including the application ID prefix.
     pub name: Arc<str>,
     /// Number of partitions.
     pub partitions: i32,
-    /// Configuration.
+    /// Topic configuration to create the topic with.
     pub configs: BTreeMap<String, String>,
 }
 
 /// Partitions of a task.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TaskPartitions {
-    /// Partitions that it reads.
+    /// The input partitions.
     pub sources: BTreeSet<(Arc<str>, i32)>,
     /// Changelog partitions by store.
     pub changelogs: BTreeMap<Arc<str>, (Arc<str>, i32)>,
 }
 
-/// Tasks of an application, and the topics that it needs beside those of others.
+/// The tasks and internal topics of an application.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TaskPlan {
     /// Repartition topics and changelogs.
@@ -40,7 +40,8 @@ pub struct TaskPlan {
 }
 
 impl TaskPlan {
-    /// Plan for a cluster whose topics have these numbers of partitions.
+    /// Computes the plan from the partition counts of the existing topics. Fails if a source topic
+    /// is missing or copartitioned topics have different counts.
     pub fn new(subtopologies: &[SubtopologyTopics], existing: &PartitionCounts) -> Result<Self> {
         let subtopologies = with_patterns(subtopologies, existing)?;
         let counts = settle(&subtopologies, existing)?;
@@ -77,7 +78,7 @@ impl TaskPlan {
         Ok(plan)
     }
 
-    /// Task that reads a partition.
+    /// Returns the task that reads a partition, if any.
     pub fn task_of(&self, topic: &str, partition: i32) -> Option<TaskId> {
         let reads = |task: &TaskPartitions| {
             task.sources.iter().any(|(read, at)| **read == *topic && *at == partition)
@@ -86,7 +87,7 @@ impl TaskPlan {
     }
 }
 
-/// Configuration of repartition topics.
+/// Returns the default configuration of repartition topics.
 pub(super) fn repartition_configs() -> BTreeMap<String, String> {
     let configs = [
         ("cleanup.policy", "delete"),
@@ -97,7 +98,7 @@ pub(super) fn repartition_configs() -> BTreeMap<String, String> {
     configs.map(|(key, value)| (key.to_owned(), value.to_owned())).into()
 }
 
-/// Sub-topologies with the topics that their patterns match.
+/// Returns the subtopologies with their patterns resolved to topics.
 fn with_patterns(
     subtopologies: &[SubtopologyTopics],
     existing: &PartitionCounts,
@@ -113,7 +114,8 @@ fn with_patterns(
     Ok(found)
 }
 
-/// Numbers of partitions of all source topics, those of repartition topics worked out from the others.
+/// Returns the partition counts of all source topics. Repartition topics derive their counts from
+/// upstream topics.
 fn settle(
     subtopologies: &[SubtopologyTopics],
     existing: &PartitionCounts,
@@ -177,8 +179,8 @@ fn merged_groups(subtopologies: &[SubtopologyTopics]) -> Vec<BTreeSet<Arc<str>>>
     merged
 }
 
-/// Most partitions of the topics that the writers of a repartition topic read; none while all of them are unknown. Two
-/// sub-topologies may read each other's topics, as those of a foreign-key join do.
+/// Returns the highest known partition count among the topics upstream of a repartition topic.
+/// Unknown counts are skipped because subtopologies can form a cycle, as in a foreign-key join.
 fn partitions_above(
     topic: &Arc<str>,
     subtopologies: &[SubtopologyTopics],
@@ -189,7 +191,7 @@ fn partitions_above(
     read.filter_map(|topic| counts.get(topic).copied()).max()
 }
 
-/// Gives the repartition topics of a group the number of partitions that the others have.
+/// Sets the repartition topics of a copartition group to the partition count of its other topics.
 fn copartition(
     group: &BTreeSet<Arc<str>>,
     repartitions: &BTreeMap<Arc<str>, Option<i32>>,
@@ -244,7 +246,7 @@ mod tests {
         topics.iter().map(|(topic, partitions)| (Arc::from(*topic), *partitions)).collect()
     }
 
-    /// A topic `in` whose records go through `again` into a store.
+    /// Returns a topology that reads `in`, repartitions through `again` and writes to a store.
     fn two_stages() -> Vec<SubtopologyTopics> {
         let changelog = super::super::Changelog {
             store: "counts".into(),

@@ -1,4 +1,4 @@
-//! Start of a task: the nodes and stores of a topology with the serdes and handlers that the settings name.
+//! Creates a task from a topology, resolving the configured serdes and handlers.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,26 +16,27 @@ use crate::task::{
 };
 use crate::value::Value;
 
-/// Place and time at which a task starts.
+/// Parameters for creating a task.
 #[derive(Clone, Debug, Default)]
 pub struct TaskOptions {
-    /// Name of the task, with the partition of the sources' topics that it reads.
+    /// The task ID, which includes the input partition.
     pub id: TaskId,
-    /// Time of the clock.
+    /// The initial wall-clock time, in milliseconds since the Unix epoch.
     pub wall_clock: i64,
-    /// Least time between two looks for windows that have closed.
+    /// Minimum interval between checks for closed windows, in milliseconds.
     pub emit_interval: i64,
 }
 
 impl Topology {
-    /// Task that runs the whole topology, and is ready for records.
+    /// Creates and initializes a task that runs the whole topology.
     pub fn start(&self, config: &StreamsConfig, options: &TaskOptions) -> Result<Task> {
         let mut task = self.task(config, options)?;
         task.init()?;
         Ok(task)
     }
 
-    /// Task that runs the whole topology once its stores are restored and [`Task::init`] was called.
+    /// Creates a task that runs the whole topology. Restore its stores and call [`Task::init`]
+    /// before processing.
     pub fn task(&self, config: &StreamsConfig, options: &TaskOptions) -> Result<Task> {
         config.check()?;
         let settings = TaskSettings {
@@ -66,7 +67,7 @@ impl Topology {
         Ok(Task::new(nodes, state))
     }
 
-    /// Bytes of a key of a store.
+    /// Serializes a key with a store's key serde. Fails if the store is unknown.
     pub fn key_bytes(&self, store: &str, key: &Value, config: &StreamsConfig) -> Result<Bytes> {
         let Some(store) = self.stores.iter().find(|entry| entry.spec.name == store) else {
             return Err(Error::argument(format!("Unknown store: {store}")));
@@ -74,7 +75,8 @@ impl Topology {
         self.slot(store, config, false)?.key_bytes(key)
     }
 
-    /// Bytes of a key in a topic that the topology reads.
+    /// Serializes a key with a source topic's key serde. Fails if the topology does not read the
+    /// topic.
     pub fn input_key_bytes(
         &self,
         topic: &str,
@@ -95,7 +97,7 @@ impl Topology {
         config.serde(&source.key, &format!("topic {topic}"))?.serialize(topic, key)
     }
 
-    /// Stores that a processor uses, in the order in which their caches are emptied: global ones first.
+    /// Returns the stores in use, in cache flush order. Global stores come first.
     fn used_stores(&self) -> Vec<&StoreEntry> {
         let mut used: Vec<&StoreEntry> =
             self.stores.iter().filter(|store| store.is_global).collect();
@@ -184,7 +186,7 @@ impl Topology {
         Ok(Node { name: node.name[..].into(), role, children, stores: used })
     }
 
-    /// Name of a topic in the cluster: those of the application itself begin with its id.
+    /// Returns a topic's full name. Internal topics are prefixed with the application ID.
     pub(super) fn decorated(&self, topic: &str, config: &StreamsConfig) -> Arc<str> {
         if self.internal_topics.contains_key(topic) {
             return format!("{}-{topic}", config.application_id()).into();

@@ -1,4 +1,4 @@
-//! Stores of a topology, and the processors that may use them.
+//! Adds stores to a topology and connects them to processors.
 
 use std::sync::Arc;
 
@@ -45,7 +45,7 @@ impl Topology {
         Ok(self)
     }
 
-    /// Lets a processor use stores.
+    /// Connects a processor to stores. Fails if any of them has not been added.
     pub fn connect_processor_and_state_stores(
         &mut self,
         processor: &str,
@@ -88,7 +88,8 @@ impl Topology {
         }
     }
 
-    /// Adds a store that holds all of a topic in every instance, and the processor that fills it.
+    /// Adds a global store, and the processor that populates it from all partitions of `topic` on
+    /// every instance.
     pub fn add_global_store(
         &mut self,
         store: &StoreBuilder,
@@ -112,7 +113,7 @@ impl Topology {
         (processor, supplier): (&str, OperatorSupplier),
     ) -> Result<&mut Self> {
         let TopicSelection::Topics(topics) = &source_spec.topics else {
-            return Err(Error::topology("a global store reads one topic"));
+            return Err(Error::topology("a global store must read exactly one topic"));
         };
         self.check_new(source)?;
         self.check_new(processor)?;
@@ -142,7 +143,8 @@ impl Topology {
         Ok(self)
     }
 
-    /// Adds a store that a topic fills: as a global one, but only with the partitions of its task.
+    /// Adds a store that is populated from a topic. Unlike a global store, each task holds only its
+    /// own partition.
     pub fn add_read_only_state_store(
         &mut self,
         store: &StoreBuilder,
@@ -179,24 +181,25 @@ impl Topology {
         self.stores.iter().any(|store| store.spec.name == name)
     }
 
-    /// Kind of a store: `key-value`, `versioned`, `window` or `session`.
+    /// Returns the kind of a store (`key-value`, `versioned`, `window` or `session`), or `None` if
+    /// it does not exist.
     pub fn store_kind(&self, name: &str) -> Option<&'static str> {
         let store = self.stores.iter().find(|store| store.spec.name == name);
         store.map(|store| store.spec.shape.kind())
     }
 
-    /// True if tasks on a cluster keep stores on disk.
+    /// Returns true if the topology has any persistent store.
     pub fn has_stores_on_disk(&self) -> bool {
         self.stores.iter().any(|store| store.spec.shape.is_on_disk())
     }
 
-    /// Declaration of a store that is not global.
+    /// Returns the definition of a store.
     pub(crate) fn store_spec(&self, name: &str) -> Option<&StoreSpec> {
         self.stores.iter().find(|store| store.spec.name == name).map(|store| &store.spec)
     }
 }
 
-/// Source of a global store.
+/// Returns the source definition for a table or a global store.
 pub(crate) fn global_source(topic: &str, consumed: Consumed) -> SourceSpec {
     SourceSpec {
         topics: topic.into(),

@@ -1,9 +1,9 @@
-//! Sub-topologies: parts of a topology that share neither nodes nor stores, each run by tasks of its own.
+//! Subtopologies: parts of a topology that share no nodes or stores and run in separate tasks.
 
 use super::{NodeSpec, Topology};
 
 impl Topology {
-    /// Nodes by sub-topology, in the order in which they were added.
+    /// Returns the nodes grouped by subtopology, in insertion order.
     pub(super) fn subtopologies(&self) -> Vec<Vec<&NodeSpec>> {
         let mut roots: Vec<&str> = Vec::new();
         for node in &self.nodes {
@@ -18,12 +18,13 @@ impl Topology {
         roots.iter().map(nodes_of).collect()
     }
 
-    /// Topology with the nodes of one sub-topology alone, and the stores of all.
+    /// Returns a topology with the nodes of one subtopology and all stores, or `None` if `id` is
+    /// out of range.
     pub fn subtopology(&self, id: usize) -> Option<Topology> {
         Some(self.with_nodes(self.subtopologies().get(id)?))
     }
 
-    /// Topology with the nodes that fill global stores.
+    /// Returns a topology with only the nodes that populate global stores.
     pub fn global(&self) -> Topology {
         let subtopologies = self.subtopologies().into_iter();
         let global =

@@ -1,4 +1,4 @@
-//! Topics of each sub-topology: those that it reads, writes and keeps its stores in.
+//! The source, sink, repartition and changelog topics of each subtopology.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,61 +16,61 @@ use crate::task::Destination;
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 
-/// Topics of a sub-topology, with their names in the cluster.
+/// The topics of a subtopology, by their full names.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SubtopologyTopics {
-    /// Number of the sub-topology.
+    /// Index of the subtopology.
     pub id: i32,
-    /// Topics that it reads, repartition topics among them.
+    /// Source topics, including repartition topics.
     pub sources: BTreeSet<Arc<str>>,
-    /// Regular expressions for topics that it reads.
+    /// Regular expressions for additional source topics.
     pub patterns: Vec<String>,
-    /// Topics that it writes.
+    /// Sink topics.
     pub sinks: BTreeSet<Arc<str>>,
-    /// Repartition topics that it reads, with the number of partitions that the application gave them.
+    /// Repartition source topics, with their explicit partition counts, if any.
     pub repartitions: BTreeMap<Arc<str>, Option<i32>>,
     /// Changelogs of its stores.
     pub changelogs: Vec<Changelog>,
     /// Topics that must have the same number of partitions.
     pub copartitioned: Vec<BTreeSet<Arc<str>>>,
-    /// Places to begin at that differ from `auto.offset.reset`.
+    /// Per-topic overrides of `auto.offset.reset`.
     pub resets: BTreeMap<Arc<str>, AutoOffsetReset>,
 }
 
-/// Place in a topic at which an application begins that has no offset there yet.
+/// Where to start reading a topic that has no committed offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum FirstOffset {
-    /// One of the ends, or none.
+    /// Apply an offset reset policy.
     Policy(AutoOffsetReset),
-    /// The first record that is no older than this.
+    /// Start at the first record that is no older than this duration.
     Age(Duration),
 }
 
-/// Topic with all changes of a store.
+/// The changelog topic of a store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Changelog {
     /// Name of the store.
     pub store: Arc<str>,
     /// Name of the topic.
     pub topic: Arc<str>,
-    /// Configuration that the topic is created with; none if it is a topic that the application reads.
+    /// Configuration to create the topic with. `None` if a source topic serves as the changelog.
     pub configs: Option<BTreeMap<String, String>>,
 }
 
-/// Store that holds all of a topic in every instance.
+/// A store that holds all partitions of a topic on every instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GlobalStore {
     /// Name of the store.
     pub name: Arc<str>,
-    /// Topic that fills it.
+    /// The topic that populates the store.
     pub topic: Arc<str>,
-    /// True if its rows belong on disk.
+    /// True if the store is persistent.
     pub is_on_disk: bool,
 }
 
 impl Topology {
-    /// Topics of all sub-topologies that have tasks: those that fill global stores have none.
+    /// Returns the topics of each subtopology, excluding global subtopologies, which have no tasks.
     pub fn topics(&self, config: &StreamsConfig) -> Result<Vec<SubtopologyTopics>> {
         let mut found = Vec::new();
         for (id, nodes) in self.subtopologies().into_iter().enumerate() {
@@ -82,8 +82,9 @@ impl Topology {
         Ok(found)
     }
 
-    /// Configuration of each repartition topic and changelog, as a member of a streams group tells it to the brokers. Kafka
-    /// Streams also has one for a topic that the application reads and uses as a changelog, though nobody creates that.
+    /// Returns the configuration of each repartition and changelog topic, as sent to the
+    /// coordinator of a streams group. Like Kafka Streams, this includes source topics that serve
+    /// as changelogs, even though they are never created.
     pub fn internal_topic_configs(
         &self,
         config: &StreamsConfig,
@@ -104,7 +105,7 @@ impl Topology {
         Ok(found)
     }
 
-    /// Place to begin at in a topic, if that is not left to `auto.offset.reset`.
+    /// Returns where to start reading a topic, or `None` if `auto.offset.reset` applies.
     pub fn first_offset(&self, topic: &str) -> Result<Option<FirstOffset>> {
         if let Some(age) = self.reset_ages.get(topic) {
             return Ok(Some(FirstOffset::Age(*age)));
@@ -122,7 +123,7 @@ impl Topology {
         Ok(None)
     }
 
-    /// Patterns of the sources, which match whole names.
+    /// Returns the source patterns, anchored to match whole topic names.
     pub fn source_patterns(&self) -> Result<Vec<Regex>> {
         let patterns = self.sources().filter_map(|source| match &source.topics {
             TopicSelection::Pattern(pattern) => Some(compiled(pattern)),
@@ -131,7 +132,7 @@ impl Topology {
         patterns.collect()
     }
 
-    /// Global stores.
+    /// Returns the global stores.
     pub fn global_stores(&self) -> Vec<GlobalStore> {
         let stores = self.stores.iter().filter(|store| store.is_global);
         let global = |store: &StoreEntry| {
@@ -212,7 +213,7 @@ impl Topology {
     }
 }
 
-/// Changelog of a store, with the configuration that Kafka gives such topics.
+/// Returns a store's changelog with Kafka's topic configuration, or `None` if it has no changelog.
 fn changelog(store: &StoreEntry, config: &StreamsConfig) -> Result<Option<Changelog>> {
     let spec = &store.spec;
     let name: Arc<str> = spec.name[..].into();
@@ -231,14 +232,14 @@ fn changelog(store: &StoreEntry, config: &StreamsConfig) -> Result<Option<Change
     Ok(Some(Changelog { store: name, topic, configs: Some(configs) }))
 }
 
-/// Settings for all internal topics, without their prefix.
+/// Returns the `topic.` settings with the prefix removed.
 fn topic_settings(config: &StreamsConfig) -> impl Iterator<Item = (String, String)> {
     config
         .settings()
         .filter_map(|(key, value)| Some((key.strip_prefix("topic.")?.to_owned(), value.to_owned())))
 }
 
-/// Configuration of a changelog, before that of the store itself.
+/// Returns a changelog's configuration before store-specific overrides.
 fn default_configs(spec: &StoreSpec, config: &StreamsConfig) -> Result<BTreeMap<String, String>> {
     let policy = match spec.shape {
         Shape::Window { .. } | Shape::Session { .. } => "compact,delete",
@@ -249,7 +250,7 @@ fn default_configs(spec: &StoreSpec, config: &StreamsConfig) -> Result<BTreeMap<
         ("message.timestamp.type".to_owned(), "CreateTime".to_owned()),
     ]);
     configs.extend(topic_settings(config));
-    // How long records are kept follows from the store, unless the store's own configuration says something else.
+    // Retention is derived from the store. Only the store's own configuration can override it.
     match spec.shape {
         Shape::Window { retention, .. } | Shape::Session { retention, .. } => {
             let key = "windowstore.changelog.additional.retention.ms";

@@ -1,4 +1,4 @@
-//! Split of a typed stream into branches.
+//! Splits a typed stream into branches.
 
 use std::marker::PhantomData;
 
@@ -7,7 +7,7 @@ use super::functions::predicate;
 use super::{Data, KStream};
 use crate::dsl::{BranchedStream, Stream};
 
-/// A stream that is being split: each record goes to the first branch whose test it passes.
+/// A stream being split. Each record goes to the first branch whose predicate matches.
 ///
 /// ```
 /// # mod ottla_streams { pub use ottla_streams_core::*; }
@@ -29,7 +29,8 @@ pub struct BranchedKStream<K, V> {
 }
 
 impl<K: Data, V: Data> KStream<K, V> {
-    /// Begins to split the stream. Records that no branch takes are dropped, unless there is a default branch.
+    /// Starts splitting the stream. Records that match no branch are dropped unless there is a
+    /// default branch.
     pub fn split(&self) -> BranchedKStream<K, V> {
         let mut split = None;
         let source = self.draft.then(|stream, name| {
@@ -41,13 +42,14 @@ impl<K: Data, V: Data> KStream<K, V> {
 }
 
 impl<K: Data, V: Data> BranchedKStream<K, V> {
-    /// Gives the next branch a name, which is added to that of the split: Kafka's `Branched`.
+    /// Names the next branch, like Kafka's `Branched`. The name is appended to the name of the
+    /// split.
     pub fn named(&mut self, name: impl Into<String>) -> &mut Self {
         self.name = Some(name.into());
         self
     }
 
-    /// Branch of the records that pass a test and none of those before.
+    /// Adds a branch for records that match `test` and no earlier branch.
     pub fn branch(
         &mut self,
         test: impl Fn(K::Ref<'_>, V::Ref<'_>) -> bool + Send + Sync + 'static,
@@ -59,7 +61,7 @@ impl<K: Data, V: Data> BranchedKStream<K, V> {
         )
     }
 
-    /// Branch of all other records.
+    /// Adds a branch for records that match no other branch.
     pub fn default_branch(&mut self) -> KStream<K, V> {
         let name = self.name.take();
         let Some(split) = &mut self.split else { return KStream::new(self.source.clone()) };

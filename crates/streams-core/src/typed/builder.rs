@@ -1,4 +1,4 @@
-//! The builder: typed streams and tables begin here, and end as a topology.
+//! The typed builder, which creates source streams and tables and builds the topology.
 
 use std::time::Duration;
 
@@ -10,28 +10,30 @@ use crate::error::Result;
 use crate::store::StoreBuilder;
 use crate::topology::Topology;
 
-/// Makes a topology of streams and tables.
+/// Builds a topology from streams and tables.
 ///
-/// Steps return no errors: the first one comes out of [`build`](Self::build).
+/// Individual operations do not return errors. [`build`](Self::build) returns the first error that
+/// occurred.
 pub struct StreamsBuilder(dsl::StreamsBuilder);
 
 impl StreamsBuilder {
-    /// Builder for an application with these settings.
+    /// Creates a builder with the given configuration.
     pub fn new(config: &StreamsConfig) -> Self {
         Self(dsl::StreamsBuilder::with_late_errors(config.clone()))
     }
 
-    /// The builder of streams and tables without types, which share the plan of this one.
+    /// Returns the underlying untyped builder, which adds to the same topology.
     pub fn untyped(&self) -> &dsl::StreamsBuilder {
         &self.0
     }
 
-    /// Stream of the records of one topic, of several, or of all that match a [pattern](TopicSelection::Pattern).
+    /// Creates a stream from one topic, several topics, or all topics that match a
+    /// [pattern](TopicSelection::Pattern).
     pub fn stream<K: Data, V: Data>(&self, topics: impl Into<TopicSelection>) -> KStream<K, V> {
         self.stream_with(topics, Consumed::default())
     }
 
-    /// The same with options.
+    /// Like `stream`, with options.
     pub fn stream_with<K: Data, V: Data>(
         &self,
         topics: impl Into<TopicSelection>,
@@ -41,12 +43,12 @@ impl StreamsBuilder {
         KStream::new(Draft::new(&self.0.plan, stream))
     }
 
-    /// Table of the newest value of each key in a topic.
+    /// Creates a table that holds the latest value of each key in a topic.
     pub fn table<K: Data, V: Data>(&self, topic: &str) -> KTable<K, V> {
         self.table_with(topic, Consumed::default(), Materialized::default())
     }
 
-    /// The same with options.
+    /// Like `table`, with options.
     pub fn table_with<K: Data, V: Data>(
         &self,
         topic: &str,
@@ -57,12 +59,12 @@ impl StreamsBuilder {
         KTable::new(Draft::new(&self.0.plan, table))
     }
 
-    /// Table of a topic that every instance of the application holds whole.
+    /// Creates a table that is fully replicated to every instance.
     pub fn global_table<K: Data, V: Data>(&self, topic: &str) -> GlobalKTable<K, V> {
         self.global_table_with(topic, Consumed::default(), Materialized::default())
     }
 
-    /// The same with options.
+    /// Like `global_table`, with options.
     pub fn global_table_with<K: Data, V: Data>(
         &self,
         topic: &str,
@@ -73,8 +75,9 @@ impl StreamsBuilder {
         GlobalKTable::new(Draft::new(&self.0.plan, table))
     }
 
-    /// Has the application begin in a topic with the records that are no older than `age`, if it has no offset there yet:
-    /// Kafka's `AutoOffsetReset.byDuration`. This goes before the policy in the topic's `Consumed`.
+    /// Starts reading `topic` at records no older than `age` if there is no committed offset, like
+    /// Kafka's `AutoOffsetReset.byDuration`. Takes precedence over the policy in the topic's
+    /// `Consumed`.
     pub fn reset_offset_by_duration(&self, topic: &str, age: Duration) -> &Self {
         self.0.reset_offset_by_duration(topic, age);
         self
@@ -86,7 +89,8 @@ impl StreamsBuilder {
         self
     }
 
-    /// Adds a store that holds all of a topic in every instance, and the processor that fills it.
+    /// Adds a global store, and the processor that populates it from all partitions of `topic` on
+    /// every instance.
     pub fn add_global_store<K: Data, V: Data, P: Processor<K, V, (), ()> + 'static>(
         &self,
         store: &StoreBuilder,
@@ -100,7 +104,7 @@ impl StreamsBuilder {
         self
     }
 
-    /// The topology of all streams and tables, or the error of the first step that failed.
+    /// Builds the topology, or returns the error of the first operation that failed.
     pub fn build(&self) -> Result<Topology> {
         self.0.build()
     }

@@ -1,4 +1,4 @@
-//! Typed cogrouped streams: several grouped streams with one aggregate.
+//! Typed cogrouping: aggregates several grouped streams into one table.
 
 use std::marker::PhantomData;
 
@@ -28,7 +28,7 @@ pub struct WindowedCogroupedKStream<K, A, W> {
 }
 
 impl<K: Data, V: Data> KGroupedStream<K, V> {
-    /// Begins an aggregate that other streams add to as well.
+    /// Starts a cogroup, to which other grouped streams can be added.
     pub fn cogroup<A: Data>(
         &self,
         adder: impl Fn(K::Ref<'_>, V::Ref<'_>, A) -> A + Send + Sync + 'static,
@@ -41,7 +41,7 @@ impl<K: Data, V: Data> KGroupedStream<K, V> {
 }
 
 impl<K: Data, A: Data> CogroupedKStream<K, A> {
-    /// Gives the next step a name, in place of a numbered one: Kafka's `Named`.
+    /// Sets an explicit name for the next operation, like Kafka's `Named`.
     pub fn named(&self, name: impl Into<String>) -> Self {
         Self { draft: self.draft.named(name), ..self.clone() }
     }
@@ -68,7 +68,7 @@ impl<K: Data, A: Data> CogroupedKStream<K, A> {
         WindowedCogroupedKStream { draft, key: self.key.clone(), types: PhantomData }
     }
 
-    /// Values of each key in all streams, added to one aggregate.
+    /// Aggregates the values of all streams by key.
     pub fn aggregate(
         &self,
         initializer: impl Fn() -> A + Send + Sync + 'static,
@@ -76,7 +76,7 @@ impl<K: Data, A: Data> CogroupedKStream<K, A> {
         self.aggregate_with(initializer, Materialized::default())
     }
 
-    /// The same with options for the store.
+    /// Like `aggregate`, with store options.
     pub fn aggregate_with(
         &self,
         first: impl Fn() -> A + Send + Sync + 'static,
@@ -89,7 +89,7 @@ impl<K: Data, A: Data> CogroupedKStream<K, A> {
 }
 
 impl<K: Data, A: Data, W> WindowedCogroupedKStream<K, A, W> {
-    /// Gives the next step a name, in place of a numbered one: Kafka's `Named`.
+    /// Sets an explicit name for the next operation, like Kafka's `Named`.
     pub fn named(&self, name: impl Into<String>) -> Self {
         let (draft, key) = (self.draft.named(name), self.key.clone());
         Self { draft, key, types: PhantomData }
@@ -97,7 +97,7 @@ impl<K: Data, A: Data, W> WindowedCogroupedKStream<K, A, W> {
 }
 
 impl<K: Data, A: Data, W: SeparateWindows> WindowedCogroupedKStream<K, A, W> {
-    /// Values of each key and window in all streams, added to one aggregate.
+    /// Aggregates the values of all streams by key and window.
     pub fn aggregate(
         &self,
         initializer: impl Fn() -> A + Send + Sync + 'static,
@@ -105,7 +105,7 @@ impl<K: Data, A: Data, W: SeparateWindows> WindowedCogroupedKStream<K, A, W> {
         self.aggregate_with(initializer, Materialized::default())
     }
 
-    /// The same with options for the store.
+    /// Like `aggregate`, with store options.
     pub fn aggregate_with(
         &self,
         first: impl Fn() -> A + Send + Sync + 'static,
@@ -120,8 +120,8 @@ impl<K: Data, A: Data, W: SeparateWindows> WindowedCogroupedKStream<K, A, W> {
 }
 
 impl<K: Data, A: Data> WindowedCogroupedKStream<K, A, SessionWindows> {
-    /// Values of each key and session in all streams, added to one aggregate. The merger is given a key and the
-    /// aggregates of two sessions that a record between them made one.
+    /// Aggregates the values of all streams by key and session. When a record connects two
+    /// sessions, `merger` receives the key and both aggregates.
     pub fn aggregate(
         &self,
         initializer: impl Fn() -> A + Send + Sync + 'static,
@@ -130,7 +130,7 @@ impl<K: Data, A: Data> WindowedCogroupedKStream<K, A, SessionWindows> {
         self.aggregate_with(initializer, merger, Materialized::default())
     }
 
-    /// The same with options for the store.
+    /// Like `aggregate`, with store options.
     pub fn aggregate_with(
         &self,
         first: impl Fn() -> A + Send + Sync + 'static,

@@ -1,4 +1,4 @@
-//! Types of keys and values.
+//! Traits for key and value types.
 
 use std::any::{Any, type_name};
 use std::marker::PhantomData;
@@ -12,48 +12,52 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::serde::{Basic, Serde, SerdeRef, Void};
 use crate::value::Value;
 
-/// A type of keys or values, with its serde.
+/// A key or value type with an associated serde.
 ///
-/// Numbers, `bool`, `String`, `Bytes` and `Uuid` have Kafka's own formats, as has `Vec` of these. `Option` stands for
-/// keys and values that may be null. [`Json`](super::Json) takes any type that the crate `serde` can write. A format of
-/// one's own takes the few lines of [`Serializable`].
+/// Numbers, `bool`, `String`, `Bytes`, `Uuid`, and `Vec`s of these use Kafka's formats. Use
+/// `Option` for nullable keys and values, and [`Json`](super::Json) for any type that the `serde`
+/// crate supports. For a custom format, implement [`Serializable`].
 #[diagnostic::on_unimplemented(
-    message = "`{Self}` is no type of keys or values",
+    message = "`{Self}` cannot be used as a key or value",
     label = "`{Self}` has no serde",
-    note = "`Json<T>` writes any `T` as JSON that is Clone, PartialEq, Serialize and Deserialize",
-    note = "`impl Serializable for {Self}` gives it a format of its own",
+    note = "`Json<T>` stores any `T: Clone + PartialEq + Serialize + Deserialize` as JSON",
+    note = "`impl Serializable for {Self}` defines a custom format",
     note = "keys and values are owned: `String` for text, `i64` for Kafka's Long, `Bytes` for bytes"
 )]
 pub trait Data: Clone + PartialEq + Send + Sync + 'static {
-    /// The type as functions are given it: `&str` for `String`, numbers as they are, `&T` for most others.
+    /// The form in which user functions receive the type: `&str` for `String`, numbers by value,
+    /// and `&T` for most other types.
     type Ref<'a>;
 
-    /// The type of such values that are not null: `T` for `Option<T>`. Tables have no null rows, and records with a null
-    /// key are in no group.
+    /// The non-null form of the type: `T` for `Option<T>`. Tables have no null rows, and grouping
+    /// drops null keys.
     type NonNull: Data;
 
-    /// Bytes of every value, if all take as many. Lists of such values are written without their lengths.
+    /// The serialized size in bytes, if it is fixed. Lists of fixed-size values omit the element
+    /// lengths.
     const SIZE: Option<usize> = None;
 
-    /// Serde that writes and reads the type.
+    /// Returns the serde for this type.
     fn serde() -> SerdeRef;
 
-    /// This type in a value of any type; none is null.
+    /// Borrows an untyped value as this type. `None` is null. Fails on a type mismatch or an
+    /// unexpected null.
     fn view(value: Option<&Value>) -> Result<Self::Ref<'_>>;
 
-    /// Copy of a value that a function was given.
+    /// Converts the borrowed form to an owned value.
     fn own(view: Self::Ref<'_>) -> Self;
 
-    /// The value of any type that holds this one.
+    /// Converts to an untyped value. `None` is null.
     fn into_value(self) -> Option<Value>;
 
-    /// This type out of a value of any type.
+    /// Converts from an untyped value. Fails on a type mismatch or an unexpected null.
     fn from_value(value: Option<Value>) -> Result<Self> {
         Self::view(value.as_ref()).map(Self::own)
     }
 }
 
-/// A type with a byte format of its own: all that a key or value needs.
+/// A type with a custom serialization format. Implementing this trait makes it usable as a key or
+/// value.
 ///
 /// ```
 /// # mod ottla_streams { pub use ottla_streams_core::*; }
@@ -75,21 +79,21 @@ pub trait Data: Clone + PartialEq + Send + Sync + 'static {
 /// }
 /// ```
 #[diagnostic::on_unimplemented(
-    message = "`{Self}` is no type of keys or values",
+    message = "`{Self}` cannot be used as a key or value",
     label = "`{Self}` has no serde",
-    note = "`Json<T>` writes any `T` as JSON that is Clone, PartialEq, Serialize and Deserialize",
-    note = "`impl Serializable for {Self}` gives it a format of its own",
+    note = "`Json<T>` stores any `T: Clone + PartialEq + Serialize + Deserialize` as JSON",
+    note = "`impl Serializable for {Self}` defines a custom format",
     note = "keys and values are owned: `String` for text, `i64` for Kafka's Long, `Bytes` for bytes"
 )]
 pub trait Serializable: Clone + PartialEq + Send + Sync + 'static {
-    /// Bytes of the value.
+    /// Serializes the value.
     fn to_bytes(&self) -> Result<Bytes>;
 
-    /// Value of the bytes.
+    /// Deserializes a value.
     fn from_bytes(bytes: &Bytes) -> Result<Self>;
 }
 
-/// Serde of a type that brings its format.
+/// Serde for a `Serializable` type.
 struct OwnFormat<T>(PhantomData<fn() -> T>);
 
 impl<T: Serializable> Serde for OwnFormat<T> {
@@ -128,13 +132,13 @@ impl<T: Serializable> Data for T {
     }
 }
 
-/// Content of a value that must not be null.
+/// Borrows the content of a value. Fails if it is null.
 #[inline]
 pub(super) fn content<T: Any>(value: Option<&Value>) -> Result<&T> {
     value.ok_or_else(null::<T>)?.cast()
 }
 
-/// Content of a value that must not be null, copied only if the value is used elsewhere.
+/// Takes the content of a value, cloning it only if it is shared. Fails if it is null.
 pub(super) fn taken<T: Any + Clone + Send + Sync>(value: Option<Value>) -> Result<T> {
     value.ok_or_else(null::<T>)?.take()
 }
@@ -270,7 +274,7 @@ impl<T: Data> Data for Option<T> {
     }
 }
 
-/// Always null, as Kafka's `Void`.
+/// Always null, like Kafka's `Void`.
 impl Data for () {
     type Ref<'a> = ();
 

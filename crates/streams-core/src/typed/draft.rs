@@ -1,15 +1,16 @@
-//! Steps that may have failed.
+//! Deferred error handling for the typed API.
 
 use crate::dsl::PlanRef;
 use crate::error::Result;
 
-/// Untyped result of a step; none after a step that failed. The first error comes out of `StreamsBuilder::build`, so
-/// that steps can follow each other without a look at each result.
+/// The untyped result of an operation, which is absent if this or an earlier operation failed.
+/// `StreamsBuilder::build` returns the first error, so operations can be chained without checking
+/// each result.
 #[derive(Clone)]
 pub(super) struct Draft<T> {
     plan: PlanRef,
     step: Option<T>,
-    /// Name for the next step, if the application gave one.
+    /// Explicit name for the next operation, if any.
     name: Option<String>,
 }
 
@@ -23,7 +24,7 @@ impl<T> Draft<T> {
         self.step.as_ref()
     }
 
-    /// Next step. The function is given this one, and the name that the next one shall have.
+    /// Applies the next operation, passing it the current result and the pending name.
     pub fn then<U>(&self, next: impl FnOnce(&T, Option<&str>) -> Result<U>) -> Draft<U> {
         match &self.step {
             Some(step) => Draft::new(&self.plan, next(step, self.name.as_deref())),
@@ -31,12 +32,12 @@ impl<T> Draft<T> {
         }
     }
 
-    /// The same step in another shape, which takes a name along to the next step.
+    /// Converts the result without consuming the pending name.
     pub fn reshaped<U>(&self, next: impl FnOnce(&T) -> Result<U>) -> Draft<U> {
         Draft { name: self.name.clone(), ..self.then(|step, _| next(step)) }
     }
 
-    /// Next step of two results.
+    /// Applies an operation that takes two inputs.
     pub fn with<S, U>(
         &self,
         other: &Draft<S>,
@@ -50,7 +51,7 @@ impl<T> Draft<T> {
 }
 
 impl<T: Clone> Draft<T> {
-    /// The same result, whose next step gets a name.
+    /// Sets the name for the next operation.
     pub fn named(&self, name: impl Into<String>) -> Self {
         Self { name: Some(name.into()), ..self.clone() }
     }

@@ -1,4 +1,4 @@
-//! Functions with types, as the untyped steps take them.
+//! Adapts typed user functions to the untyped DSL.
 
 use std::sync::Arc;
 
@@ -23,21 +23,21 @@ pub(super) fn action<K: Data, V: Data>(
     })
 }
 
-/// Makes a key or value of both key and value.
+/// Adapts a function that maps a key and a value to a new key or value.
 pub(super) fn mapper<K: Data, V: Data, R: Outcome<Value: Data>>(
     mapper: impl Fn(K::Ref<'_>, V::Ref<'_>) -> R + Send + Sync + 'static,
 ) -> Mapper {
     Arc::new(move |key, value| Ok(mapper(K::view(key)?, V::view(value)?).outcome()?.into_value()))
 }
 
-/// Makes a value of a value.
+/// Adapts a function that maps a value to a new value.
 pub(super) fn value_mapper<V: Data, R: Outcome<Value: Data>>(
     mapper: impl Fn(V::Ref<'_>) -> R + Send + Sync + 'static,
 ) -> Mapper {
     Arc::new(move |_, value| Ok(mapper(V::view(value)?).outcome()?.into_value()))
 }
 
-/// Makes a value of a table's row and other stores.
+/// Adapts a function that maps a table row with access to stores.
 pub(super) fn row_mapper<K: Data, V: Data, R: Outcome<Value: Data>>(
     mapper: impl Fn(&mut StoreContext<'_>, K::Ref<'_>, Option<V::Ref<'_>>) -> R + Send + Sync + 'static,
 ) -> RowMapper {
@@ -85,14 +85,14 @@ pub(super) fn initializer<A: Data>(
     Arc::new(move || Ok(initializer().into_value()))
 }
 
-/// Makes a value of two: a joiner, or a reducer with the old and the new value.
+/// Adapts a function of two values: a joiner or a reducer.
 pub(super) fn joiner<V: Data, T: Data, W: Data>(
     joiner: impl Fn(V::Ref<'_>, T::Ref<'_>) -> W + Send + Sync + 'static,
 ) -> Combiner {
     Arc::new(move |_, left, right| Ok(joiner(V::view(left)?, T::view(right)?).into_value()))
 }
 
-/// Makes a value of the records' key and two values.
+/// Adapts a function of a key and two values.
 pub(super) fn joiner_with_key<K: Data, V: Data, T: Data, W: Data>(
     joiner: impl Fn(K::Ref<'_>, V::Ref<'_>, T::Ref<'_>) -> W + Send + Sync + 'static,
 ) -> Combiner {
@@ -101,7 +101,7 @@ pub(super) fn joiner_with_key<K: Data, V: Data, T: Data, W: Data>(
     })
 }
 
-/// Adds a value to an aggregate, or takes it out again.
+/// Adapts an adder or a subtractor.
 pub(super) fn aggregator<K: Data, V: Data, A: Data>(
     aggregator: impl Fn(K::Ref<'_>, V::Ref<'_>, A) -> A + Send + Sync + 'static,
 ) -> Combiner {
@@ -111,7 +111,7 @@ pub(super) fn aggregator<K: Data, V: Data, A: Data>(
     })
 }
 
-/// Makes one aggregate of those of two sessions.
+/// Adapts a session merger.
 pub(super) fn merger<K: Data, A: Data>(
     merger: impl Fn(K::Ref<'_>, A::Ref<'_>, A::Ref<'_>) -> A + Send + Sync + 'static,
 ) -> Combiner {

@@ -1,4 +1,4 @@
-//! Typed groups of streams and tables, and their aggregates.
+//! Typed grouped streams and tables, and their aggregations.
 
 use std::marker::PhantomData;
 
@@ -20,22 +20,23 @@ impl<K: Data, V: Data> KGroupedStream<K, V> {
         Self { draft, types: PhantomData }
     }
 
-    /// Gives the next step a name, in place of a numbered one: Kafka's `Named`.
+    /// Sets an explicit name for the next operation, like Kafka's `Named`.
     pub fn named(&self, name: impl Into<String>) -> Self {
         Self::new(self.draft.named(name))
     }
 
-    /// Number of values of each key.
+    /// Counts the records of each key.
     pub fn count(&self) -> KTable<K, i64> {
         KTable::new(self.draft.then(|grouped, name| grouped.count(None, name)))
     }
 
-    /// The same with options for the store.
+    /// Like `count`, with store options.
     pub fn count_with(&self, options: Materialized) -> KTable<K, i64> {
         KTable::new(self.draft.then(|grouped, name| grouped.count(Some(options), name)))
     }
 
-    /// Values of each key, combined into one. The function is given the old and the new value.
+    /// Reduces the values of each key to one value. `reducer` receives the current result and the
+    /// new value.
     pub fn reduce(
         &self,
         reducer: impl Fn(V::Ref<'_>, V::Ref<'_>) -> V + Send + Sync + 'static,
@@ -43,7 +44,7 @@ impl<K: Data, V: Data> KGroupedStream<K, V> {
         self.reduce_with(reducer, Materialized::default())
     }
 
-    /// The same with options for the store.
+    /// Like `reduce`, with store options.
     pub fn reduce_with(
         &self,
         reducer: impl Fn(V::Ref<'_>, V::Ref<'_>) -> V + Send + Sync + 'static,
@@ -53,7 +54,8 @@ impl<K: Data, V: Data> KGroupedStream<K, V> {
         KTable::new(self.draft.then(|grouped, name| grouped.reduce(reducer, Some(options), name)))
     }
 
-    /// Values of each key, added to an aggregate. The function is given key, value and the aggregate so far.
+    /// Aggregates the values of each key. `adder` receives the key, the value and the current
+    /// aggregate.
     pub fn aggregate<A: Data>(
         &self,
         initializer: impl Fn() -> A + Send + Sync + 'static,
@@ -62,7 +64,7 @@ impl<K: Data, V: Data> KGroupedStream<K, V> {
         self.aggregate_with(initializer, adder, Materialized::default())
     }
 
-    /// The same with options for the store.
+    /// Like `aggregate`, with store options.
     pub fn aggregate_with<A: Data>(
         &self,
         first: impl Fn() -> A + Send + Sync + 'static,
@@ -75,8 +77,8 @@ impl<K: Data, V: Data> KGroupedStream<K, V> {
     }
 }
 
-/// A table whose rows are grouped by a new key. An update takes the old value out of its aggregate and puts the new
-/// one in.
+/// A table whose rows are grouped by a new key. An update subtracts the row's old value from its
+/// group and adds the new value.
 #[derive(Clone)]
 pub struct KGroupedTable<K, V> {
     draft: Draft<GroupedTable>,
@@ -88,22 +90,22 @@ impl<K: Data, V: Data> KGroupedTable<K, V> {
         Self { draft, types: PhantomData }
     }
 
-    /// Gives the next step a name, in place of a numbered one: Kafka's `Named`.
+    /// Sets an explicit name for the next operation, like Kafka's `Named`.
     pub fn named(&self, name: impl Into<String>) -> Self {
         Self::new(self.draft.named(name))
     }
 
-    /// Number of rows of each key.
+    /// Counts the rows in each group.
     pub fn count(&self) -> KTable<K, i64> {
         KTable::new(self.draft.then(|grouped, name| grouped.count(None, name)))
     }
 
-    /// The same with options for the store.
+    /// Like `count`, with store options.
     pub fn count_with(&self, options: Materialized) -> KTable<K, i64> {
         KTable::new(self.draft.then(|grouped, name| grouped.count(Some(options), name)))
     }
 
-    /// Values of each key, combined into one. Both functions are given the aggregate so far and a value.
+    /// Reduces each group to one value. Both functions receive the current result and a value.
     pub fn reduce(
         &self,
         adder: impl Fn(V::Ref<'_>, V::Ref<'_>) -> V + Send + Sync + 'static,
@@ -112,7 +114,7 @@ impl<K: Data, V: Data> KGroupedTable<K, V> {
         self.reduce_with(adder, subtractor, Materialized::default())
     }
 
-    /// The same with options for the store.
+    /// Like `reduce`, with store options.
     pub fn reduce_with(
         &self,
         adder: impl Fn(V::Ref<'_>, V::Ref<'_>) -> V + Send + Sync + 'static,
@@ -125,7 +127,8 @@ impl<K: Data, V: Data> KGroupedTable<K, V> {
         )
     }
 
-    /// Values of each key, added to an aggregate. Both functions are given key, value and the aggregate so far.
+    /// Aggregates each group. `adder` and `subtractor` receive the key, a value and the current
+    /// aggregate.
     pub fn aggregate<A: Data>(
         &self,
         initializer: impl Fn() -> A + Send + Sync + 'static,
@@ -135,7 +138,7 @@ impl<K: Data, V: Data> KGroupedTable<K, V> {
         self.aggregate_with(initializer, adder, subtractor, Materialized::default())
     }
 
-    /// The same with options for the store.
+    /// Like `aggregate`, with store options.
     pub fn aggregate_with<A: Data>(
         &self,
         first: impl Fn() -> A + Send + Sync + 'static,

@@ -1,4 +1,4 @@
-//! Keys and values as JSON.
+//! JSON serialization of keys and values.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::error::{Error, Result};
 use crate::serde::{Serde, SerdeRef};
 use crate::value::Value;
 
-/// A key or value that is written as JSON. Functions are given the type itself, and return it in this wrapper.
+/// A key or value that is serialized as JSON. User functions receive `&T` and return `Json<T>`.
 ///
 /// ```
 /// # mod ottla_streams { pub use ottla_streams_core::*; }
@@ -39,7 +39,7 @@ pub struct Json<T>(pub T);
 
 struct JsonSerde<T>(PhantomData<fn() -> T>);
 
-/// Types that can be written as JSON and read again.
+/// Types that can be serialized to and from JSON.
 trait Content: Serialize + DeserializeOwned + Clone + PartialEq + Send + Sync + 'static {}
 
 impl<T: Serialize + DeserializeOwned + Clone + PartialEq + Send + Sync + 'static> Content for T {}

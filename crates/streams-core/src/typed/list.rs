@@ -1,7 +1,8 @@
-//! Serde for lists, with the format of Kafka's `ListSerde`.
+//! Serde for lists, in the format of Kafka's `ListSerde`.
 //!
-//! A list begins with a byte: 0 if all its entries take the same number of bytes, else 1. Entries of one size follow a
-//! list of the places that are null; others have their length before them, which is -1 for null.
+//! The first byte is 0 if the elements have a fixed size, and 1 otherwise. Fixed-size elements are
+//! preceded by a list of the null indexes. Variable-size elements each have a length prefix, which
+//! is -1 for null.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -60,7 +61,7 @@ impl<T: Data> Serde for ListSerde<T> {
                 }
             }
             VARIABLE_SIZE => {}
-            other => return Err(Error::serialization(format!("{other} begins no list"))),
+            other => return Err(Error::serialization(format!("{other} is not a valid list format marker"))),
         }
         let is_constant = bytes[0] == CONSTANT_SIZE;
         let mut entries = Vec::new();
@@ -86,5 +87,5 @@ fn length(length: usize) -> Result<i32> {
 }
 
 fn cut_off<E>(_: E) -> Error {
-    Error::serialization("the bytes end within a list")
+    Error::serialization("the list is truncated")
 }

@@ -1,4 +1,4 @@
-//! Joins of a typed stream with tables: each record looks up a row.
+//! Typed stream-table joins, in which each record looks up a row.
 
 use std::sync::Arc;
 
@@ -9,12 +9,12 @@ use crate::dsl::{Joined, Stream, Table};
 use crate::error::Result;
 use crate::functions::Combiner;
 
-/// One of the joins of an untyped stream with a table.
+/// An untyped stream-table join method.
 type Join = fn(&Stream, &Table, Combiner, Joined) -> Result<Stream>;
 
-/// Joins with tables. A joiner is given both values; the one that may be missing as an `Option`.
+/// Stream-table joins. The joiner receives both values, as an `Option` if that side can be missing.
 impl<K: Data, V: Data> KStream<K, V> {
-    /// Records whose key is in a table, with its row.
+    /// Inner-joins each record with the table row that has the same key.
     pub fn join_table<T: Data, W: Data>(
         &self,
         table: &KTable<K::NonNull, T>,
@@ -23,7 +23,8 @@ impl<K: Data, V: Data> KStream<K, V> {
         self.join_table_with(table, joiner, Joined::default())
     }
 
-    /// The same with options. With a grace period, records wait for a versioned table to catch up.
+    /// Like `join_table`, with options. A grace period buffers records so that a versioned table
+    /// can catch up.
     pub fn join_table_with<T: Data, W: Data>(
         &self,
         table: &KTable<K::NonNull, T>,
@@ -33,7 +34,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         self.join_table_by(Stream::join_table, table, joiner::<V, T, W>(function), options)
     }
 
-    /// The same, with a joiner that is given the key as well.
+    /// Like `join_table`, but the joiner also receives the key.
     pub fn join_table_with_key<T: Data, W: Data>(
         &self,
         table: &KTable<K::NonNull, T>,
@@ -43,7 +44,8 @@ impl<K: Data, V: Data> KStream<K, V> {
         self.join_table_by(Stream::join_table, table, joiner, Joined::default())
     }
 
-    /// All records, with the row of a table if it has one for their key.
+    /// Joins each record with the table row that has the same key, or with `None` if there is no
+    /// such row.
     pub fn left_join_table<T: Data, W: Data>(
         &self,
         table: &KTable<K::NonNull, T>,
@@ -52,7 +54,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         self.left_join_table_with(table, joiner, Joined::default())
     }
 
-    /// The same with options.
+    /// Like `left_join_table`, with options.
     pub fn left_join_table_with<T: Data, W: Data>(
         &self,
         table: &KTable<K::NonNull, T>,
@@ -63,7 +65,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         self.join_table_by(Stream::left_join_table, table, joiner, options)
     }
 
-    /// The same, with a joiner that is given the key as well.
+    /// Like `left_join_table`, but the joiner also receives the key.
     pub fn left_join_table_with_key<T: Data, W: Data>(
         &self,
         table: &KTable<K::NonNull, T>,
@@ -92,7 +94,8 @@ impl<K: Data, V: Data> KStream<K, V> {
         }))
     }
 
-    /// Records for which a global table has a row. A function finds its key, which need not be the record's.
+    /// Inner-joins each record with a row of a global table. `key` derives the lookup key, which
+    /// can differ from the record's key.
     pub fn join_global_table<L: Data, T: Data, W: Data, R: Outcome<Value: Into<Option<L>>>>(
         &self,
         table: &GlobalKTable<L, T>,
@@ -108,7 +111,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         }))
     }
 
-    /// The same, with a joiner that is given the record's key and the one that was looked up as well.
+    /// Like `join_global_table`, but the joiner also receives the record key and the lookup key.
     pub fn join_global_table_with_keys<L: Data, T: Data, W: Data>(
         &self,
         table: &GlobalKTable<L, T>,
@@ -127,7 +130,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         }))
     }
 
-    /// All records, with the row of a global table if it has one.
+    /// Like `join_global_table`, but joins records that have no match with `None`.
     pub fn left_join_global_table<L: Data, T: Data, W: Data, R: Outcome<Value: Into<Option<L>>>>(
         &self,
         table: &GlobalKTable<L, T>,
@@ -143,7 +146,8 @@ impl<K: Data, V: Data> KStream<K, V> {
         }))
     }
 
-    /// The same, with a joiner that is given the record's key and the one that was looked up as well.
+    /// Like `left_join_global_table`, but the joiner also receives the record key and the lookup
+    /// key.
     pub fn left_join_global_table_with_keys<L: Data, T: Data, W: Data>(
         &self,
         table: &GlobalKTable<L, T>,

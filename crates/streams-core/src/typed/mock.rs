@@ -1,4 +1,4 @@
-//! Context for the test of a single processor.
+//! A mock context for unit testing a processor.
 
 use std::marker::PhantomData;
 
@@ -14,7 +14,7 @@ use crate::topology::{TaskOptions, Topology};
 
 const PROCESSOR: &str = "processor";
 
-/// Context that keeps what a processor forwards, so that it can be tested without a topology.
+/// A context that captures forwarded records, so that a processor can be tested without a topology.
 ///
 /// ```
 /// # mod ottla_streams { pub use ottla_streams_core::*; }
@@ -50,12 +50,12 @@ pub struct MockProcessorContext<K, V> {
 pub struct CapturedForward<K, V> {
     /// The record.
     pub record: Record<K, V>,
-    /// Child that it was for; none if it was for all.
+    /// The target child, or `None` if the record was forwarded to all children.
     pub child: Option<String>,
 }
 
 impl<K: Data, V: Data> MockProcessorContext<K, V> {
-    /// Context of a processor that may use these stores.
+    /// Creates a context with access to the given stores.
     pub fn new(config: &StreamsConfig, stores: &[StoreBuilder]) -> Result<Self> {
         let mut topology = Topology::new();
         topology.add_source("source", "source", Consumed::with::<(), ()>())?;
@@ -74,30 +74,32 @@ impl<K: Data, V: Data> MockProcessorContext<K, V> {
         context
     }
 
-    /// Context for the calls of a [`Processor`](super::Processor).
+    /// Returns the context to pass to a [`Processor`](super::Processor).
     pub fn context(&mut self) -> ProcessorContext<'_, K, V> {
         Context::of(self.untyped())
     }
 
-    /// Context for the calls of a [`FixedKeyProcessor`](super::FixedKeyProcessor).
+    /// Returns the context to pass to a [`FixedKeyProcessor`](super::FixedKeyProcessor).
     pub fn fixed_key_context(&mut self) -> FixedKeyProcessorContext<'_, K, V> {
         Context::of(self.untyped())
     }
 
-    /// Sets the origin of the record that the processor is given next.
+    /// Sets the topic, partition and offset that the context reports for the next record.
     pub fn set_record_metadata(&mut self, topic: &str, partition: i32, offset: i64) {
         let metadata = RecordMetadata { topic: Some(topic.into()), partition, offset };
         let context = RecordContext { metadata, ..RecordContext::of_punctuation(0) };
         self.untyped().state.record = Some(context);
     }
 
-    /// Sets the stream time, in milliseconds since 1970, and calls the punctuations that are due.
+    /// Sets the stream time, in milliseconds since the Unix epoch, and runs the punctuations that
+    /// are due.
     pub fn set_current_stream_time_ms(&mut self, time: i64) -> Result<()> {
         self.untyped().state.stream_time = time;
         self.task.punctuate(PunctuationType::StreamTime)
     }
 
-    /// Sets the clock, in milliseconds since 1970, and calls the punctuations that are due.
+    /// Sets the wall-clock time, in milliseconds since the Unix epoch, and runs the punctuations
+    /// that are due.
     pub fn set_current_system_time_ms(&mut self, time: i64) -> Result<()> {
         self.task.set_time(time);
         self.task.punctuate(PunctuationType::WallClockTime)
@@ -112,7 +114,7 @@ impl<K: Data, V: Data> MockProcessorContext<K, V> {
         typed.collect()
     }
 
-    /// True if the processor has asked for a commit.
+    /// Returns true if the processor requested a commit.
     pub fn committed(&self) -> bool {
         self.task.wants_commit()
     }

@@ -1,8 +1,9 @@
-//! Streams and tables with types: Kafka's names in snake case, over the steps of [`dsl`](crate::dsl).
+//! Typed streams and tables, built on [`dsl`](crate::dsl). Method names are those of Kafka Streams
+//! in snake case.
 //!
-//! Serdes follow from the types: [`Data`] lists those that are there. Functions are given keys and values without a
-//! copy, text as `&str` and numbers as they are. Steps return no errors; the first one comes out of
-//! [`StreamsBuilder::build`].
+//! Serdes are derived from the types; see [`Data`] for the supported types. User functions borrow
+//! their keys and values, receiving strings as `&str` and numbers by value. Individual operations
+//! do not return errors. Instead, [`StreamsBuilder::build`] returns the first error that occurred.
 //!
 //! ```
 //! # mod ottla_streams { pub use ottla_streams_core::*; }

@@ -1,4 +1,4 @@
-//! Kafka's options, as steps with types use them: serdes that are left out follow from the types.
+//! Options for the typed API. Omitted serdes are derived from the types.
 
 use std::sync::Arc;
 
@@ -11,7 +11,8 @@ use crate::serde::SerdeRef;
 macro_rules! with_serdes {
     ($($options:ident)*) => {$(
         impl $options {
-            /// Options with the serdes of two types, for the methods of `Topology`, which have no types of their own.
+            /// Creates options with the serdes of `K` and `V`, for use with the untyped methods of
+            /// `Topology`.
             pub fn with<K: Data, V: Data>() -> Self {
                 let (key_serde, value_serde) = (Some(K::serde()), Some(V::serde()));
                 Self { key_serde, value_serde, ..Self::default() }
@@ -22,7 +23,8 @@ macro_rules! with_serdes {
 
 with_serdes!(Consumed Produced Materialized);
 
-/// Extractor that a function stands for. It is given key, value and the timestamp that the record came with.
+/// Creates a timestamp extractor from a function that receives the key, the value and the embedded
+/// timestamp.
 pub fn timestamp_extractor<K: Data, V: Data>(
     function: impl Fn(K::Ref<'_>, V::Ref<'_>, i64) -> i64 + Send + Sync + 'static,
 ) -> TimestampExtractorRef {
@@ -43,7 +45,7 @@ where
     }
 }
 
-/// Options of a store, with these serdes where they name none.
+/// Fills in the serdes that the store options do not specify.
 pub(super) fn stored(
     options: Materialized,
     key: Option<&SerdeRef>,
@@ -56,21 +58,21 @@ pub(super) fn stored(
     })
 }
 
-/// The name in a step's options, or the one that the step was given.
+/// Returns the name from the options, falling back to the name set with `named`.
 pub(super) fn name_of(options: Option<String>, name: Option<&str>) -> Option<String> {
     options.or_else(|| name.map(str::to_owned))
 }
 
-/// Place that a stream's records are printed to.
+/// Options for printing a stream's records.
 #[derive(Clone)]
 pub struct Printed {
     pub(super) write: Arc<dyn Fn(&str) + Send + Sync>,
-    /// Word in brackets before each record; the name of the step above if it is left out.
+    /// The label printed in brackets before each record. `None` uses the name of the parent node.
     pub label: Option<String>,
 }
 
 impl Printed {
-    /// Has a function write the lines, such as `|line| println!("{line}")`.
+    /// Passes each line to `write`, such as `|line| println!("{line}")`.
     pub fn to(write: impl Fn(&str) + Send + Sync + 'static) -> Self {
         Self { write: Arc::new(write), label: None }
     }

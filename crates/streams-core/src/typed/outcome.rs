@@ -1,4 +1,4 @@
-//! Results of an application's functions: a value, or an error instead.
+//! Lets user functions return either a plain value or a `Result`.
 
 use std::any::Any;
 use std::fmt::Display;
@@ -6,14 +6,15 @@ use std::fmt::Display;
 use super::Data;
 use crate::error::{Error, Result};
 
-/// Answer of a function that makes keys or values: the value itself, or a `Result` with any error that can be shown.
+/// The return type of a function that produces keys or values: a plain value, or a `Result` whose
+/// error implements `Display`.
 ///
-/// The handler in `processing.exception.handler` decides about errors.
+/// Errors go to the `processing.exception.handler`.
 pub trait Outcome {
-    /// The value that the function makes.
+    /// The type of the successful value.
     type Value;
 
-    /// The value, or the error as this crate has it.
+    /// Converts to this crate's `Result`.
     fn outcome(self) -> Result<Self::Value>;
 }
 

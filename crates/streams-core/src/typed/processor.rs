@@ -1,4 +1,4 @@
-//! Processors with types: steps of a topology that an application writes itself.
+//! The typed Processor API.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::task::{self, Cancellable, PunctuationType, Punctuator};
 use crate::topology::ProcessorSupplier;
 use crate::windows::Milliseconds;
 
-/// A step that is given each record and forwards any number of new ones.
+/// A custom processing step that receives each record and forwards zero or more records.
 ///
 /// ```
 /// # mod ottla_streams { pub use ottla_streams_core::*; }
@@ -37,12 +37,12 @@ use crate::windows::Milliseconds;
 /// }
 /// ```
 pub trait Processor<KIn: Data, VIn: Data, KOut: Data, VOut: Data>: Send {
-    /// Called once before the first record: the place to schedule punctuations.
+    /// Called once before the first record. Schedule punctuations here.
     fn init(&mut self, _context: &mut ProcessorContext<'_, KOut, VOut>) -> Result<()> {
         Ok(())
     }
 
-    /// Called for each record. An error reaches the handler in `processing.exception.handler`.
+    /// Called for each record. Errors go to the `processing.exception.handler`.
     fn process(
         &mut self,
         context: &mut ProcessorContext<'_, KOut, VOut>,
@@ -53,14 +53,14 @@ pub trait Processor<KIn: Data, VIn: Data, KOut: Data, VOut: Data>: Send {
     fn close(&mut self) {}
 }
 
-/// A step that changes everything about a record but its key: its results need no repartition topic.
+/// A processor that cannot change keys, so its output needs no repartitioning.
 pub trait FixedKeyProcessor<K: Data, VIn: Data, VOut: Data>: Send {
-    /// Called once before the first record: the place to schedule punctuations.
+    /// Called once before the first record. Schedule punctuations here.
     fn init(&mut self, _context: &mut FixedKeyProcessorContext<'_, K, VOut>) -> Result<()> {
         Ok(())
     }
 
-    /// Called for each record. An error reaches the handler in `processing.exception.handler`.
+    /// Called for each record. Errors go to the `processing.exception.handler`.
     fn process(
         &mut self,
         context: &mut FixedKeyProcessorContext<'_, K, VOut>,
@@ -71,68 +71,68 @@ pub trait FixedKeyProcessor<K: Data, VIn: Data, VOut: Data>: Send {
     fn close(&mut self) {}
 }
 
-/// A record that a processor is given or forwards.
+/// A record that a processor receives or forwards.
 #[derive(Clone, Debug)]
 pub struct Record<K, V> {
     untyped: record::Record,
     types: PhantomData<fn() -> (K, V)>,
 }
 
-/// A record whose key stays as it is.
+/// A record whose key cannot be changed.
 #[derive(Clone, Debug)]
 pub struct FixedKeyRecord<K, V>(Record<K, V>);
 
 impl<K: Data, V: Data> Record<K, V> {
-    /// Record without headers.
+    /// Creates a record with no headers.
     pub fn new(key: K, value: V, timestamp: i64) -> Self {
         let untyped = record::Record::new(key.into_value(), value.into_value(), timestamp);
         Self { untyped, types: PhantomData }
     }
 
-    /// Record whose key and value have been looked at, so that they are of the right types.
+    /// Wraps an untyped record after checking its key and value types.
     pub(super) fn checked(untyped: record::Record) -> Result<Self> {
         K::view(untyped.key.as_ref())?;
         V::view(untyped.value.as_ref())?;
         Ok(Self { untyped, types: PhantomData })
     }
 
-    /// Key.
+    /// Returns the key.
     pub fn key(&self) -> K::Ref<'_> {
         K::view(self.untyped.key.as_ref()).expect("the type was checked when the record was made")
     }
 
-    /// Value.
+    /// Returns the value.
     pub fn value(&self) -> V::Ref<'_> {
         V::view(self.untyped.value.as_ref()).expect("the type was checked when the record was made")
     }
 
-    /// Milliseconds since 1970.
+    /// Returns the timestamp, in milliseconds since the Unix epoch.
     pub fn timestamp(&self) -> i64 {
         self.untyped.timestamp
     }
 
-    /// Headers. All records that were made of the same one share them.
+    /// Returns the headers, which are shared by all records derived from the same input record.
     pub fn headers(&self) -> &Headers {
         &self.untyped.headers
     }
 
-    /// The record with another key.
+    /// Replaces the key.
     pub fn with_key<L: Data>(self, key: L) -> Record<L, V> {
         Record { untyped: self.untyped.with_key(key.into_value()), types: PhantomData }
     }
 
-    /// The record with another value.
+    /// Replaces the value.
     pub fn with_value<W: Data>(self, value: W) -> Record<K, W> {
         Record { untyped: self.untyped.with_value(value.into_value()), types: PhantomData }
     }
 
-    /// The record with another timestamp.
+    /// Replaces the timestamp.
     #[must_use]
     pub fn with_timestamp(self, timestamp: i64) -> Self {
         Self { untyped: self.untyped.with_timestamp(timestamp), types: PhantomData }
     }
 
-    /// The record with other headers.
+    /// Replaces the headers.
     #[must_use]
     pub fn with_headers(mut self, headers: Headers) -> Self {
         self.untyped.headers = headers;
@@ -141,45 +141,45 @@ impl<K: Data, V: Data> Record<K, V> {
 }
 
 impl<K: Data, V: Data> FixedKeyRecord<K, V> {
-    /// Key.
+    /// Returns the key.
     pub fn key(&self) -> K::Ref<'_> {
         self.0.key()
     }
 
-    /// Value.
+    /// Returns the value.
     pub fn value(&self) -> V::Ref<'_> {
         self.0.value()
     }
 
-    /// Milliseconds since 1970.
+    /// Returns the timestamp, in milliseconds since the Unix epoch.
     pub fn timestamp(&self) -> i64 {
         self.0.timestamp()
     }
 
-    /// Headers. All records that were made of the same one share them.
+    /// Returns the headers, which are shared by all records derived from the same input record.
     pub fn headers(&self) -> &Headers {
         self.0.headers()
     }
 
-    /// The record with another value.
+    /// Replaces the value.
     pub fn with_value<W: Data>(self, value: W) -> FixedKeyRecord<K, W> {
         FixedKeyRecord(self.0.with_value(value))
     }
 
-    /// The record with another timestamp.
+    /// Replaces the timestamp.
     #[must_use]
     pub fn with_timestamp(self, timestamp: i64) -> Self {
         Self(self.0.with_timestamp(timestamp))
     }
 
-    /// The record with other headers.
+    /// Replaces the headers.
     #[must_use]
     pub fn with_headers(self, headers: Headers) -> Self {
         Self(self.0.with_headers(headers))
     }
 }
 
-/// Access of a processor to its task: it forwards records of type `R`, schedules punctuations and uses stores.
+/// Lets a processor forward records of type `R`, schedule punctuations and access state stores.
 pub struct Context<'a, R> {
     untyped: task::ProcessorContext<'a>,
     records: PhantomData<fn(R)>,
@@ -194,12 +194,12 @@ pub type FixedKeyProcessorContext<'a, K, V> = Context<'a, FixedKeyRecord<K, V>>;
 /// Context of a function that uses stores and forwards nothing.
 pub type StoreContext<'a> = Context<'a, NoRecord>;
 
-/// Records that a step does not forward.
+/// An uninhabited record type, for contexts that cannot forward.
 pub enum NoRecord {}
 
-/// A record with types that the untyped context forwards.
+/// A typed record that a context can forward.
 pub trait Forwarded: 'static {
-    /// The record without its types.
+    /// Converts to an untyped record.
     #[doc(hidden)]
     fn untyped(self) -> record::Record;
 }
@@ -231,7 +231,7 @@ impl<'a, R: Forwarded> Context<'a, R> {
         Self { untyped, records: PhantomData }
     }
 
-    /// The context without types.
+    /// Returns the underlying untyped context.
     pub fn untyped(&mut self) -> &mut task::ProcessorContext<'a> {
         &mut self.untyped
     }
@@ -241,18 +241,21 @@ impl<'a, R: Forwarded> Context<'a, R> {
         self.untyped.send(record.untyped(), None)
     }
 
-    /// Sends a record to the child of this name.
+    /// Sends a record to the named child. Fails if there is no such child.
     pub fn forward_to(&mut self, record: R, child: &str) -> Result<()> {
         self.untyped.send(record.untyped(), Some(child))
     }
 
-    /// A store that the processor is connected to, or a global one, such as
-    /// `let mut counts: KeyValueStore<String, i64> = context.get_state_store("counts")?`.
+    /// Returns a connected or global store, as in `let mut counts: KeyValueStore<String, i64> =
+    /// context.get_state_store("counts")?`.
+    ///
+    /// Fails if the store is not accessible or is of a different kind.
     pub fn get_state_store<'c, S: StateStore<'c>>(&'c mut self, name: &str) -> Result<S> {
         S::open(reborrowed(&mut self.untyped), name)
     }
 
-    /// Calls a function again and again as time passes. Stream time is counted from 0, the clock from now.
+    /// Schedules a punctuation every `interval`, measured from 0 for stream time and from now for
+    /// wall-clock time. Fails if `interval` is less than a millisecond.
     pub fn schedule(
         &mut self,
         interval: impl Milliseconds,
@@ -262,7 +265,7 @@ impl<'a, R: Forwarded> Context<'a, R> {
         self.untyped.schedule(interval.milliseconds(), time, punctuator(function))
     }
 
-    /// The same, with the first call at `start`, in milliseconds since 1970.
+    /// Like `schedule`, but aligned to `start`, in milliseconds since the Unix epoch.
     pub fn schedule_from(
         &mut self,
         start: i64,
@@ -273,28 +276,28 @@ impl<'a, R: Forwarded> Context<'a, R> {
         self.untyped.schedule_from(start, interval.milliseconds(), time, punctuator(function))
     }
 
-    /// Asks for a commit as soon as possible.
+    /// Requests a commit as soon as possible.
     pub fn commit(&mut self) {
         self.untyped.commit();
     }
 
-    /// Origin of the record that is being processed; none in a punctuation.
+    /// Returns the topic, partition and offset of the current record, or `None` in a punctuation.
     pub fn record_metadata(&self) -> Option<RecordMetadata> {
         self.untyped.record_metadata().filter(|metadata| metadata.topic.is_some())
     }
 
-    /// Greatest timestamp of the task's records so far; -1 before the first.
+    /// Returns the stream time: the highest record timestamp that the task has seen, or -1.
     pub fn current_stream_time_ms(&self) -> i64 {
         self.untyped.current_stream_time_ms()
     }
 
-    /// Time of the clock.
+    /// Returns the task's wall-clock time, in milliseconds since the Unix epoch.
     pub fn current_system_time_ms(&self) -> i64 {
         self.untyped.current_system_time_ms()
     }
 }
 
-/// The same context for a shorter time.
+/// Reborrows a context with a shorter lifetime.
 fn reborrowed<'c>(context: &'c mut task::ProcessorContext<'_>) -> task::ProcessorContext<'c> {
     task::ProcessorContext { nodes: context.nodes, state: context.state, node: context.node }
 }
@@ -305,7 +308,7 @@ fn punctuator<R: Forwarded>(
     Box::new(move |context, timestamp| function(&mut Context::new(context), timestamp))
 }
 
-/// A processor with types as tasks run it.
+/// Adapts a typed processor to the untyped traits.
 struct Typed<P, T>(P, PhantomData<fn() -> T>);
 
 impl<KIn, VIn, KOut, VOut, P> task::Processor for Typed<P, (KIn, VIn, KOut, VOut)>
@@ -360,7 +363,7 @@ where
     }
 }
 
-/// Supplier of a processor with types, for `Topology::add_processor`.
+/// Wraps a typed processor factory for use with `Topology::add_processor`.
 pub fn processor_supplier<KIn, VIn, KOut, VOut, P>(
     processor: impl Fn() -> P + Send + Sync + 'static,
 ) -> ProcessorSupplier
@@ -375,7 +378,7 @@ where
 }
 
 impl<K: Data, V: Data> KStream<K, V> {
-    /// Has a processor make new records. It may use the stores of these names.
+    /// Applies a custom processor, which can access the named stores.
     pub fn process<L: Data, W: Data, P: Processor<K, V, L, W> + 'static>(
         &self,
         processor: impl Fn() -> P + Send + Sync + 'static,
@@ -385,7 +388,8 @@ impl<K: Data, V: Data> KStream<K, V> {
         KStream::new(self.draft.then(|stream, name| stream.process(supplier, stores, name)))
     }
 
-    /// Has a processor make new records. It brings its stores: Kafka's `ConnectedStoreProvider`.
+    /// Like `process`, but also adds the stores to the topology, as Kafka's
+    /// `ConnectedStoreProvider` does.
     pub fn process_with_stores<L: Data, W: Data, P: Processor<K, V, L, W> + 'static>(
         &self,
         processor: impl Fn() -> P + Send + Sync + 'static,
@@ -396,7 +400,8 @@ impl<K: Data, V: Data> KStream<K, V> {
         self.process(processor, &names)
     }
 
-    /// Has a processor make new records with the same keys. It brings its stores: Kafka's `ConnectedStoreProvider`.
+    /// Like `process_values`, but also adds the stores to the topology, as Kafka's
+    /// `ConnectedStoreProvider` does.
     pub fn process_values_with_stores<W: Data, P: FixedKeyProcessor<K, V, W> + 'static>(
         &self,
         processor: impl Fn() -> P + Send + Sync + 'static,
@@ -414,7 +419,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         });
     }
 
-    /// Has a processor make new records with the same keys. It may use the stores of these names.
+    /// Applies a custom processor that cannot change keys. It can access the named stores.
     pub fn process_values<W: Data, P: FixedKeyProcessor<K, V, W> + 'static>(
         &self,
         processor: impl Fn() -> P + Send + Sync + 'static,

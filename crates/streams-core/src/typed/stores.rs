@@ -1,4 +1,4 @@
-//! Stores with types, as processors and tests see them.
+//! Typed access to state stores, for processors and tests.
 
 use std::marker::PhantomData;
 
@@ -11,19 +11,19 @@ use crate::task::ProcessorContext;
 use crate::value::{Row, Value};
 use crate::windows::Window;
 
-/// A kind of store with types that a context opens by its name.
+/// A typed store that a context can open by name.
 pub trait StateStore<'c>: Sized {
     /// Opens the store.
     #[doc(hidden)]
     fn open(context: ProcessorContext<'c>, name: &str) -> Result<Self>;
 }
 
-/// A value with the timestamp that its store keeps.
+/// A stored value with its timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ValueAndTimestamp<V> {
     /// The value.
     pub value: V,
-    /// Milliseconds since 1970; -1 if the store keeps no timestamps.
+    /// Milliseconds since the Unix epoch, or -1 if the store is not timestamped.
     pub timestamp: i64,
 }
 
@@ -32,9 +32,9 @@ pub struct ValueAndTimestamp<V> {
 pub struct VersionedRecord<V> {
     /// The value.
     pub value: V,
-    /// Time from which on it was valid.
+    /// When this version became valid, in milliseconds since the Unix epoch.
     pub timestamp: i64,
-    /// Time at which the next version came; none for the newest.
+    /// Timestamp of the next version, or `None` for the latest version.
     pub valid_to: Option<i64>,
 }
 
@@ -72,16 +72,16 @@ macro_rules! typed_stores {
 
 typed_stores! {
     KeyValueStore opens KeyValueStore by key_value_store, "key-value":
-        "Rows by key. `put` gives a row the time of the record that is being processed, if the store keeps timestamps.";
+        "A key-value store. If it is timestamped, `put` uses the current record's timestamp.";
     VersionedKeyValueStore opens VersionedStore by versioned_store, "versioned":
-        "Rows by key with their history.";
+        "A versioned key-value store. Times are in milliseconds since the Unix epoch.";
     WindowStore opens WindowStore by window_store, "window":
-        "Values by key and window. Times are in milliseconds since 1970.";
+        "A window store. Times are in milliseconds since the Unix epoch.";
     SessionStore opens SessionStore by session_store, "session":
-        "Aggregates by key and session.";
+        "A session store. Times are in milliseconds since the Unix epoch.";
 }
 
-/// Time for rows of stores that keep timestamps: that of the record that is being processed.
+/// Returns the current record's timestamp, the default for rows of timestamped stores.
 fn now(context: &ProcessorContext<'_>) -> i64 {
     context.record_context().timestamp
 }
@@ -105,17 +105,17 @@ fn pair<K: Data, V: Data>((key, row): (Value, Row)) -> Result<(K, V)> {
 }
 
 impl<K: Data, V: Data> KeyValueStore<'_, K, V> {
-    /// Value of a key.
+    /// Returns the value of `key`, or `None` if it is absent.
     pub fn get(&mut self, key: K::Ref<'_>) -> Result<Option<V>> {
         self.untyped().get(&key_of::<K>(key)?)?.map(value_of).transpose()
     }
 
-    /// Value of a key with its timestamp.
+    /// Returns the value of `key` with its timestamp, or `None` if it is absent.
     pub fn get_with_timestamp(&mut self, key: K::Ref<'_>) -> Result<Option<ValueAndTimestamp<V>>> {
         self.untyped().get(&key_of::<K>(key)?)?.map(stamped).transpose()
     }
 
-    /// Sets the value of a key; none, where `V` is an `Option`, deletes it.
+    /// Sets the value of `key`. If `V` is an `Option`, `None` deletes the key.
     pub fn put(&mut self, key: K::Ref<'_>, value: V) -> Result<()> {
         let timestamp = now(&self.context);
         self.put_with_timestamp(key, value, timestamp)
@@ -126,7 +126,7 @@ impl<K: Data, V: Data> KeyValueStore<'_, K, V> {
         self.untyped().put(&key_of::<K>(key)?, value.into_value().as_ref(), timestamp)
     }
 
-    /// Sets the value of a key that has none; returns the value that is there already.
+    /// Sets the value of `key` only if it is absent. Returns the existing value, if any.
     pub fn put_if_absent(&mut self, key: K::Ref<'_>, value: V) -> Result<Option<V>> {
         let (key, value, timestamp) = (key_of::<K>(key)?, value.into_value(), now(&self.context));
         let found = self.untyped().put_if_absent(&key, value.as_ref(), timestamp)?;
@@ -138,12 +138,12 @@ impl<K: Data, V: Data> KeyValueStore<'_, K, V> {
         self.untyped().delete(&key_of::<K>(key)?)?.map(value_of).transpose()
     }
 
-    /// Value of a key with its timestamp, as it is behind the cache.
+    /// Like `get_with_timestamp`, but bypasses the cache.
     pub fn get_uncached(&mut self, key: K::Ref<'_>) -> Result<Option<ValueAndTimestamp<V>>> {
         self.untyped().get_uncached(&key_of::<K>(key)?)?.map(stamped).transpose()
     }
 
-    /// Rows from one key to another with their timestamps.
+    /// Like `range`, but includes the timestamps.
     pub fn range_with_timestamps(
         &mut self,
         from: Option<K::Ref<'_>>,
@@ -154,17 +154,17 @@ impl<K: Data, V: Data> KeyValueStore<'_, K, V> {
         rows.map(|(key, row)| Ok((K::from_value(Some(key))?, stamped(row)?))).collect()
     }
 
-    /// All rows, by the bytes of their keys.
+    /// Returns all rows, ordered by serialized key.
     pub fn all(&mut self) -> Result<Vec<(K, V)>> {
         self.untyped().all()?.into_iter().map(pair).collect()
     }
 
-    /// All rows, the last key first.
+    /// Returns all rows in descending key order.
     pub fn reverse_all(&mut self) -> Result<Vec<(K, V)>> {
         self.untyped().reverse_all()?.into_iter().map(pair).collect()
     }
 
-    /// Rows from one key to another, both included; none stands for no bound.
+    /// Returns the rows in an inclusive key range. `None` means unbounded.
     pub fn range(
         &mut self,
         from: Option<K::Ref<'_>>,
@@ -174,7 +174,7 @@ impl<K: Data, V: Data> KeyValueStore<'_, K, V> {
         self.untyped().range(from.as_ref(), to.as_ref())?.into_iter().map(pair).collect()
     }
 
-    /// The same rows, the last key first.
+    /// Like `range`, in descending key order.
     pub fn reverse_range(
         &mut self,
         from: Option<K::Ref<'_>>,
@@ -185,12 +185,12 @@ impl<K: Data, V: Data> KeyValueStore<'_, K, V> {
         Ok(rows)
     }
 
-    /// Rows whose key's bytes begin with a prefix.
+    /// Returns the rows whose serialized key starts with `prefix`.
     pub fn prefix_scan(&mut self, prefix: &Bytes) -> Result<Vec<(K, V)>> {
         self.untyped().prefix_scan(prefix)?.into_iter().map(pair).collect()
     }
 
-    /// Number of rows, without those that only the cache holds.
+    /// Returns the approximate number of rows, excluding rows that exist only in the cache.
     pub fn approximate_num_entries(&mut self) -> usize {
         self.untyped().approximate_num_entries()
     }
@@ -202,12 +202,12 @@ fn version<V: Data>(found: store::VersionedRecord) -> Result<VersionedRecord<V>>
 }
 
 impl<K: Data, V: Data> VersionedKeyValueStore<'_, K, V> {
-    /// Adds a version; none, where `V` is an `Option`, marks the row as deleted from then on.
+    /// Adds a version. If `V` is an `Option`, `None` deletes the key as of `timestamp`.
     pub fn put(&mut self, key: K::Ref<'_>, value: V, timestamp: i64) -> Result<()> {
         self.untyped().put(&key_of::<K>(key)?, value.into_value().as_ref(), timestamp).map(|_| ())
     }
 
-    /// Marks a row as deleted from a time on, and returns the version that was valid then.
+    /// Deletes `key` as of `timestamp` and returns the version that was valid then, if any.
     pub fn delete(
         &mut self,
         key: K::Ref<'_>,
@@ -216,12 +216,12 @@ impl<K: Data, V: Data> VersionedKeyValueStore<'_, K, V> {
         self.untyped().delete(&key_of::<K>(key)?, timestamp)?.map(version).transpose()
     }
 
-    /// Newest version of a row.
+    /// Returns the latest version of `key`, or `None` if it is absent or deleted.
     pub fn get(&mut self, key: K::Ref<'_>) -> Result<Option<VersionedRecord<V>>> {
         self.untyped().get(&key_of::<K>(key)?)?.map(version).transpose()
     }
 
-    /// Versions of a row that were valid within a time, both ends included, the newest first.
+    /// Returns the versions of `key` that were valid at any time in `from..=to`, newest first.
     pub fn get_versions(
         &mut self,
         key: K::Ref<'_>,
@@ -232,31 +232,31 @@ impl<K: Data, V: Data> VersionedKeyValueStore<'_, K, V> {
         found.into_iter().map(version).collect()
     }
 
-    /// Version of a row that was valid at a time.
+    /// Returns the version of `key` that was valid at `time`, if any.
     pub fn get_as_of(&mut self, key: K::Ref<'_>, time: i64) -> Result<Option<VersionedRecord<V>>> {
         self.untyped().get_as_of(&key_of::<K>(key)?, time)?.map(version).transpose()
     }
 }
 
 impl<K: Data, V: Data> WindowStore<'_, K, V> {
-    /// Sets the value of the window of a key that begins at a time.
+    /// Sets the value of `key` in the window that starts at `window_start`.
     pub fn put(&mut self, key: K::Ref<'_>, value: V, window_start: i64) -> Result<()> {
         let (key, value, timestamp) = (key_of::<K>(key)?, value.into_value(), now(&self.context));
         self.untyped().put(&key, value.as_ref(), timestamp, window_start)
     }
 
-    /// Value of the window of a key that begins at a time.
+    /// Returns the value of `key` in the window that starts at `window_start`, if any.
     pub fn fetch(&mut self, key: K::Ref<'_>, window_start: i64) -> Result<Option<V>> {
         self.untyped().fetch(&key_of::<K>(key)?, window_start)?.map(value_of).transpose()
     }
 
-    /// Windows of a key that begin within a time, both ends included, by their start.
+    /// Returns the windows of `key` that start in `from..=to`, ordered by start time.
     pub fn fetch_range(&mut self, key: K::Ref<'_>, from: i64, to: i64) -> Result<Vec<(i64, V)>> {
         let found = self.untyped().fetch_range(&key_of::<K>(key)?, from, to)?;
         found.into_iter().map(|(start, row)| Ok((start, value_of(row)?))).collect()
     }
 
-    /// The same windows, the latest first.
+    /// Like `fetch_range`, with the latest window first.
     pub fn backward_fetch_range(
         &mut self,
         key: K::Ref<'_>,
@@ -269,13 +269,13 @@ impl<K: Data, V: Data> WindowStore<'_, K, V> {
         })
     }
 
-    /// Windows of all keys that begin within a time, both ends included.
+    /// Returns the windows that start in `from..=to`, for all keys.
     pub fn fetch_all(&mut self, from: i64, to: i64) -> Result<Vec<(Windowed<K>, V)>> {
         let found = self.untyped().fetch_all(from, to)?;
         found.into_iter().map(|(key, row)| pair((Value::new(key), row))).collect()
     }
 
-    /// All windows.
+    /// Returns all windows.
     pub fn all(&mut self) -> Result<Vec<(Windowed<K>, V)>> {
         self.fetch_all(0, i64::MAX)
     }
@@ -292,13 +292,14 @@ impl<K: Data, V: Data> SessionStore<'_, K, V> {
         self.untyped().remove(&key_of::<K>(key)?, window)
     }
 
-    /// Aggregate of a session.
+    /// Returns the aggregate of a session, or `None` if there is no such session.
     pub fn fetch_session(&mut self, key: K::Ref<'_>, window: Window) -> Result<Option<V>> {
         let found = self.untyped().fetch_session(&key_of::<K>(key)?, window)?;
         found.map(|value| V::from_value(Some(value))).transpose()
     }
 
-    /// Sessions of a key that end at `earliest_end` or later and begin at `latest_start` or earlier.
+    /// Returns the sessions of `key` that end at or after `earliest_end` and start at or before
+    /// `latest_start`.
     pub fn find_sessions(
         &mut self,
         key: K::Ref<'_>,
@@ -309,12 +310,12 @@ impl<K: Data, V: Data> SessionStore<'_, K, V> {
         found.into_iter().map(session).collect()
     }
 
-    /// Sessions of a key.
+    /// Returns all sessions of `key`.
     pub fn fetch(&mut self, key: K::Ref<'_>) -> Result<Vec<(Windowed<K>, V)>> {
         self.find_sessions(key, 0, i64::MAX)
     }
 
-    /// All sessions.
+    /// Returns all sessions.
     pub fn all(&mut self) -> Result<Vec<(Windowed<K>, V)>> {
         self.untyped().all()?.into_iter().map(session).collect()
     }
@@ -326,15 +327,15 @@ fn session<K: Data, V: Data>(
     pair((Value::new(key), Row { value, timestamp: None }))
 }
 
-/// Builders of stores whose serdes follow from two types.
+/// Store builders whose serdes are derived from the key and value types.
 impl Stores {
-    /// Builder of a store for [`KeyValueStore`], [`VersionedKeyValueStore`], [`WindowStore`] or [`SessionStore`],
-    /// whichever the supplier is for.
+    /// Returns a builder for a [`KeyValueStore`], [`VersionedKeyValueStore`], [`WindowStore`] or
+    /// [`SessionStore`], depending on the supplier.
     pub fn builder_of<K: Data, V: Data>(supplier: StoreSupplier) -> StoreBuilder {
         Self::store_builder(supplier, Some(K::serde()), Some(V::serde()))
     }
 
-    /// Builder of a store that keeps a timestamp with each value.
+    /// Returns a builder for a store that keeps a timestamp with each value.
     pub fn timestamped_builder_of<K: Data, V: Data>(supplier: StoreSupplier) -> StoreBuilder {
         Self::timestamped_store_builder(supplier, Some(K::serde()), Some(V::serde()))
     }

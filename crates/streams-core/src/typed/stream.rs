@@ -1,4 +1,4 @@
-//! Typed streams: the steps that need no other stream or table.
+//! `KStream` and its basic operations. Joins, branches and processors are in separate modules.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -19,9 +19,9 @@ use crate::task::{ExtractTopic, StreamPartitioner, TopicNameExtractor};
 
 /// A stream of records with keys of type `K` and values of type `V`.
 ///
-/// A function is given keys and values as [`Data::Ref`] says, without a copy, and returns new ones. Where a key or
-/// value is null and its type is no `Option`, the step fails for that record, and the handler in
-/// `processing.exception.handler` decides.
+/// User functions borrow keys and values as [`Data::Ref`] and return owned results. If a key or
+/// value is null and its type is not an `Option`, the operation fails for that record and the error
+/// goes to the `processing.exception.handler`.
 #[derive(Clone)]
 pub struct KStream<K, V> {
     pub(super) draft: Draft<Stream>,
@@ -35,23 +35,23 @@ impl<K: Data, V: Data> KStream<K, V> {
         Self { draft, types: PhantomData }
     }
 
-    /// Gives a stream its types.
+    /// Wraps an untyped stream.
     pub fn from_untyped(stream: Stream) -> Self {
         let plan = stream.plan.clone();
         Self::new(Draft::new(&plan, Ok(stream)))
     }
 
-    /// The stream without its types; none if a step before it failed.
+    /// Returns the underlying untyped stream, or `None` if an earlier operation failed.
     pub fn untyped(&self) -> Option<&Stream> {
         self.draft.get()
     }
 
-    /// Gives the next step a name, in place of a numbered one: Kafka's `Named`.
+    /// Sets an explicit name for the next operation, like Kafka's `Named`.
     pub fn named(&self, name: impl Into<String>) -> Self {
         Self::new(self.draft.named(name))
     }
 
-    /// Records that pass a test.
+    /// Keeps the records that match `test`.
     pub fn filter(
         &self,
         test: impl Fn(K::Ref<'_>, V::Ref<'_>) -> bool + Send + Sync + 'static,
@@ -59,7 +59,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         Self::new(self.draft.then(|stream, name| stream.filter(predicate::<K, V>(test), name)))
     }
 
-    /// Records that do not pass a test.
+    /// Drops the records that match `test`.
     pub fn filter_not(
         &self,
         test: impl Fn(K::Ref<'_>, V::Ref<'_>) -> bool + Send + Sync + 'static,
@@ -67,7 +67,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         Self::new(self.draft.then(|stream, name| stream.filter_not(predicate::<K, V>(test), name)))
     }
 
-    /// Records with a new key and value.
+    /// Maps each record to a new key and value.
     pub fn map<L: Data, W: Data, R: Outcome<Value = (L, W)>>(
         &self,
         mapper: impl Fn(K::Ref<'_>, V::Ref<'_>) -> R + Send + Sync + 'static,
@@ -76,7 +76,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         KStream::new(self.draft.then(|stream, name| stream.map(mapper, name)))
     }
 
-    /// Records with a new value.
+    /// Maps each value to a new value.
     pub fn map_values<R: Outcome<Value: Data>>(
         &self,
         mapper: impl Fn(V::Ref<'_>) -> R + Send + Sync + 'static,
@@ -85,7 +85,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         KStream::new(self.draft.then(|stream, name| stream.map_values(mapper, name)))
     }
 
-    /// Records with a new value, made of key and value.
+    /// Like `map_values`, but the function also receives the key.
     pub fn map_values_with_key<R: Outcome<Value: Data>>(
         &self,
         function: impl Fn(K::Ref<'_>, V::Ref<'_>) -> R + Send + Sync + 'static,
@@ -94,7 +94,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         KStream::new(self.draft.then(|stream, name| stream.map_values(mapper, name)))
     }
 
-    /// Any number of records for each one.
+    /// Maps each record to zero or more records.
     pub fn flat_map<L: Data, W: Data>(
         &self,
         mapper: impl Fn(K::Ref<'_>, V::Ref<'_>) -> Vec<(L, W)> + Send + Sync + 'static,
@@ -103,7 +103,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         KStream::new(self.draft.then(|stream, name| stream.flat_map(mapper, name)))
     }
 
-    /// Any number of records with the same key for each one.
+    /// Maps each value to zero or more values with the same key.
     pub fn flat_map_values<W: Data>(
         &self,
         mapper: impl Fn(V::Ref<'_>) -> Vec<W> + Send + Sync + 'static,
@@ -112,7 +112,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         KStream::new(self.draft.then(|stream, name| stream.flat_map_values(mapper, name)))
     }
 
-    /// Any number of records with the same key for each one, made of key and value.
+    /// Like `flat_map_values`, but the function also receives the key.
     pub fn flat_map_values_with_key<W: Data>(
         &self,
         mapper: impl Fn(K::Ref<'_>, V::Ref<'_>) -> Vec<W> + Send + Sync + 'static,
@@ -121,7 +121,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         KStream::new(self.draft.then(|stream, name| stream.flat_map_values(mapper, name)))
     }
 
-    /// Records with a new key.
+    /// Maps each record to a new key.
     pub fn select_key<R: Outcome<Value: Data>>(
         &self,
         function: impl Fn(K::Ref<'_>, V::Ref<'_>) -> R + Send + Sync + 'static,
@@ -130,17 +130,17 @@ impl<K: Data, V: Data> KStream<K, V> {
         KStream::new(self.draft.then(|stream, name| stream.select_key(mapper, name)))
     }
 
-    /// Does something for each record and passes it on.
+    /// Calls `function` on each record and forwards the record unchanged.
     pub fn peek(&self, function: impl Fn(K::Ref<'_>, V::Ref<'_>) + Send + Sync + 'static) -> Self {
         Self::new(self.draft.then(|stream, name| stream.peek(action::<K, V>(function), name)))
     }
 
-    /// Does something for each record, and ends the stream: Kafka's `foreach`.
+    /// Calls `function` on each record, like Kafka's `foreach`. This is a terminal operation.
     pub fn for_each(&self, function: impl Fn(K::Ref<'_>, V::Ref<'_>) + Send + Sync + 'static) {
         self.draft.then(|stream, name| stream.for_each(action::<K, V>(function), name));
     }
 
-    /// Prints each record as `[label]: key, value`, and ends the stream.
+    /// Prints each record as `[label]: key, value`. This is a terminal operation.
     pub fn print(&self, printed: Printed)
     where
         for<'a> K::Ref<'a>: Debug,
@@ -157,7 +157,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         });
     }
 
-    /// Records of this stream and another.
+    /// Merges this stream with `other`.
     pub fn merge(&self, other: &Self) -> Self {
         Self::new(self.draft.with(&other.draft, |(stream, other), name| {
             let merged = stream.merge(other, name)?;
@@ -168,12 +168,12 @@ impl<K: Data, V: Data> KStream<K, V> {
         }))
     }
 
-    /// The same records, through a topic that partitions them by their key.
+    /// Repartitions the stream by key through an internal topic.
     pub fn repartition(&self) -> Self {
         self.repartition_with(Repartitioned::default())
     }
 
-    /// The same with options.
+    /// Like `repartition`, with options.
     pub fn repartition_with(&self, options: Repartitioned) -> Self {
         Self::new(self.draft.then(|stream, name| {
             stream.repartition(Repartitioned {
@@ -184,11 +184,11 @@ impl<K: Data, V: Data> KStream<K, V> {
         }))
     }
 
-    /// Has a function choose the partitions of each record, if the next step is [`to`](Self::to) or
-    /// [`repartition`](Self::repartition): Kafka's `StreamPartitioner`.
+    /// Sets the partitioner for an immediately following [`to`](Self::to) or
+    /// [`repartition`](Self::repartition), like Kafka's `StreamPartitioner`.
     ///
-    /// It is given topic, key, value and the number of partitions. Several partitions each get the record, and with an
-    /// empty set it is dropped; `None` leaves the choice to the key.
+    /// The partitioner receives the topic, key, value and partition count. The record is sent to
+    /// every returned partition, so an empty set drops it. `None` partitions by key.
     ///
     /// ```
     /// # mod ottla_streams { pub use ottla_streams_core::*; }
@@ -217,14 +217,14 @@ impl<K: Data, V: Data> KStream<K, V> {
         self.to_with(topic, Produced::default());
     }
 
-    /// The same with options.
+    /// Like `to`, with options.
     pub fn to_with(&self, topic: impl Into<TopicChoice>, options: Produced) {
         self.draft.then(|stream, name| {
             stream.to(topic, Produced { name: name_of(options.name, name), ..options })
         });
     }
 
-    /// Writes each record to the topic that a function names: Kafka's `TopicNameExtractor`.
+    /// Writes each record to the topic that a function returns, like Kafka's `TopicNameExtractor`.
     pub fn to_extracted(
         &self,
         topic: impl Fn(K::Ref<'_>, V::Ref<'_>, &RecordMetadata) -> String + Send + Sync + 'static,
@@ -236,12 +236,12 @@ impl<K: Data, V: Data> KStream<K, V> {
         self.to_with(TopicNameExtractor { name, extract }, Produced::default());
     }
 
-    /// Table of the newest value of each key.
+    /// Converts the stream to a table of the latest value of each key.
     pub fn to_table(&self) -> KTable<K::NonNull, V::NonNull> {
         KTable::new(self.draft.then(|stream, name| stream.to_table(None, name)))
     }
 
-    /// The same with options.
+    /// Like `to_table`, with store options.
     pub fn to_table_with(&self, options: Materialized) -> KTable<K::NonNull, V::NonNull> {
         KTable::new(self.draft.then(|stream, name| {
             stream.to_table(stored(options, stream.key.as_ref(), stream.value.as_ref()), name)
@@ -256,7 +256,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         self.group_by_with(function, Grouped::default())
     }
 
-    /// The same with options.
+    /// Like `group_by`, with options.
     pub fn group_by_with<R: Outcome<Value: Data>>(
         &self,
         function: impl Fn(K::Ref<'_>, V::Ref<'_>) -> R + Send + Sync + 'static,
@@ -278,7 +278,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         self.group_by_key_with(Grouped::default())
     }
 
-    /// The same with options.
+    /// Like `group_by_key`, with options.
     pub fn group_by_key_with(&self, options: Grouped) -> KGroupedStream<K::NonNull, V> {
         KGroupedStream::new(self.draft.then(|stream, name| {
             Ok(stream.group_by_key(Some(Grouped {
@@ -291,7 +291,7 @@ impl<K: Data, V: Data> KStream<K, V> {
 }
 
 impl<K: Data, V: Data> KStream<K, Option<V>> {
-    /// Records whose value is not null: a filter, after which the type says so too.
+    /// Drops records with a null value and removes the `Option` from the value type.
     pub fn filter_non_null(&self) -> KStream<K, V> {
         let test = Arc::new(|_: Option<&_>, value: Option<&_>| Ok(value.is_some()));
         KStream::new(self.draft.then(|stream, name| stream.filter(test, name)))

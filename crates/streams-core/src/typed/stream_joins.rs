@@ -1,4 +1,4 @@
-//! Joins of a typed stream with another.
+//! Typed stream-stream joins.
 
 use super::functions::{joiner, joiner_with_key};
 use super::options::name_of;
@@ -8,12 +8,13 @@ use crate::error::Result;
 use crate::functions::Combiner;
 use crate::windows::JoinWindows;
 
-/// One of the joins of untyped streams.
+/// An untyped stream-stream join method.
 type Join = fn(&Stream, &Stream, Combiner, JoinWindows, StreamJoined) -> Result<Stream>;
 
-/// Joins of two streams. A joiner is given both values; the one that may be missing as an `Option`.
+/// Stream-stream joins. The joiner receives both values, as an `Option` if that side can be
+/// missing.
 impl<K: Data, V: Data> KStream<K, V> {
-    /// Pairs of records with the same key whose times lie within a window.
+    /// Joins records that have the same key and whose timestamps are within the join window.
     pub fn join<T: Data, W: Data>(
         &self,
         other: &KStream<K, T>,
@@ -23,7 +24,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         self.join_with(other, joiner, windows, StreamJoined::default())
     }
 
-    /// The same with options.
+    /// Like `join`, with options.
     pub fn join_with<T: Data, W: Data>(
         &self,
         other: &KStream<K, T>,
@@ -34,7 +35,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         self.join_by(Stream::join, other, joiner::<V, T, W>(function), (windows, options))
     }
 
-    /// The same, with a joiner that is given the key as well.
+    /// Like `join`, but the joiner also receives the key.
     pub fn join_with_key<T: Data, W: Data>(
         &self,
         other: &KStream<K, T>,
@@ -45,7 +46,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         self.join_by(Stream::join, other, joiner, (windows, StreamJoined::default()))
     }
 
-    /// The same pairs, and the records of this stream that found no partner.
+    /// Like `join`, but also emits the unmatched records of this stream.
     pub fn left_join<T: Data, W: Data>(
         &self,
         other: &KStream<K, T>,
@@ -55,7 +56,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         self.left_join_with(other, joiner, windows, StreamJoined::default())
     }
 
-    /// The same with options.
+    /// Like `left_join`, with options.
     pub fn left_join_with<T: Data, W: Data>(
         &self,
         other: &KStream<K, T>,
@@ -67,7 +68,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         self.join_by(Stream::left_join, other, joiner, (windows, options))
     }
 
-    /// The same, with a joiner that is given the key as well.
+    /// Like `left_join`, but the joiner also receives the key.
     pub fn left_join_with_key<T: Data, W: Data>(
         &self,
         other: &KStream<K, T>,
@@ -78,7 +79,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         self.join_by(Stream::left_join, other, joiner, (windows, StreamJoined::default()))
     }
 
-    /// The same pairs, and the records of both streams that found no partner.
+    /// Like `join`, but also emits the unmatched records of both streams.
     pub fn outer_join<T: Data, W: Data>(
         &self,
         other: &KStream<K, T>,
@@ -88,7 +89,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         self.outer_join_with(other, joiner, windows, StreamJoined::default())
     }
 
-    /// The same with options.
+    /// Like `outer_join`, with options.
     pub fn outer_join_with<T: Data, W: Data>(
         &self,
         other: &KStream<K, T>,
@@ -100,7 +101,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         self.join_by(Stream::outer_join, other, joiner, (windows, options))
     }
 
-    /// The same, with a joiner that is given the key as well.
+    /// Like `outer_join`, but the joiner also receives the key.
     pub fn outer_join_with_key<T: Data, W: Data>(
         &self,
         other: &KStream<K, T>,

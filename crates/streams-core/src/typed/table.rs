@@ -1,4 +1,4 @@
-//! Typed tables, and those that every instance holds whole.
+//! Typed tables and global tables.
 
 use std::collections::BTreeSet;
 use std::marker::PhantomData;
@@ -11,14 +11,15 @@ use super::{Data, KGroupedTable, KStream, Outcome, StoreContext};
 use crate::dsl::{GlobalTable, Grouped, Materialized, Suppressed, Table};
 use crate::task::StreamPartitioner;
 
-/// A table with keys of type `K` and values of type `V`: each record replaces the one before it with the same key.
+/// A table with keys of type `K` and values of type `V`. Each record replaces the previous record
+/// with the same key.
 #[derive(Clone)]
 pub struct KTable<K, V> {
     pub(super) draft: Draft<Table>,
     types: PhantomData<fn() -> (K, V)>,
 }
 
-/// A table that every instance of the application holds whole. Streams join it by any key.
+/// A table that is fully replicated to every instance, so streams can join it on any key.
 #[derive(Clone)]
 pub struct GlobalKTable<K, V> {
     pub(super) draft: Draft<GlobalTable>,
@@ -30,7 +31,7 @@ impl<K: Data, V: Data> GlobalKTable<K, V> {
         Self { draft, types: PhantomData }
     }
 
-    /// Name of the table's store, if it was given one.
+    /// Returns the name of the table's store, or `None` if it is not queryable.
     pub fn queryable_store_name(&self) -> Option<&str> {
         self.draft.get()?.queryable_store_name()
     }
@@ -43,29 +44,30 @@ impl<K: Data, V: Data> KTable<K, V> {
         Self { draft, types: PhantomData }
     }
 
-    /// Gives a table its types.
+    /// Wraps an untyped table.
     pub fn from_untyped(table: Table) -> Self {
         let plan = table.plan.clone();
         Self::new(Draft::new(&plan, Ok(table)))
     }
 
-    /// The table without its types; none if a step before it failed.
+    /// Returns the underlying untyped table, or `None` if an earlier operation failed.
     pub fn untyped(&self) -> Option<&Table> {
         self.draft.get()
     }
 
-    /// Name of the table's store, if it was given one.
+    /// Returns the name of the table's store, or `None` if it is not queryable.
     pub fn queryable_store_name(&self) -> Option<&str> {
         self.draft.get()?.queryable_store_name()
     }
 
-    /// Gives the next step a name, in place of a numbered one: Kafka's `Named`.
+    /// Sets an explicit name for the next operation, like Kafka's `Named`.
     pub fn named(&self, name: impl Into<String>) -> Self {
         Self::new(self.draft.named(name))
     }
 
-    /// Says how the table's topic is partitioned, if the hash of the keys does not decide it: by topic, key and number of
-    /// partitions. Joins by a foreign key need it, on the table that is so partitioned: Kafka's `TableJoined`.
+    /// Declares that the table's topic uses a custom partitioner, like Kafka's `TableJoined`.
+    /// Foreign-key joins need this on each table that is not partitioned by key hash. The
+    /// partitioner receives the topic, key and partition count.
     ///
     /// ```
     /// # mod ottla_streams { pub use ottla_streams_core::*; }
@@ -89,7 +91,7 @@ impl<K: Data, V: Data> KTable<K, V> {
         Self::new(self.draft.reshaped(|table| Ok(table.partitioned_by(partitioner))))
     }
 
-    /// Rows that pass a test.
+    /// Keeps the rows that match `test`.
     pub fn filter(
         &self,
         test: impl Fn(K::Ref<'_>, V::Ref<'_>) -> bool + Send + Sync + 'static,
@@ -98,7 +100,7 @@ impl<K: Data, V: Data> KTable<K, V> {
         Self::new(self.draft.then(|table, name| table.filter(test, None, name)))
     }
 
-    /// The same, kept in a store.
+    /// Like `filter`, but materializes the result if `options` names a store.
     pub fn filter_with(
         &self,
         test: impl Fn(K::Ref<'_>, V::Ref<'_>) -> bool + Send + Sync + 'static,
@@ -110,7 +112,7 @@ impl<K: Data, V: Data> KTable<K, V> {
         }))
     }
 
-    /// Rows that do not pass a test.
+    /// Drops the rows that match `test`.
     pub fn filter_not(
         &self,
         test: impl Fn(K::Ref<'_>, V::Ref<'_>) -> bool + Send + Sync + 'static,
@@ -119,7 +121,7 @@ impl<K: Data, V: Data> KTable<K, V> {
         Self::new(self.draft.then(|table, name| table.filter_not(test, None, name)))
     }
 
-    /// The same, kept in a store.
+    /// Like `filter_not`, but materializes the result if `options` names a store.
     pub fn filter_not_with(
         &self,
         test: impl Fn(K::Ref<'_>, V::Ref<'_>) -> bool + Send + Sync + 'static,
@@ -131,7 +133,7 @@ impl<K: Data, V: Data> KTable<K, V> {
         }))
     }
 
-    /// Rows with a new value.
+    /// Maps each value to a new value.
     pub fn map_values<R: Outcome<Value: Data>>(
         &self,
         mapper: impl Fn(V::Ref<'_>) -> R + Send + Sync + 'static,
@@ -140,7 +142,7 @@ impl<K: Data, V: Data> KTable<K, V> {
         KTable::new(self.draft.then(|table, name| table.map_values(mapper, None, name)))
     }
 
-    /// The same, kept in a store.
+    /// Like `map_values`, but materializes the result if `options` names a store.
     pub fn map_values_with<R: Outcome<Value: Data>>(
         &self,
         mapper: impl Fn(V::Ref<'_>) -> R + Send + Sync + 'static,
@@ -152,7 +154,7 @@ impl<K: Data, V: Data> KTable<K, V> {
         }))
     }
 
-    /// Rows with a new value, made of key and value.
+    /// Like `map_values`, but the function also receives the key.
     pub fn map_values_with_key<R: Outcome<Value: Data>>(
         &self,
         function: impl Fn(K::Ref<'_>, V::Ref<'_>) -> R + Send + Sync + 'static,
@@ -161,7 +163,8 @@ impl<K: Data, V: Data> KTable<K, V> {
         KTable::new(self.draft.then(|table, name| table.map_values(mapper, None, name)))
     }
 
-    /// Rows with a new value, made with the help of the stores of these names. A deleted row comes as none.
+    /// Maps each row to a new value, with access to the named stores. A tombstone is passed as
+    /// `None`.
     pub fn transform_values<R: Outcome<Value: Data>>(
         &self,
         function: impl Fn(&mut StoreContext<'_>, K::Ref<'_>, Option<V::Ref<'_>>) -> R
@@ -176,7 +179,7 @@ impl<K: Data, V: Data> KTable<K, V> {
         )
     }
 
-    /// The same, kept in a store.
+    /// Like `transform_values`, but materializes the result if `options` names a store.
     pub fn transform_values_with<R: Outcome<Value: Data>>(
         &self,
         function: impl Fn(&mut StoreContext<'_>, K::Ref<'_>, Option<V::Ref<'_>>) -> R
@@ -193,12 +196,12 @@ impl<K: Data, V: Data> KTable<K, V> {
         }))
     }
 
-    /// Stream of the table's updates; none stands for a row that was deleted.
+    /// Converts the table to a stream of its updates. A `None` value is a tombstone.
     pub fn to_stream(&self) -> KStream<K, Option<V>> {
         KStream::new(self.draft.then(|table, name| table.to_stream(name)))
     }
 
-    /// Stream of the table's updates with a new key.
+    /// Converts the table to a stream of its updates, with a new key.
     pub fn to_stream_with_key<R: Outcome<Value: Data>>(
         &self,
         function: impl Fn(K::Ref<'_>, Option<V::Ref<'_>>) -> R + Send + Sync + 'static,
@@ -215,7 +218,7 @@ impl<K: Data, V: Data> KTable<K, V> {
         self.group_by_with(selector, Grouped::default())
     }
 
-    /// The same with options.
+    /// Like `group_by`, with options.
     pub fn group_by_with<L: Data, W: Data, R: Outcome<Value = (L, W)>>(
         &self,
         selector: impl Fn(K::Ref<'_>, V::Ref<'_>) -> R + Send + Sync + 'static,
@@ -232,7 +235,7 @@ impl<K: Data, V: Data> KTable<K, V> {
         }))
     }
 
-    /// Holds updates back: until their window closes, or for a time.
+    /// Suppresses updates until their window closes or a time limit expires.
     pub fn suppress(&self, suppressed: Suppressed) -> Self {
         Self::new(self.draft.then(|table, name| {
             let name = name_of(suppressed.name, name);

@@ -1,4 +1,4 @@
-//! Joins of two typed tables: by their keys, and by a foreign key.
+//! Typed primary-key and foreign-key table joins.
 
 use std::sync::Arc;
 
@@ -8,9 +8,9 @@ use super::{Data, KTable};
 use crate::dsl::{Materialized, Table};
 use crate::functions::Mapper;
 
-/// Joins by key. A joiner is given both values; the one that may be missing as an `Option`.
+/// Primary-key joins. The joiner receives both values, as an `Option` if that side can be missing.
 impl<K: Data, V: Data> KTable<K, V> {
-    /// Rows whose key is in both tables.
+    /// Joins the rows whose key is in both tables.
     pub fn join<T: Data, W: Data>(
         &self,
         other: &KTable<K, T>,
@@ -23,7 +23,7 @@ impl<K: Data, V: Data> KTable<K, V> {
         )
     }
 
-    /// The same, kept in a store.
+    /// Like `join`, but materializes the result in a store.
     pub fn join_with<T: Data, W: Data>(
         &self,
         other: &KTable<K, T>,
@@ -36,7 +36,7 @@ impl<K: Data, V: Data> KTable<K, V> {
         }))
     }
 
-    /// Rows of this table, with those of the other where it has them.
+    /// Joins every row of this table with the matching row of `other`, or with `None`.
     pub fn left_join<T: Data, W: Data>(
         &self,
         other: &KTable<K, T>,
@@ -50,7 +50,7 @@ impl<K: Data, V: Data> KTable<K, V> {
         )
     }
 
-    /// The same, kept in a store.
+    /// Like `left_join`, but materializes the result in a store.
     pub fn left_join_with<T: Data, W: Data>(
         &self,
         other: &KTable<K, T>,
@@ -63,7 +63,7 @@ impl<K: Data, V: Data> KTable<K, V> {
         }))
     }
 
-    /// Rows of both tables, together where their keys are the same.
+    /// Joins the rows of both tables, using `None` for a missing side.
     pub fn outer_join<T: Data, W: Data>(
         &self,
         other: &KTable<K, T>,
@@ -77,7 +77,7 @@ impl<K: Data, V: Data> KTable<K, V> {
         )
     }
 
-    /// The same, kept in a store.
+    /// Like `outer_join`, but materializes the result in a store.
     pub fn outer_join_with<T: Data, W: Data>(
         &self,
         other: &KTable<K, T>,
@@ -91,9 +91,9 @@ impl<K: Data, V: Data> KTable<K, V> {
     }
 }
 
-/// Joins by a foreign key: a function finds in each row the key of the other table, or none.
+/// Foreign-key joins. A function extracts the other table's key from each value, or returns `None`.
 impl<K: Data, V: Data> KTable<K, V> {
-    /// Rows of this table with the rows of another that they name.
+    /// Inner-joins each row of this table with the row of `other` that its foreign key refers to.
     pub fn join_foreign_key<L: Data, T: Data, W: Data, F: Into<Option<L>>>(
         &self,
         other: &KTable<L, T>,
@@ -103,7 +103,7 @@ impl<K: Data, V: Data> KTable<K, V> {
         self.join_foreign_key_with(other, foreign_key, joiner, Materialized::default())
     }
 
-    /// The same with options for the store.
+    /// Like `join_foreign_key`, with store options.
     pub fn join_foreign_key_with<L: Data, T: Data, W: Data, F: Into<Option<L>>>(
         &self,
         other: &KTable<L, T>,
@@ -117,7 +117,7 @@ impl<K: Data, V: Data> KTable<K, V> {
         }))
     }
 
-    /// All rows of this table, with the rows of another that they name, where it has them.
+    /// Like `join_foreign_key`, but joins rows that have no match with `None`.
     pub fn left_join_foreign_key<L: Data, T: Data, W: Data, F: Into<Option<L>>>(
         &self,
         other: &KTable<L, T>,
@@ -127,7 +127,7 @@ impl<K: Data, V: Data> KTable<K, V> {
         self.left_join_foreign_key_with(other, foreign_key, joiner, Materialized::default())
     }
 
-    /// The same with options for the store.
+    /// Like `left_join_foreign_key`, with store options.
     pub fn left_join_foreign_key_with<L: Data, T: Data, W: Data, F: Into<Option<L>>>(
         &self,
         other: &KTable<L, T>,
@@ -151,7 +151,8 @@ fn selector<V: Data, L: Data, F: Into<Option<L>>>(
     })
 }
 
-/// Options of a join's store: keys as in the left table, values of the joiner's type.
+/// Defaults a join store's serdes to the left table's key serde and the serde of the joiner's
+/// result.
 fn of<W: Data>(options: Materialized, table: &Table) -> Option<Materialized> {
     stored(options, table.key.as_ref(), Some(&W::serde()))
 }

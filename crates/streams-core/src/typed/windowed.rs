@@ -1,4 +1,4 @@
-//! Typed groups by key and window, and their aggregates.
+//! Typed windowed streams and their aggregations.
 
 use std::marker::PhantomData;
 
@@ -16,13 +16,13 @@ pub struct WindowedKStream<K, V, W> {
     types: PhantomData<fn() -> (K, V, W)>,
 }
 
-/// Groups by key and tumbling or hopping window.
+/// A stream grouped by key and by tumbling or hopping window.
 pub type TimeWindowedKStream<K, V> = WindowedKStream<K, V, TimeWindows>;
 
-/// Groups by key and session.
+/// A stream grouped by key and session.
 pub type SessionWindowedKStream<K, V> = WindowedKStream<K, V, SessionWindows>;
 
-/// Windows whose aggregates never become one. Those of sessions do, and need a function for it.
+/// Window types that never merge. Session windows do merge, so their aggregations need a merger.
 pub trait SeparateWindows: Into<AnyWindows> {}
 
 impl SeparateWindows for TimeWindows {}
@@ -42,27 +42,28 @@ impl<K: Data, V: Data, W> WindowedKStream<K, V, W> {
         Self { draft, types: PhantomData }
     }
 
-    /// Gives the next step a name, in place of a numbered one: Kafka's `Named`.
+    /// Sets an explicit name for the next operation, like Kafka's `Named`.
     pub fn named(&self, name: impl Into<String>) -> Self {
         Self::new(self.draft.named(name))
     }
 
-    /// Chooses when results are sent: at each update, or once when a window closes.
+    /// Sets whether results are emitted on every update or once when the window closes.
     pub fn emit_strategy(&self, emit: EmitStrategy) -> Self {
         Self::new(self.draft.reshaped(|windowed| windowed.emit_strategy(emit)))
     }
 
-    /// Number of values of each key and window.
+    /// Counts the records of each key and window.
     pub fn count(&self) -> KTable<Windowed<K>, i64> {
         KTable::new(self.draft.then(|windowed, name| windowed.count(None, name)))
     }
 
-    /// The same with options for the store.
+    /// Like `count`, with store options.
     pub fn count_with(&self, options: Materialized) -> KTable<Windowed<K>, i64> {
         KTable::new(self.draft.then(|windowed, name| windowed.count(Some(options), name)))
     }
 
-    /// Values of each key and window, combined into one. The function is given the old and the new value.
+    /// Reduces the values of each key and window to one value. `reducer` receives the current
+    /// result and the new value.
     pub fn reduce(
         &self,
         reducer: impl Fn(V::Ref<'_>, V::Ref<'_>) -> V + Send + Sync + 'static,
@@ -70,7 +71,7 @@ impl<K: Data, V: Data, W> WindowedKStream<K, V, W> {
         self.reduce_with(reducer, Materialized::default())
     }
 
-    /// The same with options for the store.
+    /// Like `reduce`, with store options.
     pub fn reduce_with(
         &self,
         reducer: impl Fn(V::Ref<'_>, V::Ref<'_>) -> V + Send + Sync + 'static,
@@ -82,7 +83,8 @@ impl<K: Data, V: Data, W> WindowedKStream<K, V, W> {
 }
 
 impl<K: Data, V: Data, W: SeparateWindows> WindowedKStream<K, V, W> {
-    /// Values of each key and window, added to an aggregate. The function is given key, value and the aggregate so far.
+    /// Aggregates the values of each key and window. `adder` receives the key, the value and the
+    /// current aggregate.
     pub fn aggregate<A: Data>(
         &self,
         initializer: impl Fn() -> A + Send + Sync + 'static,
@@ -91,7 +93,7 @@ impl<K: Data, V: Data, W: SeparateWindows> WindowedKStream<K, V, W> {
         self.aggregate_with(initializer, adder, Materialized::default())
     }
 
-    /// The same with options for the store.
+    /// Like `aggregate`, with store options.
     pub fn aggregate_with<A: Data>(
         &self,
         first: impl Fn() -> A + Send + Sync + 'static,
@@ -107,8 +109,8 @@ impl<K: Data, V: Data, W: SeparateWindows> WindowedKStream<K, V, W> {
 }
 
 impl<K: Data, V: Data> SessionWindowedKStream<K, V> {
-    /// Values of each key and session, added to an aggregate. The merger is given a key and the aggregates of two
-    /// sessions that a record between them made one.
+    /// Aggregates the values of each key and session. When a record connects two sessions, `merger`
+    /// receives the key and both aggregates.
     pub fn aggregate<A: Data>(
         &self,
         initializer: impl Fn() -> A + Send + Sync + 'static,
@@ -118,7 +120,7 @@ impl<K: Data, V: Data> SessionWindowedKStream<K, V> {
         self.aggregate_with(initializer, adder, merger, Materialized::default())
     }
 
-    /// The same with options for the store.
+    /// Like `aggregate`, with store options.
     pub fn aggregate_with<A: Data>(
         &self,
         first: impl Fn() -> A + Send + Sync + 'static,

@@ -7,11 +7,12 @@ use crate::serde::{SerdeRef, TimeWindowedSerde};
 use crate::value::Value;
 use crate::windows::{Window, WindowedKey};
 
-/// Key of an aggregate by window: the records' key and the window.
+/// The key of a windowed aggregate: a record key and a window.
 ///
-/// Streams and tables of a windowed aggregate know its serde. The type alone stands for time windows of unknown size:
-/// their end is not in the bytes. To read such a topic with its windows whole, or one of sessions, name the serde:
-/// [`TimeWindowedSerde::of`] or [`SessionWindowedSerde::of`](crate::serde::SessionWindowedSerde::of).
+/// Streams and tables derived from a windowed aggregation already have the right serde. The type's
+/// default serde assumes time windows of unknown size, because the window end is not serialized. To
+/// read a topic with correct window ends, or a topic of sessions, specify [`TimeWindowedSerde::of`]
+/// or [`SessionWindowedSerde::of`](crate::serde::SessionWindowedSerde::of).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Windowed<K> {
     /// Key of the records.

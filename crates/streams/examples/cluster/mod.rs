@@ -1,4 +1,4 @@
-//! The cluster that an example runs on: its topics, sample records, and the results on the terminal.
+//! Helpers shared by the examples: creating topics, writing sample records, and printing results.
 
 use std::error::Error;
 use std::fmt::Debug;
@@ -12,10 +12,10 @@ use ottla_client::{
 use ottla_streams::serde::SerdeRef;
 use ottla_streams::{Data, StreamsConfig};
 
-/// Outcome of everything that an example does with the cluster.
+/// Result of an operation on the cluster.
 pub type Outcome<T = ()> = Result<T, Box<dyn Error>>;
 
-/// A cluster, and the settings of the applications on it.
+/// The cluster to connect to, and the application settings from the command line.
 pub struct Cluster {
     /// Address of a broker.
     address: String,
@@ -23,15 +23,16 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// The cluster that the first argument names, or a node on this machine. Further arguments are settings, such as
-    /// `processing.guarantee=exactly_once_v2`.
+    /// Reads the bootstrap server from the first argument, defaulting to `127.0.0.1:9092`. Further
+    /// arguments are settings, such as `processing.guarantee=exactly_once_v2`.
     pub fn from_arguments() -> Self {
         let mut arguments = std::env::args().skip(1);
         let address = arguments.next().unwrap_or_else(|| "127.0.0.1:9092".to_owned());
         Self { address, settings: arguments.collect() }
     }
 
-    /// Settings of an application. It commits every second: until then, results wait in its caches.
+    /// Returns the configuration for an application. The commit interval is one second, because
+    /// results stay in the record caches until the next commit.
     pub fn config(&self, application_id: &str) -> StreamsConfig {
         let defaults = [
             ("application.id", application_id),
@@ -42,7 +43,7 @@ impl Cluster {
         StreamsConfig::new(defaults.into_iter().chain(settings))
     }
 
-    /// Creates the topics that are not there yet.
+    /// Creates the topics that do not exist yet.
     pub async fn create_topics(&self, names: &[&str]) -> Outcome {
         let admin = Admin::new(ottla_client::Cluster::new(ClientConfig::new(&self.address))?);
         let topic = |name: &&str| NewTopic {
@@ -63,7 +64,7 @@ impl Cluster {
     }
 
     /// True if a topic has no records.
-    #[allow(dead_code, reason = "most examples write records of their own in any case")]
+    #[allow(dead_code, reason = "most examples always write their own sample records")]
     pub async fn is_empty(&self, topic: &str) -> Outcome<bool> {
         let settings = [("bootstrap.servers", &self.address[..])];
         let mut consumer = Consumer::new(ConsumerConfig::from_pairs(settings)?)?;
@@ -85,13 +86,13 @@ impl Cluster {
         Ok(producer.close(Duration::from_secs(30)).await?)
     }
 
-    /// Prints the records of topics, from the first one on, until Ctrl-C.
+    /// Prints the records of the topics from the beginning, until Ctrl-C.
     #[allow(dead_code, reason = "an example uses this or `print_with`")]
     pub async fn print<K: Data + Debug, V: Data + Debug>(&self, topics: &[&str]) -> Outcome {
         self.print_with::<K, V>(topics, K::serde()).await
     }
 
-    /// The same with a serde for the keys, as those of windows need one.
+    /// Like `print`, with an explicit key serde, which windowed keys require.
     pub async fn print_with<K: Data + Debug, V: Data + Debug>(
         &self,
         topics: &[&str],

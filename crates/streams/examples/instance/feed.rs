@@ -1,4 +1,5 @@
-//! Input: the same records for the same settings, with timestamps in disorder.
+//! Generates input records with out-of-order timestamps. The same settings always produce the same
+//! records.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -6,15 +7,15 @@ use std::time::Duration;
 use ottla_client::producer::Delivery;
 use ottla_client::{Error, Producer, ProducerConfig, ProducerRecord};
 
-/// Records that are on their way at most.
+/// Maximum number of unacknowledged records.
 const IN_FLIGHT_MAX: usize = 20_000;
-/// Time that the records of streams are spread over.
+/// Time span that the timestamps of stream records cover.
 const SPAN_MS: i64 = 300_000;
-/// Most by which a record is early or late.
+/// Maximum amount by which a timestamp is shifted in either direction.
 const DISORDER_MS: i64 = 30_000;
 const HOUR_MS: i64 = 3_600_000;
 
-/// Share of each topic in hundredths, tables first.
+/// Percentage of the records that goes to each topic. Tables are written first.
 const TABLES: [(&str, i64); 3] = [("customers", 5), ("profiles", 5), ("orders", 10)];
 const STREAMS: [(&str, i64); 3] = [("lines", 50), ("clicks", 15), ("searches", 15)];
 
@@ -28,11 +29,11 @@ impl<'a> Settings<'a> {
 
     fn number(&self, name: &str) -> i64 {
         let text = self.0.get(name).unwrap_or_else(|| panic!("{name}=NUMBER is missing"));
-        text.parse().unwrap_or_else(|_| panic!("{name}={text} is no number"))
+        text.parse().unwrap_or_else(|_| panic!("{name}={text} is not a number"))
     }
 }
 
-/// Numbers from a seed.
+/// Seeded pseudorandom number generator.
 struct Draw(u64);
 
 impl Draw {
@@ -89,8 +90,9 @@ impl Writer {
     }
 }
 
-/// Writes the input of the judged topology: `records` in all, of which this is a `part` of `parts`. `base` is the time of
-/// the first record of a stream. The tables come with the first part.
+/// Writes the input of the `judged` topology. The total of `records` is split into `parts`, and
+/// this call writes number `part`. `base` is the timestamp of the first stream record. The tables
+/// are written with the first part.
 pub async fn judged(settings: &Settings<'_>) -> Result<(), Error> {
     let number = |name| settings.number(name);
     let (records, part, parts) = (number("records"), number("part"), number("parts"));
@@ -114,7 +116,7 @@ pub async fn judged(settings: &Settings<'_>) -> Result<(), Error> {
             }
         }
     }
-    // All streams go on at the same pace, a hundredth at a time.
+    // All streams advance at the same pace. Each step writes their share of 100 records.
     let steps = (records / parts / 100).max(1);
     for step in part * steps..(part + 1) * steps {
         let time = number("base") + step * SPAN_MS / (steps * parts);
@@ -136,13 +138,14 @@ pub async fn judged(settings: &Settings<'_>) -> Result<(), Error> {
     writer.close().await
 }
 
-/// Writes `records` with `keys` different keys to a topic, in the order of time, with values of 100 bytes.
+/// Writes `records` records with `keys` distinct keys and 100-byte values to a topic, in timestamp
+/// order.
 pub async fn plain(topic: &str, settings: &Settings<'_>) -> Result<(), Error> {
     let (records, keys) = (settings.number("records"), settings.number("keys"));
     let base = settings.number("base");
     let mut writer = Writer::new(settings)?;
     for record in 0..records {
-        // Steps of a large prime visit all keys before they begin anew.
+        // Stepping by a large prime visits every key before any key repeats.
         let key = record.wrapping_mul(7_368_787) % keys;
         let value = format!("{record:0>100}");
         writer.write(topic, format!("key-{key}"), value, base + record / 100).await?;

@@ -1,4 +1,5 @@
-//! The topologies of `Instance.java`, step by step. Results go to topics whose names begin with the application's id.
+//! The same topologies as in `Instance.java`. Output topic names are prefixed with the application
+//! ID.
 
 use std::time::Duration;
 
@@ -8,10 +9,10 @@ use ottla_streams::{
 };
 
 const SECOND: Duration = Duration::from_secs(1);
-/// Longer than any record is late.
+/// Long enough that no record is dropped as late.
 const GRACE: Duration = Duration::from_secs(24 * 3600);
 
-/// Adds the steps of a topology.
+/// Adds the named topology to `builder`.
 pub fn add(name: &str, builder: &StreamsBuilder, application: &str) -> Result<()> {
     let output = |topic: &str| format!("{application}.{topic}");
     match name {
@@ -53,7 +54,7 @@ pub fn add(name: &str, builder: &StreamsBuilder, application: &str) -> Result<()
     }
 }
 
-/// Words, and lines by window and session.
+/// Counts words, and counts lines per time window and per session.
 fn counts(builder: &StreamsBuilder, output: &impl Fn(&str) -> String) -> Result<()> {
     let text = |count: Option<i64>| count.map(|count| count.to_string());
     let lines: KStream<String, String> = builder.stream("lines");
@@ -80,7 +81,7 @@ fn counts(builder: &StreamsBuilder, output: &impl Fn(&str) -> String) -> Result<
     Ok(())
 }
 
-/// Streams and tables, joined in four ways.
+/// Adds stream-stream, stream-table, table-table and foreign-key joins.
 fn joins(builder: &StreamsBuilder, output: &impl Fn(&str) -> String) -> Result<()> {
     let clicks: KStream<String, String> = builder.stream("clicks");
     let searches: KStream<String, String> = builder.stream("searches");

@@ -1,4 +1,5 @@
-//! Descriptions of topologies beside those that Kafka Streams for the JVM sends, as recorded in `group-topologies.txt`.
+//! Compares our topology descriptions with the ones that Kafka Streams for the JVM sends, as
+//! recorded in `group-topologies.txt`.
 
 #[path = "../../tests/typed/topologies.rs"]
 mod topologies;
@@ -61,7 +62,7 @@ fn topologies_are_described_as_by_kafka_streams() {
     ];
     let many: topologies::Scenario = ("many joins", many_joins, &[]);
     let mut golden = include_str!("../../tests/typed/group-topologies.txt").lines();
-    // Kafka Streams 4.4 fails to describe this one.
+    // Kafka Streams 4.4 fails to describe the `cogrouped` topology.
     let scenarios = topologies::SCENARIOS.into_iter().filter(|(name, ..)| *name != "cogrouped");
     for (name, steps, _) in scenarios.chain([many]) {
         for (heading, settings) in [("", &[][..]), (", optimised", &others[..])] {

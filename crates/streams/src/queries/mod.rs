@@ -1,10 +1,10 @@
-//! Queries of the stores of a running instance.
+//! Interactive queries against the stores of a running instance.
 //!
 //! # Layout
-//! - `parameters`: which store, and which of its copies
-//! - `untyped`: a store whose keys and values are of any type
-//! - `typed`: stores with types, one for each kind
-//! - `request`, `query`, `position`: queries that say for each partition how far its rows are
+//! - `parameters`: selects the store, partitions and replicas
+//! - `untyped`: access with dynamically typed keys and values
+//! - `typed`: a typed wrapper for each kind of store
+//! - `request`, `query`, `position`: queries with per-partition results and positions (IQv2)
 
 mod parameters;
 mod position;

@@ -1,6 +1,6 @@
-//! Choice of a store, and of its copies on this instance.
+//! Selects a store and which of its local replicas to query.
 
-/// Store to read, and which of its partitions: Kafka's `StoreQueryParameters`.
+/// The store and partitions to query, like Kafka's `StoreQueryParameters`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreQueryParameters {
     pub(crate) name: String,
@@ -9,18 +9,18 @@ pub struct StoreQueryParameters {
 }
 
 impl StoreQueryParameters {
-    /// All partitions of a store whose active tasks are here.
+    /// Selects all partitions of the store whose active tasks run on this instance.
     pub fn from_name(name: impl Into<String>) -> Self {
         Self { name: name.into(), partition: None, takes_stale: false }
     }
 
-    /// One partition alone.
+    /// Restricts queries to one partition.
     #[must_use]
     pub fn with_partition(self, partition: i32) -> Self {
         Self { partition: Some(partition), ..self }
     }
 
-    /// Also standby tasks, and active ones that are still being restored: their rows may be old.
+    /// Includes standby tasks and active tasks that are still restoring. Their data may be stale.
     #[must_use]
     pub fn enable_stale_stores(self) -> Self {
         Self { takes_stale: true, ..self }

@@ -1,25 +1,25 @@
-//! Positions in the input that a store has reached.
+//! Positions, which describe how much of its input a store reflects.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_streams_core::store;
 
-/// Offset of the last record of each partition that has changed a store.
+/// For each input partition, the offset of the last record that updated a store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Position(pub(super) store::Position);
 
-/// Least position that a store must have reached to answer.
+/// The minimum position that a store must have reached to serve a query.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PositionBound(Position);
 
 impl Position {
-    /// Position before the first record.
+    /// Creates a position with no partitions.
     pub fn empty() -> Self {
         Self::default()
     }
 
-    /// The position with another partition.
+    /// Adds an offset for a partition. If the partition is already present, the larger offset wins.
     #[must_use]
     pub fn with_component(mut self, topic: &str, partition: i32, offset: i64) -> Self {
         let known = self.0.entry((Arc::from(topic), partition)).or_insert(offset);
@@ -27,13 +27,13 @@ impl Position {
         self
     }
 
-    /// Offsets of the partitions of a topic.
+    /// Returns the offsets of a topic by partition.
     pub fn partition_positions(&self, topic: &str) -> BTreeMap<i32, i64> {
         let own = self.0.iter().filter(|((known, _), _)| **known == *topic);
         own.map(|((_, partition), offset)| (*partition, *offset)).collect()
     }
 
-    /// The greater offset of each partition in both.
+    /// Merges two positions, keeping the larger offset of each partition.
     #[must_use]
     pub fn merge(self, other: &Self) -> Self {
         other.0.iter().fold(self, |merged, ((topic, partition), offset)| {
@@ -41,24 +41,24 @@ impl Position {
         })
     }
 
-    /// True without any partition.
+    /// Returns true if the position has no partitions.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 }
 
 impl PositionBound {
-    /// No bound.
+    /// Creates a bound that every position satisfies.
     pub fn unbounded() -> Self {
         Self::default()
     }
 
-    /// Bound at a position, such as that of the last answer.
+    /// Creates a bound at `position`, such as the position of the previous result.
     pub fn at(position: Position) -> Self {
         Self(position)
     }
 
-    /// True if the store of a partition has come far enough.
+    /// Returns true if `position` satisfies the bound for `partition`.
     pub(super) fn permits(&self, position: &Position, partition: i32) -> bool {
         let own = self.0.0.iter().filter(|((_, bounded), _)| *bounded == partition);
         own.into_iter().all(|(key, offset)| position.0.get(key).is_some_and(|seen| seen >= offset))

@@ -1,4 +1,4 @@
-//! Questions to the store of one partition.
+//! Query types. Each query runs against one partition of a store at a time.
 
 use std::marker::PhantomData;
 
@@ -9,17 +9,17 @@ use ottla_streams_core::{
     VersionedKeyValueStore, VersionedRecord, WindowStore, Windowed,
 };
 
-/// A question to a store: Kafka's interface of this name.
+/// A query against a state store, like Kafka's interface of the same name.
 pub trait Query {
-    /// Answer of the store of one partition.
+    /// The result for one partition.
     type Answer;
 
-    /// Asks the store. An error of class `ClassCastException` says that it is of another kind.
+    /// Runs the query. Fails with a `ClassCast` error if the store is of the wrong kind.
     #[doc(hidden)]
     fn ask(&self, context: ProcessorContext<'_>, store: &str) -> Result<Self::Answer>;
 }
 
-/// Value of a key.
+/// Looks up the value of a key.
 #[derive(Clone, Debug)]
 pub struct KeyQuery<K, V> {
     key: Key<K>,
@@ -27,11 +27,11 @@ pub struct KeyQuery<K, V> {
     value: PhantomData<fn() -> V>,
 }
 
-/// Value of a key with its timestamp.
+/// Looks up the value of a key and its timestamp.
 #[derive(Clone, Debug)]
 pub struct TimestampedKeyQuery<K, V>(KeyQuery<K, V>);
 
-/// A key as stores take it.
+/// A typed key converted to the untyped form that stores use.
 #[derive(Clone, Debug)]
 struct Key<K>(Option<Value>, PhantomData<fn() -> K>);
 
@@ -46,7 +46,7 @@ impl<K: Data> Key<K> {
 }
 
 impl<K: Data, V: Data> KeyQuery<K, V> {
-    /// Value of this key.
+    /// Creates a query for `key`.
     pub fn with_key(key: impl Into<K>) -> Self {
         Self { key: Key::new(key), skips_cache: false, value: PhantomData }
     }
@@ -67,7 +67,7 @@ impl<K: Data, V: Data> KeyQuery<K, V> {
 }
 
 impl<K: Data, V: Data> TimestampedKeyQuery<K, V> {
-    /// Value of this key.
+    /// Creates a query for `key`.
     pub fn with_key(key: impl Into<K>) -> Self {
         Self(KeyQuery::with_key(key))
     }
@@ -95,7 +95,7 @@ impl<K: Data, V: Data> Query for TimestampedKeyQuery<K, V> {
     }
 }
 
-/// Rows from one key to another, both included, by the bytes of their keys.
+/// Scans an inclusive key range, ordered by serialized key.
 #[derive(Clone, Debug)]
 pub struct RangeQuery<K, V> {
     from: Option<Key<K>>,
@@ -104,39 +104,39 @@ pub struct RangeQuery<K, V> {
     value: PhantomData<fn() -> V>,
 }
 
-/// Rows from one key to another with their timestamps.
+/// Scans an inclusive key range and includes the timestamps.
 #[derive(Clone, Debug)]
 pub struct TimestampedRangeQuery<K, V>(RangeQuery<K, V>);
 
 impl<K: Data, V: Data> RangeQuery<K, V> {
-    /// Rows between two keys; none stands for no bound.
+    /// Queries the keys between `from` and `to`, inclusive. `None` means unbounded.
     pub fn with_range(from: Option<K>, to: Option<K>) -> Self {
         let (from, to) = (from.map(Key::new), to.map(Key::new));
         Self { from, to, is_descending: false, value: PhantomData }
     }
 
-    /// Rows from a key on.
+    /// Queries the keys greater than or equal to `from`.
     pub fn with_lower_bound(from: impl Into<K>) -> Self {
         Self::with_range(Some(from.into()), None)
     }
 
-    /// Rows up to a key.
+    /// Queries the keys less than or equal to `to`.
     pub fn with_upper_bound(to: impl Into<K>) -> Self {
         Self::with_range(None, Some(to.into()))
     }
 
-    /// All rows.
+    /// Queries all keys.
     pub fn with_no_bounds() -> Self {
         Self::with_range(None, None)
     }
 
-    /// The last key first.
+    /// Orders the results by descending key.
     #[must_use]
     pub fn with_descending_keys(self) -> Self {
         Self { is_descending: true, ..self }
     }
 
-    /// The same rows with their timestamps.
+    /// Includes timestamps in the results.
     pub fn with_timestamps(self) -> TimestampedRangeQuery<K, V> {
         TimestampedRangeQuery(self)
     }
@@ -170,7 +170,7 @@ impl<K: Data, V: Data> Query for TimestampedRangeQuery<K, V> {
     }
 }
 
-/// Windows of a key in a window store.
+/// Fetches the windows of a key from a window store.
 #[derive(Clone, Debug)]
 pub struct WindowKeyQuery<K, V> {
     key: Key<K>,
@@ -179,7 +179,8 @@ pub struct WindowKeyQuery<K, V> {
 }
 
 impl<K: Data, V: Data> WindowKeyQuery<K, V> {
-    /// Windows that begin within a time, both ends included, in milliseconds since 1970.
+    /// Queries the windows of `key` that start in `from..=to`, in milliseconds since the Unix
+    /// epoch.
     pub fn with_key_and_window_start_range(key: impl Into<K>, from: i64, to: i64) -> Self {
         Self { key: Key::new(key), starts: (from, to), value: PhantomData }
     }
@@ -194,7 +195,8 @@ impl<K: Data, V: Data> Query for WindowKeyQuery<K, V> {
     }
 }
 
-/// Windows of all keys in a window store, or sessions of one key in a session store.
+/// Fetches the windows of all keys from a window store, or the sessions of one key from a session
+/// store.
 #[derive(Clone, Debug)]
 pub struct WindowRangeQuery<K, V> {
     wanted: Windows<K>,
@@ -208,12 +210,12 @@ enum Windows<K> {
 }
 
 impl<K: Data, V: Data> WindowRangeQuery<K, V> {
-    /// Windows that begin within a time, both ends included, in milliseconds since 1970.
+    /// Queries the windows that start in `from..=to`, in milliseconds since the Unix epoch.
     pub fn with_window_start_range(from: i64, to: i64) -> Self {
         Self { wanted: Windows::Within(from, to), value: PhantomData }
     }
 
-    /// Sessions of a key.
+    /// Queries the sessions of `key`.
     pub fn with_key(key: impl Into<K>) -> Self {
         Self { wanted: Windows::Sessions(Key::new(key)), value: PhantomData }
     }
@@ -234,7 +236,8 @@ impl<K: Data, V: Data> Query for WindowRangeQuery<K, V> {
     }
 }
 
-/// Version of a row in a versioned store: the newest, or the one that was valid at a time.
+/// Looks up one version of a key in a versioned store: the latest, or the version valid at a given
+/// time.
 #[derive(Clone, Debug)]
 pub struct VersionedKeyQuery<K, V> {
     key: Key<K>,
@@ -243,12 +246,12 @@ pub struct VersionedKeyQuery<K, V> {
 }
 
 impl<K: Data, V: Data> VersionedKeyQuery<K, V> {
-    /// Newest version of this key.
+    /// Queries the latest version of `key`.
     pub fn with_key(key: impl Into<K>) -> Self {
         Self { key: Key::new(key), time: None, value: PhantomData }
     }
 
-    /// The version that was valid at a time, in milliseconds since 1970.
+    /// Queries the version that was valid at `time`, in milliseconds since the Unix epoch.
     #[must_use]
     pub fn as_of(self, time: i64) -> Self {
         Self { time: Some(time), ..self }
@@ -267,7 +270,7 @@ impl<K: Data, V: Data> Query for VersionedKeyQuery<K, V> {
     }
 }
 
-/// Versions of a row in a versioned store, the newest first.
+/// Fetches the versions of a key from a versioned store, newest first.
 #[derive(Clone, Debug)]
 pub struct MultiVersionedKeyQuery<K, V> {
     key: Key<K>,
@@ -277,24 +280,24 @@ pub struct MultiVersionedKeyQuery<K, V> {
 }
 
 impl<K: Data, V: Data> MultiVersionedKeyQuery<K, V> {
-    /// All versions of this key.
+    /// Queries all versions of `key`.
     pub fn with_key(key: impl Into<K>) -> Self {
         Self { key: Key::new(key), times: (0, i64::MAX), is_ascending: false, value: PhantomData }
     }
 
-    /// Versions that were valid at a time or later, in milliseconds since 1970.
+    /// Limits the query to versions valid at or after `from`, in milliseconds since the Unix epoch.
     #[must_use]
     pub fn from_time(self, from: i64) -> Self {
         Self { times: (from, self.times.1), ..self }
     }
 
-    /// Versions that were valid at a time or earlier, in milliseconds since 1970.
+    /// Limits the query to versions valid at or before `to`, in milliseconds since the Unix epoch.
     #[must_use]
     pub fn to_time(self, to: i64) -> Self {
         Self { times: (self.times.0, to), ..self }
     }
 
-    /// The oldest version first.
+    /// Orders the results oldest first.
     #[must_use]
     pub fn with_ascending_timestamps(self) -> Self {
         Self { is_ascending: true, ..self }

@@ -1,4 +1,4 @@
-//! Queries that are answered partition by partition, with the position that each answer stands for.
+//! Runs a query on each local partition and reports the position that the results reflect.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use super::query::Query;
 use crate::application::Application;
 use crate::thread::{Role, StoreCopy};
 
-/// A query with the store and the partitions that it is for: Kafka's class of this name.
+/// A query with its target store and partitions, like Kafka's class of the same name.
 #[derive(Clone, Debug)]
 pub struct StateQueryRequest<Q> {
     store: String,
@@ -20,32 +20,32 @@ pub struct StateQueryRequest<Q> {
     requires_active: bool,
 }
 
-/// Answers of the partitions that are here.
+/// The results of a query on this instance's partitions.
 #[derive(Clone, Debug)]
 pub struct StateQueryResult<A> {
-    /// Answer of each partition, or the reason for which there is none.
+    /// The result or failure of each partition.
     pub partition_results: BTreeMap<i32, std::result::Result<A, QueryFailure>>,
-    /// Position that all answers together stand for.
+    /// The merged position of all partitions that ran the query.
     pub position: Position,
 }
 
-/// Reason for which a partition has no answer.
+/// Describes why a query failed on a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct QueryFailure {
-    /// Kafka's reason.
+    /// The category of the failure.
     pub reason: FailureReason,
-    /// The same in words.
+    /// A human-readable description.
     pub message: String,
 }
 
-/// Kafka's reasons for a missing answer.
+/// Categories of query failure, as in Kafka Streams.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum FailureReason {
-    /// The store is of a kind that does not know the query.
+    /// This kind of store does not support the query.
     UnknownQueryType,
-    /// The partition's task is not active here, and the request wants an active one.
+    /// The request requires a running active task, but the local task is a standby or is restoring.
     NotActive,
     /// The store has not reached the bound yet.
     NotUpToBound,
@@ -56,25 +56,25 @@ pub enum FailureReason {
 }
 
 impl<Q: Query> StateQueryRequest<Q> {
-    /// Asks all partitions of a store.
+    /// Creates a request for all local partitions of a store.
     pub fn in_store(store: impl Into<String>, query: Q) -> Self {
         let bound = PositionBound::unbounded();
         Self { store: store.into(), query, partitions: None, bound, requires_active: false }
     }
 
-    /// Asks these partitions alone.
+    /// Restricts the request to the given partitions.
     #[must_use]
     pub fn with_partitions(self, partitions: impl IntoIterator<Item = i32>) -> Self {
         Self { partitions: Some(partitions.into_iter().collect()), ..self }
     }
 
-    /// Wants answers that are not older than a position.
+    /// Requires each partition to have reached the given position.
     #[must_use]
     pub fn with_position_bound(self, bound: PositionBound) -> Self {
         Self { bound, ..self }
     }
 
-    /// Wants answers of active tasks alone, which have all rows.
+    /// Requires results to come from running active tasks, which are up to date.
     #[must_use]
     pub fn require_active(self) -> Self {
         Self { requires_active: true, ..self }
@@ -82,7 +82,8 @@ impl<Q: Query> StateQueryRequest<Q> {
 }
 
 impl<A> StateQueryResult<A> {
-    /// Answer of the only partition that has one. An error if there are several, or if the partition failed.
+    /// Returns the single partition result. Fails unless exactly one partition was queried and it
+    /// succeeded.
     pub fn only_partition_result(self) -> Result<A> {
         let mut found = self.partition_results.into_values();
         match (found.next(), found.next()) {
@@ -102,7 +103,7 @@ fn failure<A>(reason: FailureReason, message: String) -> std::result::Result<A, 
     Err(QueryFailure { reason, message })
 }
 
-/// Asks the stores of this instance.
+/// Runs a request against the stores of this instance.
 pub(crate) fn answer<Q: Query>(
     application: &Arc<Application>,
     request: &StateQueryRequest<Q>,
@@ -139,7 +140,7 @@ pub(crate) fn answer<Q: Query>(
     Ok(result)
 }
 
-/// Answer of the store of one partition.
+/// Runs a request against one partition and merges its position into `total`.
 fn ask<Q: Query>(
     request: &StateQueryRequest<Q>,
     copy: StoreCopy<'_>,

@@ -1,4 +1,4 @@
-//! Stores of this instance with types, one for each kind.
+//! Typed read-only views of local stores, one for each kind of store.
 
 use std::marker::PhantomData;
 
@@ -9,13 +9,13 @@ use ottla_streams_core::{
 
 use super::untyped::ReadOnlyStore;
 
-/// A kind of store with types that [`KafkaStreams::get_store`](crate::KafkaStreams::get_store) opens.
+/// A typed store view that [`KafkaStreams::get_store`](crate::KafkaStreams::get_store) can return.
 pub trait QueryableStore: Sized {
-    /// Kind of the store, as `ProcessorContext::store_kind` names it.
+    /// The kind of store, as returned by `ProcessorContext::store_kind`.
     #[doc(hidden)]
     const KIND: &'static str;
 
-    /// Gives the store its types.
+    /// Wraps an untyped store.
     #[doc(hidden)]
     fn of(store: ReadOnlyStore) -> Self;
 }
@@ -39,13 +39,13 @@ macro_rules! queryable {
 }
 
 queryable! {
-    ReadOnlyKeyValueStore, "key-value", "Rows by key.";
-    ReadOnlyWindowStore, "window", "Values by key and window. Times are in milliseconds since 1970.";
-    ReadOnlySessionStore, "session", "Aggregates by key and session.";
-    ReadOnlyVersionedStore, "versioned", "Rows by key with their history.";
+    ReadOnlyKeyValueStore, "key-value", "A read-only view of a key-value store.";
+    ReadOnlyWindowStore, "window", "A read-only view of a window store. Times are in milliseconds since the Unix epoch.";
+    ReadOnlySessionStore, "session", "A read-only view of a session store.";
+    ReadOnlyVersionedStore, "versioned", "A read-only view of a versioned key-value store.";
 }
 
-/// A closure that is given each partition's store, by its name.
+/// Opens the typed store of each partition and evaluates `$body` on it.
 macro_rules! store {
     ($self:ident, $read:ident, $store:ident, |$opened:ident| $body:expr) => {
         $self.0.$read(|context, name| {
@@ -56,18 +56,19 @@ macro_rules! store {
 }
 
 impl<K: Data, V: Data> ReadOnlyKeyValueStore<K, V> {
-    /// Value of a key.
+    /// Returns the value of `key`, or `None` if it is absent.
     pub fn get(&self, key: impl Into<K>) -> Result<Option<V>> {
         Ok(self.get_with_timestamp(key)?.map(|row| row.value))
     }
 
-    /// Value of a key with its timestamp.
+    /// Returns the value of `key` with its timestamp, or `None` if it is absent.
     pub fn get_with_timestamp(&self, key: impl Into<K>) -> Result<Option<ValueAndTimestamp<V>>> {
         let key = key.into().into_value();
         store!(self, first, KeyValueStore, |store| store.get_with_timestamp(K::view(key.as_ref())?))
     }
 
-    /// Rows from one key to another, both included; those of each partition by the bytes of their keys.
+    /// Returns the rows in an inclusive key range, ordered by serialized key within each partition.
+    /// `None` means unbounded.
     pub fn range(&self, from: Option<K>, to: Option<K>) -> Result<Vec<(K, V)>> {
         let [from, to] = [from, to].map(|key| key.and_then(K::into_value));
         store!(self, all_of, KeyValueStore, |store| {
@@ -76,28 +77,28 @@ impl<K: Data, V: Data> ReadOnlyKeyValueStore<K, V> {
         })
     }
 
-    /// The same rows, the last key of each partition first.
+    /// Like `range`, in descending key order within each partition.
     pub fn reverse_range(&self, from: Option<K>, to: Option<K>) -> Result<Vec<(K, V)>> {
         self.range(from, to).map(reversed)
     }
 
-    /// All rows.
+    /// Returns all rows.
     pub fn all(&self) -> Result<Vec<(K, V)>> {
         self.range(None, None)
     }
 
-    /// All rows, the last key of each partition first.
+    /// Returns all rows, in descending key order within each partition.
     pub fn reverse_all(&self) -> Result<Vec<(K, V)>> {
         self.all().map(reversed)
     }
 
-    /// Rows whose key's bytes begin with a prefix.
+    /// Returns the rows whose serialized key starts with `prefix`.
     pub fn prefix_scan(&self, prefix: impl AsRef<[u8]>) -> Result<Vec<(K, V)>> {
         let prefix = bytes::Bytes::copy_from_slice(prefix.as_ref());
         store!(self, all_of, KeyValueStore, |store| store.prefix_scan(&prefix))
     }
 
-    /// Number of rows, about.
+    /// Returns the approximate number of rows.
     pub fn approximate_num_entries(&self) -> Result<usize> {
         self.0.approximate_num_entries()
     }
@@ -109,13 +110,13 @@ fn reversed<T>(mut rows: Vec<T>) -> Vec<T> {
 }
 
 impl<K: Data, V: Data> ReadOnlyWindowStore<K, V> {
-    /// Value of the window of a key that begins at a time.
+    /// Returns the value of `key` in the window that starts at `window_start`, if any.
     pub fn fetch(&self, key: impl Into<K>, window_start: i64) -> Result<Option<V>> {
         let key = key.into().into_value();
         store!(self, first, WindowStore, |store| store.fetch(K::view(key.as_ref())?, window_start))
     }
 
-    /// Windows of a key that begin within a time, both ends included, by their start.
+    /// Returns the windows of `key` that start in `from..=to`, ordered by start time.
     pub fn fetch_range(&self, key: impl Into<K>, from: i64, to: i64) -> Result<Vec<(i64, V)>> {
         let key = key.into().into_value();
         store!(self, all_of, WindowStore, |store| store.fetch_range(
@@ -125,7 +126,7 @@ impl<K: Data, V: Data> ReadOnlyWindowStore<K, V> {
         ))
     }
 
-    /// The same windows, the latest first.
+    /// Like `fetch_range`, with the latest window first.
     pub fn backward_fetch_range(
         &self,
         key: impl Into<K>,
@@ -135,24 +136,25 @@ impl<K: Data, V: Data> ReadOnlyWindowStore<K, V> {
         self.fetch_range(key, from, to).map(reversed)
     }
 
-    /// Windows of all keys that begin within a time, both ends included.
+    /// Returns the windows that start in `from..=to`, for all keys.
     pub fn fetch_all(&self, from: i64, to: i64) -> Result<Vec<(Windowed<K>, V)>> {
         store!(self, all_of, WindowStore, |store| store.fetch_all(from, to))
     }
 
-    /// All windows.
+    /// Returns all windows.
     pub fn all(&self) -> Result<Vec<(Windowed<K>, V)>> {
         self.fetch_all(0, i64::MAX)
     }
 }
 
 impl<K: Data, V: Data> ReadOnlySessionStore<K, V> {
-    /// Sessions of a key.
+    /// Returns all sessions of `key`.
     pub fn fetch(&self, key: impl Into<K>) -> Result<Vec<(Windowed<K>, V)>> {
         self.find_sessions(key, 0, i64::MAX)
     }
 
-    /// Sessions of a key that end at `earliest_end` or later and begin at `latest_start` or earlier.
+    /// Returns the sessions of `key` that end at or after `earliest_end` and start at or before
+    /// `latest_start`.
     pub fn find_sessions(
         &self,
         key: impl Into<K>,
@@ -167,13 +169,14 @@ impl<K: Data, V: Data> ReadOnlySessionStore<K, V> {
 }
 
 impl<K: Data, V: Data> ReadOnlyVersionedStore<K, V> {
-    /// Newest version of a row.
+    /// Returns the latest version of `key`, if any.
     pub fn get(&self, key: impl Into<K>) -> Result<Option<VersionedRecord<V>>> {
         let key = key.into().into_value();
         store!(self, first, VersionedKeyValueStore, |store| store.get(K::view(key.as_ref())?))
     }
 
-    /// Version of a row that was valid at a time.
+    /// Returns the version of `key` that was valid at `time` (milliseconds since the Unix epoch),
+    /// if any.
     pub fn get_as_of(&self, key: impl Into<K>, time: i64) -> Result<Option<VersionedRecord<V>>> {
         let key = key.into().into_value();
         store!(self, first, VersionedKeyValueStore, |store| {

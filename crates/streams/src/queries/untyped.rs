@@ -1,4 +1,4 @@
-//! A store of this instance whose keys and values are of any type.
+//! Read-only access to a local store with dynamically typed keys and values.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,17 +13,17 @@ use super::parameters::StoreQueryParameters;
 use crate::application::Application;
 use crate::thread::{Role, StoreCopy};
 
-/// A store of this instance: the rows of all its active tasks together, caches included.
+/// A read-only view of a store across all active tasks of this instance, including cached writes.
 ///
-/// Each call reads the tasks that are here at that moment. While one of them is being restored, calls fail with
-/// [`ErrorKind::InvalidStateStore`] and can be tried again.
+/// Each call reads the tasks that are assigned at that moment. While any of them is restoring,
+/// calls fail with [`ErrorKind::InvalidStateStore`] and can be retried.
 #[derive(Clone)]
 pub struct ReadOnlyStore {
     application: Arc<Application>,
     parameters: StoreQueryParameters,
 }
 
-/// Refuses names of stores that the topology does not have, and instances that do not run.
+/// Fails if the topology has no such store or the instance is not running.
 pub(super) fn check(application: &Application, name: &str) -> Result<()> {
     if !application.topology.has_store(name) {
         return Err(unavailable(name, "because no such store is registered in the topology."));
@@ -44,14 +44,15 @@ fn unavailable(name: &str, why: impl std::fmt::Display) -> Error {
 /// Reads the next batch of a store's rows.
 type ReadBatch<T> = fn(ProcessorContext<'_>, &str, &mut Cursor) -> Result<Vec<T>>;
 
-/// Rows of a store, one partition after another: Kafka's iterators over a store.
+/// Iterates over the rows of a store, one partition at a time.
 ///
-/// They are read in small batches, between which the tasks go on: a row is as it is when its batch is read. An error ends
-/// the rows, for example when a task has left the instance.
+/// Rows are read in small batches and tasks keep processing in between, so the iterator is not a
+/// snapshot. Iteration stops after an error, for example when a task has migrated to another
+/// instance.
 pub struct StoreIterator<T> {
     store: ReadOnlyStore,
     read: ReadBatch<T>,
-    /// Partitions that are still to be read, the next one last, and how far that one was read.
+    /// Remaining partitions, in reverse order. `cursor` is the position in the last element.
     partitions: Vec<i32>,
     cursor: Cursor,
     batch: std::vec::IntoIter<T>,
@@ -64,7 +65,7 @@ impl<T> StoreIterator<T> {
         Ok(Self { store: store.clone(), read, partitions, cursor, batch })
     }
 
-    /// Rows that are read together, at least one; none after the last.
+    /// Returns the next non-empty batch of rows, or `None` at the end.
     pub fn next_batch(&mut self) -> Option<Result<Vec<T>>> {
         let rest: Vec<T> = std::mem::take(&mut self.batch).collect();
         if !rest.is_empty() {
@@ -114,7 +115,7 @@ impl ReadOnlyStore {
         Ok(Self { application, parameters })
     }
 
-    /// Partitions that the other calls read at this moment.
+    /// Returns the partitions that this view currently covers.
     pub fn partitions(&self) -> Result<BTreeSet<i32>> {
         let mut partitions = BTreeSet::new();
         self.each_task(|task, _, _| {
@@ -124,21 +125,23 @@ impl ReadOnlyStore {
         Ok(partitions)
     }
 
-    /// Rows of a key-value store one after another, as [`all`](Self::all) returns them at once.
+    /// Iterates over a key-value store. This is the incremental form of [`all`](Self::all).
     pub fn iter(&self) -> Result<StoreIterator<(Value, Row)>> {
         StoreIterator::new(self, |mut context, name, cursor| {
             context.key_value_store(name)?.next_batch(cursor)
         })
     }
 
-    /// Windows of a window store one after another, as [`fetch_all`](Self::fetch_all) returns them at once.
+    /// Iterates over a window store. This is the incremental form of
+    /// [`fetch_all`](Self::fetch_all).
     pub fn iter_windows(&self) -> Result<StoreIterator<(WindowedKey, Row)>> {
         StoreIterator::new(self, |mut context, name, cursor| {
             context.window_store(name)?.next_batch(cursor)
         })
     }
 
-    /// Sessions of a session store one after another, as [`all_sessions`](Self::all_sessions) returns them at once.
+    /// Iterates over a session store. This is the incremental form of
+    /// [`all_sessions`](Self::all_sessions).
     pub fn iter_sessions(&self) -> Result<StoreIterator<(WindowedKey, Value)>> {
         StoreIterator::new(self, |mut context, name, cursor| {
             context.session_store(name)?.next_batch(cursor)
@@ -219,23 +222,23 @@ impl ReadOnlyStore {
         Ok(found)
     }
 
-    /// Row of a key in a key-value store.
+    /// Returns the row of `key` in a key-value store, or `None` if it is absent.
     pub fn get(&self, key: &Value) -> Result<Option<Row>> {
         self.first(|mut context, name| context.key_value_store(name)?.get(key))
     }
 
-    /// Rows of a key-value store from one key to another, both included; none stands for no bound. They are ordered
-    /// within each task.
+    /// Returns the rows of a key-value store in an inclusive key range, ordered within each task.
+    /// `None` means unbounded.
     pub fn range(&self, from: Option<&Value>, to: Option<&Value>) -> Result<Vec<(Value, Row)>> {
         self.all_of(|mut context, name| context.key_value_store(name)?.range(from, to))
     }
 
-    /// All rows of a key-value store.
+    /// Returns all rows of a key-value store.
     pub fn all(&self) -> Result<Vec<(Value, Row)>> {
         self.range(None, None)
     }
 
-    /// Number of rows of a key-value store, about.
+    /// Returns the approximate number of rows in a key-value store.
     pub fn approximate_num_entries(&self) -> Result<usize> {
         let mut entries = 0;
         self.each(|mut context, name| {
@@ -245,34 +248,35 @@ impl ReadOnlyStore {
         Ok(entries)
     }
 
-    /// Version of a row of a versioned store that was valid at a time.
+    /// Returns the version of `key` that was valid at `time` in a versioned store, if any.
     pub fn get_as_of(&self, key: &Value, time: i64) -> Result<Option<VersionedRecord>> {
         self.first(|mut context, name| context.versioned_store(name)?.get_as_of(key, time))
     }
 
-    /// Windows of a key in a window store that begin within a time, both ends included.
+    /// Returns the windows of `key` that start in `from..=to` (milliseconds since the Unix epoch).
     pub fn fetch(&self, key: &Value, from: i64, to: i64) -> Result<Vec<(i64, Row)>> {
         self.all_of(|mut context, name| context.window_store(name)?.fetch_range(key, from, to))
     }
 
-    /// Windows of all keys in a window store that begin within a time, both ends included.
+    /// Returns the windows that start in `from..=to` (milliseconds since the Unix epoch), for all
+    /// keys.
     pub fn fetch_all(&self, from: i64, to: i64) -> Result<Vec<(WindowedKey, Row)>> {
         self.all_of(|mut context, name| context.window_store(name)?.fetch_all(from, to))
     }
 
-    /// Sessions of a key in a session store.
+    /// Returns the sessions of `key` in a session store.
     pub fn fetch_sessions(&self, key: &Value) -> Result<Vec<(WindowedKey, Value)>> {
         self.all_of(|mut context, name| {
             context.session_store(name)?.find_sessions(key, 0, i64::MAX)
         })
     }
 
-    /// Sessions of all keys in a session store.
+    /// Returns the sessions of all keys in a session store.
     pub fn all_sessions(&self) -> Result<Vec<(WindowedKey, Value)>> {
         self.all_of(|mut context, name| context.session_store(name)?.all())
     }
 
-    /// Aggregate of one session.
+    /// Returns the aggregate of a session, or `None` if there is no such session.
     pub fn fetch_session(&self, key: &Value, window: Window) -> Result<Option<Value>> {
         self.first(|mut context, name| context.session_store(name)?.fetch_session(key, window))
     }

@@ -1,4 +1,4 @@
-//! The directory itself: one instance at a time uses it.
+//! The state directory, which only one instance can use at a time.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Read as _, Seek as _, Write as _};
@@ -12,21 +12,21 @@ use ottla_streams_core::{Error, ErrorKind, Result};
 
 use super::task_state::TaskState;
 
-/// File with the process id, which an instance locks while it runs.
+/// File that stores the process ID. A running instance holds a lock on it.
 const PROCESS_FILE: &str = "kafka-streams-process-metadata";
-/// End of the name that a folder gets before it is deleted.
+/// Suffix that a directory is renamed with before it is deleted.
 const DELETED: &str = ".deleted";
 
 pub(crate) struct StateDirectory {
     path: PathBuf,
-    /// Locked until the instance ends.
+    /// Held locked until the instance shuts down.
     _process_file: File,
     pub process_id: Uuid,
 }
 
 impl StateDirectory {
-    /// Locks the directory, and creates it if it is not there. An instance that starts again gets its old process id,
-    /// so that it fences the transactions that it left open.
+    /// Creates the directory if needed and locks it. A restarted instance reuses its process ID,
+    /// which lets it fence any transactions that it left open.
     pub fn open(state_dir: &Path, application: &str, new_id: Uuid) -> Result<Self> {
         let path = state_dir.join(application);
         fs::create_dir_all(&path).map_err(|error| {
@@ -64,7 +64,8 @@ impl StateDirectory {
         Ok(Self { path, _process_file: file, process_id })
     }
 
-    /// Lets other users of the operating system read nothing, and those of the same group write if that is wanted.
+    /// Denies access to other OS users. The owning group can read, and can write if
+    /// `lets_group_write` is set.
     pub fn restrict(&self, lets_group_write: bool) {
         #[cfg(unix)]
         {
@@ -78,31 +79,31 @@ impl StateDirectory {
         let _ = lets_group_write;
     }
 
-    /// Folder of a task.
+    /// Returns the path of a task's directory.
     pub fn of_task(&self, task: TaskId) -> PathBuf {
         self.folder(&task.to_string())
     }
 
-    /// Folder with a name.
+    /// Returns the path of the subdirectory `name`.
     pub fn folder(&self, name: &str) -> PathBuf {
         self.path.join(name)
     }
 
-    /// Tasks that have a folder here.
+    /// Returns the tasks that have a directory.
     pub fn tasks(&self) -> Vec<TaskId> {
         self.names().iter().filter_map(|name| name.parse().ok()).collect()
     }
 
-    /// Sum of the changelog offsets that the state of a task stands for, as of some time ago.
+    /// Returns the sum of the changelog offsets in a task's local state. The value may be stale.
     pub fn offset_sum(&self, task: TaskId) -> Option<i64> {
         TaskState::offset_sum(&self.of_task(task))
     }
 
-    /// Deletes folders of tasks that no thread runs, if they have not changed for `age`.
+    /// Deletes the task directories that are not in use and have not been modified for `age`.
     pub fn clean(&self, age: Duration) {
         for name in self.names() {
             if name.ends_with(DELETED) {
-                // A process that deleted it has ended before it was done.
+                // Left behind by a process that exited in the middle of a deletion.
                 self.log(&name, fs::remove_dir_all(self.folder(&name)));
             }
         }
@@ -113,13 +114,15 @@ impl StateDirectory {
         }
     }
 
-    /// Deletes a folder that has not changed for `age`, unless a thread has its state open. True if it was deleted.
+    /// Deletes a subdirectory if it is not in use and has not been modified for `age`. Returns true
+    /// if it was deleted.
     pub fn delete(&self, name: &str, age: Duration) -> bool {
         let folder = self.folder(name);
         if !folder.exists() {
             return false;
         }
-        // A task that returns meanwhile waits for the lock, and loses no files under an open database.
+        // A task that is reassigned here meanwhile waits for the lock, so files are never deleted
+        // from under an open database.
         let Some(lock) = TaskState::lock(&folder) else { return false };
         let changed_at = changed_at(&folder);
         let passed = changed_at.and_then(|time| SystemTime::now().duration_since(time).ok());
@@ -128,7 +131,7 @@ impl StateDirectory {
         }
         let deleted = self.folder(&format!("{name}{DELETED}"));
         if deleted.exists() {
-            // A process that deleted it has ended before it was done.
+            // Left behind by a process that exited in the middle of a deletion.
             self.log(name, fs::remove_dir_all(&deleted));
         }
         if cfg!(windows) {
@@ -140,7 +143,7 @@ impl StateDirectory {
         self.log(name, outcome)
     }
 
-    /// Logs a folder that cannot be deleted. True if it is gone.
+    /// Logs a failed deletion. Returns true if the deletion succeeded.
     fn log(&self, name: &str, outcome: io::Result<()>) -> bool {
         if let Err(error) = &outcome {
             let folder = self.folder(name);
@@ -155,7 +158,7 @@ impl StateDirectory {
     }
 }
 
-/// Process id in the file; `new_id` if it has none yet.
+/// Reads the process ID from the file. If there is none, writes and returns `new_id`.
 fn process_id(file: &mut File, new_id: Uuid) -> io::Result<Uuid> {
     let mut text = String::new();
     file.read_to_string(&mut text)?;
@@ -181,7 +184,7 @@ fn uuid_of(text: &str) -> Option<Uuid> {
     Some(Uuid::from_bytes(bytes))
 }
 
-/// Time of the last change of a folder and the files right inside.
+/// Returns the latest modification time of a directory and its direct children.
 fn changed_at(folder: &Path) -> Option<SystemTime> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let files = entries.filter_map(|entry| entry.metadata().ok()?.modified().ok());
@@ -220,7 +223,7 @@ mod tests {
         drop(TaskState::open(&directory.of_task(left), &["counts".into()]).expect("opened"));
         directory.clean(Duration::from_secs(3600));
         assert_eq!(directory.tasks().len(), 2);
-        // A deletion that ended half way.
+        // An interrupted deletion.
         let half = folder.path().join("app/0_7.deleted");
         fs::create_dir(&half).expect("created");
         directory.clean(Duration::ZERO);

@@ -1,8 +1,9 @@
-//! Directory of an application's local state: `state.dir/application.id`, with a folder for each task.
+//! An application's local state, stored in `state.dir/application.id` with one subdirectory per
+//! task.
 //!
 //! # Layout
-//! - `directory`: lock, process id, folders of tasks that left
-//! - `task_state`: stores of a task on disk
+//! - `directory`: locking, the process ID, and cleanup after migrated tasks
+//! - `task_state`: the persistent stores of a task
 
 mod directory;
 mod task_state;

@@ -1,9 +1,11 @@
-//! Stores of a task on disk, with the position in the changelog that they stand for.
+//! The persistent stores of a task, together with the changelog positions that they reflect.
 //!
-//! Rows and positions are written together, after the commit that they belong to: a task that ends at any moment finds
-//! the state of an earlier commit, and the changelog has the rest. This also holds under exactly once, so nothing has to
-//! be wiped. The operating system decides when files reach the disk; after a power failure the state is that of an
-//! earlier write.
+//! Rows and positions are written in one atomic batch, after the commit that they belong to.
+//! Whenever a task crashes, the disk therefore holds the state of an earlier commit, and the rest
+//! can be restored from the changelog. Uncommitted changes never reach the disk under exactly-once,
+//! so the state does not have to be wiped after a crash.
+//!
+//! Writes are not fsynced. After a power failure, the state reverts to an earlier write.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error as StdError;
@@ -20,9 +22,9 @@ use ottla_streams_core::store::{Bounds, RowChange, StoredRange, StoredRows};
 use ottla_streams_core::{Error, ErrorKind, Result};
 use parking_lot::Mutex;
 
-/// Folder in that of the task: Kafka's own state may lie beside it.
+/// Subdirectory of the task directory, which may also contain state from Kafka Streams for the JVM.
 const FOLDER: &str = "fjall";
-/// Name that no store can have.
+/// Keyspace for the positions. It is not a valid store name, so it cannot collide with a store.
 const POSITIONS: &str = "#positions";
 /// File with the sum of the positions, which can be read while the database is closed.
 const OFFSET_SUM: &str = "offset-sum";
@@ -34,35 +36,36 @@ const JOURNAL_BYTES: u64 = 64 * 1024 * 1024;
 /// Positions in changelogs: offsets of the next records to restore.
 pub(crate) type Positions = BTreeMap<TopicPartition, i64>;
 
-/// Ids of topics whose records are in stores.
+/// IDs of the topics that the stores were built from.
 pub(crate) type TopicIds = BTreeMap<Arc<str>, Uuid>;
 
-/// Partition in the key of a topic's id, which stands among the positions.
+/// Sentinel partition number under which a topic's ID is stored in the positions keyspace.
 const OF_TOPIC: i32 = -1;
 
 pub(crate) struct TaskState {
     folder: PathBuf,
-    /// Sum of the positions, and the time at which it was last noted beside the database.
+    /// Sum of the positions, and when it was last written to the `OFFSET_SUM` file.
     offset_sum: Mutex<(i64, Instant)>,
     database: Database,
     stores: BTreeMap<Arc<str>, Keyspace>,
-    /// Stores that had no place here before.
+    /// Stores whose keyspace did not exist before the database was opened.
     new_stores: BTreeSet<Arc<str>>,
     positions: Keyspace,
 }
 
-/// Reason for which the state of a task cannot be opened.
+/// The reason why a task's state could not be opened.
 #[derive(Debug)]
 pub(crate) enum OpenError {
-    /// Another thread still has the task.
+    /// Another thread still has the state open.
     Locked,
-    /// Files are missing or broken, as after a loss of power. Without them the state can be restored.
+    /// Files are missing or corrupt, for example after a power failure. The state can be deleted
+    /// and restored.
     Damaged(Error),
     Failed(Error),
 }
 
 impl TaskState {
-    /// Opens the state in a task's folder, which is created if it is not there.
+    /// Opens the state in a task directory, creating the directory if needed.
     pub fn open(folder: &Path, stores: &[Arc<str>]) -> std::result::Result<Self, OpenError> {
         let open = || -> fjall::Result<Self> {
             std::fs::create_dir_all(folder)?;
@@ -89,24 +92,25 @@ impl TaskState {
         })
     }
 
-    /// Keeps others from opening the state in a folder for as long as the result lives. None if a thread has it open.
+    /// Prevents the state from being opened until the returned lock is dropped. Returns `None` if
+    /// it is already open.
     pub fn lock(folder: &Path) -> Option<StateLock> {
         let lock = File::open(folder.join(FOLDER).join("lock")).ok();
         let is_free = lock.as_ref().is_none_or(|lock| lock.try_lock().is_ok());
         is_free.then_some(StateLock(lock))
     }
 
-    /// True if the rows of the store were here before the state was opened.
+    /// Returns true if the store already existed on disk when the state was opened.
     pub fn had_store(&self, store: &str) -> bool {
         self.stores.contains_key(store) && !self.new_stores.contains(store)
     }
 
-    /// Rows of a store, for the task.
+    /// Returns a reader for the rows of a store.
     pub fn rows(&self, store: &str) -> Option<Box<dyn StoredRows>> {
         self.stores.get(store).map(|rows| Box::new(StoreRows(rows.clone())) as _)
     }
 
-    /// Positions of the last write.
+    /// Returns the stored positions.
     pub fn positions(&self) -> Result<Positions> {
         let mut positions = Positions::new();
         for row in self.positions.iter() {
@@ -119,8 +123,8 @@ impl TaskState {
         Ok(positions)
     }
 
-    /// Positions for which `counts` is true. The others are deleted: there were versions that noted them for stores in
-    /// memory as well, whose rows are gone.
+    /// Returns the positions for which `counts` is true and deletes the rest. Earlier releases also
+    /// saved positions for in-memory stores, whose rows do not survive a restart.
     pub fn positions_where(&self, counts: impl Fn(&TopicPartition) -> bool) -> Result<Positions> {
         let mut positions = self.positions()?;
         let others: Vec<_> = positions
@@ -138,8 +142,8 @@ impl TaskState {
         Ok(positions)
     }
 
-    /// False if one of these topics was deleted and created again since its records came into the stores. Earlier versions did
-    /// not note the ids.
+    /// Returns false if any of the topics was recreated after the stores were built from it. A
+    /// topic with no stored ID matches, because earlier releases did not save IDs.
     pub fn is_of(&self, topics: &TopicIds) -> Result<bool> {
         for (topic, id) in topics {
             let noted = self.positions.get(topic_key(topic)).map_err(|error| failed(&error))?;
@@ -150,7 +154,7 @@ impl TaskState {
         Ok(true)
     }
 
-    /// Notes the topics whose records come into the stores from now on.
+    /// Saves the IDs of the topics that the stores are built from.
     pub fn note_topics(&self, topics: &TopicIds) -> Result<()> {
         let mut batch = self.database.batch();
         for (topic, id) in topics {
@@ -159,7 +163,7 @@ impl TaskState {
         if batch.is_empty() { Ok(()) } else { batch.commit().map_err(|error| failed(&error)) }
     }
 
-    /// Writes changes with the positions that they lead to, all or nothing.
+    /// Atomically writes changes and the resulting positions.
     pub fn write(
         &self,
         changes: Vec<(Arc<str>, Vec<RowChange>)>,
@@ -191,7 +195,7 @@ impl TaskState {
         Ok(())
     }
 
-    /// Sum of the positions that was last noted in a task's folder.
+    /// Reads the offset sum that was last saved in a task directory.
     pub fn offset_sum(folder: &Path) -> Option<i64> {
         std::fs::read_to_string(folder.join(OFFSET_SUM)).ok()?.trim().parse().ok()
     }
@@ -203,15 +207,15 @@ impl Drop for TaskState {
     }
 }
 
-/// Notes the sum of a task's positions, by which the group's leader finds the instance that has most of its state.
+/// Saves a task's offset sum, which the group leader uses to find the most caught-up instance.
 fn note(folder: &Path, offset_sum: i64) {
     if let Err(error) = std::fs::write(folder.join(OFFSET_SUM), offset_sum.to_string()) {
         tracing::warn!(folder = %folder.display(), %error, "cannot write the offset sum of a task");
     }
 }
 
-/// Lock on the state of a task, if there is any.
-pub(crate) struct StateLock(#[expect(dead_code, reason = "it is held")] Option<File>);
+/// Lock on a task's state. Holds `None` if the task has no state.
+pub(crate) struct StateLock(#[expect(dead_code, reason = "held only for the lock")] Option<File>);
 
 fn position_key(partition: &TopicPartition) -> Vec<u8> {
     [&partition.partition.to_be_bytes()[..], partition.topic.as_bytes()].concat()
@@ -221,7 +225,7 @@ fn topic_key(topic: &Arc<str>) -> Vec<u8> {
     position_key(&TopicPartition { topic: Arc::clone(topic), partition: OF_TOPIC })
 }
 
-/// Partition of a position's key: its index, then the topic.
+/// Decodes a position key: the partition number followed by the topic name.
 fn partition_of(key: &[u8]) -> Option<TopicPartition> {
     let (index, topic) = key.split_first_chunk()?;
     Some(TopicPartition::new(std::str::from_utf8(topic).ok()?, i32::from_be_bytes(*index)))
@@ -248,7 +252,7 @@ impl StoredRows for StoreRows {
     }
 }
 
-/// True for an error of the files themselves, not of the disk or of those who may use it.
+/// Returns true if the error indicates corrupt files rather than a disk or permission problem.
 fn is_damage(error: &fjall::Error) -> bool {
     let causes =
         std::iter::successors(Some(error as &(dyn StdError + 'static)), |&error| error.source());
@@ -357,7 +361,8 @@ mod tests {
         assert!(damaged > 0);
     }
 
-    /// State in which the store `names` lay in memory, with a position of its changelog, as earlier versions wrote it.
+    /// Starts from state written by an earlier release, which has a changelog position for the
+    /// in-memory store `names`.
     #[test]
     fn positions_count_only_for_stores_whose_rows_were_there() {
         let folder = tempfile::tempdir().expect("a folder");
@@ -367,7 +372,7 @@ mod tests {
         state.write(Vec::new(), &both.into()).expect("written");
         drop(state);
 
-        // Now it lies on disk, where it has no rows yet.
+        // The store is now persistent, but has no rows on disk yet.
         let stores: [Arc<str>; 2] = ["counts".into(), "names".into()];
         let state = TaskState::open(folder.path(), &stores).expect("opened");
         let positions = state.positions_where(|changelog| state.had_store(&changelog.topic));
@@ -375,7 +380,7 @@ mod tests {
         drop(state);
         assert_eq!(TaskState::offset_sum(folder.path()), Some(7));
 
-        // The position does not come back once the store has its place.
+        // The stale position does not reappear once the store's keyspace exists.
         let state = TaskState::open(folder.path(), &stores).expect("opened");
         assert!(state.had_store("names"));
         assert_eq!(state.positions().expect("readable").len(), 1);

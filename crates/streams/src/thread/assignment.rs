@@ -1,4 +1,4 @@
-//! The thread's tasks follow the assignment: they are created, restored and started.
+//! Applies an assignment by creating, restoring, starting and closing the thread's tasks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,7 +27,7 @@ struct FoundState {
 }
 
 impl Worker<'_> {
-    /// Creates and closes tasks until they are those of the assignment.
+    /// Creates and closes tasks to match the latest assignment.
     pub async fn take_assignment(&mut self) -> Result<()> {
         let ReceivedAssignment { partitions, info } = self.handle.assignment();
         self.check(info.error_code)?;
@@ -67,7 +67,7 @@ impl Worker<'_> {
                     begun.extend(created.into_iter().flatten());
                 }
                 Some(role) => {
-                    // A topic may have begun to match a pattern, or may be gone.
+                    // A new topic may match a source pattern, or a topic may have been deleted.
                     let added = self.shared.tasks.lock().assign(id, partitions);
                     let committed = self.committed(added.clone()).await?;
                     begun.extend(without_offset(added, &committed));
@@ -101,7 +101,7 @@ impl Worker<'_> {
         self.pause_full_partitions()
     }
 
-    /// Refuses an assignment whose leader could not assign.
+    /// Handles the error code that the group leader sent with the assignment.
     fn check(&self, code: i32) -> Result<()> {
         let refused = match code {
             error_code::NONE => return Ok(()),
@@ -119,7 +119,7 @@ impl Worker<'_> {
             }
             _ => streams("Hit an unexpected exception during task assignment phase of rebalance"),
         };
-        // Other instances find the reason in the log of the group's leader.
+        // Only the group leader knows the cause. For other instances, it is in the leader's log.
         Err(match self.application.assignment_error.lock().clone() {
             Some(reason) => {
                 let message = format!("{}: {}", refused.message(), reason.message());
@@ -129,8 +129,9 @@ impl Worker<'_> {
         })
     }
 
-    /// True if a topic that the application reads is the changelog of one of the task's stores. A standby task leaves
-    /// such changelogs out: it does not know how far the active one has come.
+    /// Returns true if a source topic doubles as the changelog of one of the task's stores. A
+    /// standby task skips such changelogs, because it does not know how far the active task has
+    /// processed them.
     fn reads_changelog(&self, id: TaskId) -> bool {
         self.changelogs(id).values().any(|changelog| self.reads(changelog))
     }
@@ -139,7 +140,7 @@ impl Worker<'_> {
         self.subtopologies.iter().any(|part| part.sources.contains(&partition.topic))
     }
 
-    /// Changelog partitions of a task, by store.
+    /// Returns a task's changelog partitions by store name.
     fn changelogs(&self, id: TaskId) -> BTreeMap<Arc<str>, TopicPartition> {
         let own = self.subtopologies.iter().filter(|part| part.id == id.subtopology);
         let changelogs = own.flat_map(|part| &part.changelogs).map(|changelog| {
@@ -149,8 +150,9 @@ impl Worker<'_> {
         changelogs.collect()
     }
 
-    /// Commits where partitions begin that had no offset. So `latest` is decided once: what is written from now on will be
-    /// read, however and whenever this thread ends. New partitions are read from their first record.
+    /// Commits the starting positions of partitions that have no committed offset. This resolves
+    /// `latest` only once, so records written from now on are processed even if this thread
+    /// crashes. New partitions are read from the beginning.
     pub async fn commit_beginnings(
         &mut self,
         partitions: Vec<TopicPartition>,
@@ -163,13 +165,14 @@ impl Worker<'_> {
         self.consumer.seek_to_beginning(&new).map_err(|error| failed(&error))?;
         let mut offsets = Vec::new();
         for partition in partitions {
-            // Nobody can write to a partition without a leader, and others need not wait for it.
+            // A leaderless partition cannot receive writes, and should not hold up the others.
             if self.consumer.cluster().metadata().leader(&partition).is_err() {
                 continue;
             }
             match self.consumer.position(&partition).await {
                 Ok(begins) => offsets.push((partition, begins)),
-                // A rebalance has taken it away, or the next one brings it: its topic is new to a pattern.
+                // The partition was revoked, or its topic newly matches a pattern and the next
+                // rebalance will assign it.
                 Err(_) if !self.consumer.assignment().contains(&partition) => {}
                 Err(error) => return Err(failed(&error)),
             }
@@ -186,14 +189,14 @@ impl Worker<'_> {
             }
             Err(error) => tracing::warn!(
                 thread = self.handle.name(), %error,
-                "the first offsets could not be committed: the next commit has them"
+                "cannot commit the initial offsets; they will be included in the next commit"
             ),
         }
         Ok(())
     }
 
-    /// Creates a task and begins to restore its stores. Returns its partitions without a committed offset, or none if
-    /// another thread still has its state.
+    /// Creates a task and starts restoring its stores. Returns its partitions that have no
+    /// committed offset, or `None` if another thread still has its state open.
     async fn create(
         &mut self,
         id: TaskId,
@@ -235,7 +238,8 @@ impl Worker<'_> {
         Ok(Some(begun))
     }
 
-    /// Committed offsets of these partitions, where there are any. This waits for a transaction that has some of them.
+    /// Returns the committed offsets of the partitions that have one. Waits for pending
+    /// transactional offset commits.
     async fn committed(
         &mut self,
         partitions: Vec<TopicPartition>,
@@ -248,7 +252,7 @@ impl Worker<'_> {
         Ok(committed.filter_map(|(partition, offset)| Some((partition, offset?))).collect())
     }
 
-    /// Committed offsets of changelogs that the task reads as topics, too; 0 where there is none.
+    /// Returns the committed offsets of changelogs that are also source topics, defaulting to 0.
     async fn limits(
         &mut self,
         changelogs: &BTreeMap<Arc<str>, TopicPartition>,
@@ -261,7 +265,8 @@ impl Worker<'_> {
         Ok(limits)
     }
 
-    /// State of a task on disk, and the parts of the changelogs that it lacks. None while another thread has it.
+    /// Opens a task's local state and determines the changelog ranges to restore. Returns `None`
+    /// while another thread has the state open.
     async fn find_state(
         &mut self,
         id: TaskId,
@@ -281,7 +286,7 @@ impl Worker<'_> {
         let folder = directory.of_task(id);
         let delete = || {
             let is_deleted = directory.delete(&id.to_string(), Duration::ZERO);
-            // Otherwise another thread has it by now.
+            // If the state is locked, another thread has opened it in the meantime.
             match !is_deleted && TaskState::lock(&folder).is_some() {
                 true => Err(streams(format!("the local state of task {id} cannot be deleted"))),
                 false => Ok(()),
@@ -296,7 +301,7 @@ impl Worker<'_> {
                 Err(OpenError::Damaged(error)) if can_be_restored => {
                     tracing::warn!(
                         thread = self.handle.name(), task = %id, %error,
-                        "local state is damaged: it is deleted and restored"
+                        "local state is damaged; deleting and restoring it"
                     );
                     delete()?;
                     continue;
@@ -316,14 +321,15 @@ impl Worker<'_> {
             }
             tracing::warn!(
                 thread = self.handle.name(), task = %id,
-                "local state does not belong to the changelogs: it is deleted and restored"
+                "local state does not belong to the changelogs; deleting and restoring it"
             );
             drop(state);
             delete()?;
         }
     }
 
-    /// Ids of the changelogs of stores, as far as the brokers tell them.
+    /// Returns the topic IDs of the stores' changelogs, omitting topics for which the brokers
+    /// report no ID.
     async fn topic_ids(
         &self,
         changelogs: &BTreeMap<Arc<str>, TopicPartition>,
@@ -341,7 +347,7 @@ impl Worker<'_> {
         Ok(ids.filter(|(_, id)| *id != Uuid::ZERO).collect())
     }
 
-    /// Restores stores, and starts the tasks that have all of theirs.
+    /// Runs one restoration step and starts the tasks that are fully restored.
     pub async fn restore(&mut self) -> Result<()> {
         if !self.restorer.is_idle() {
             let meters = &self.handle.meters;
@@ -386,7 +392,7 @@ impl Worker<'_> {
     }
 }
 
-/// The partitions that have no committed offset.
+/// Returns the partitions that have no committed offset.
 fn without_offset(
     mut partitions: Vec<TopicPartition>,
     committed: &[(TopicPartition, CommittedOffset)],

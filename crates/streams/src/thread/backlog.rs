@@ -1,4 +1,5 @@
-//! Input that was there before the tasks of a thread began: until it is processed, their tables are those of an earlier time.
+//! Tracks the input that already existed when a thread's tasks started. Their tables are stale
+//! until this backlog is processed.
 
 use std::time::Duration;
 
@@ -8,20 +9,20 @@ use tokio::time::Instant;
 
 use super::worker::Worker;
 
-/// Time without work after which all has come through the application's own topics.
+/// Idle time after which all records are assumed to have passed through the repartition topics.
 const QUIET: Duration = Duration::from_millis(300);
 
 /// Records that a thread has to process before it is up to date.
 #[derive(Default)]
 pub(super) struct Backlog {
-    /// Partitions with their ends when their tasks began.
+    /// The end offset of each partition at the time its task was assigned.
     ends: Vec<(TopicPartition, i64)>,
-    /// Time since which there was nothing to do.
+    /// When the thread became idle.
     quiet_since: Option<Instant>,
 }
 
 impl Worker<'_> {
-    /// Takes note of the input of new tasks.
+    /// Records the end offsets of newly assigned partitions.
     pub async fn add_backlog(&mut self, partitions: &[TopicPartition]) {
         let image = self.consumer.cluster().metadata();
         let partitions = partitions.iter().filter(|partition| image.leader(partition).is_ok());
@@ -29,13 +30,13 @@ impl Worker<'_> {
         if partitions.is_empty() {
             return;
         }
-        // The tasks work without it.
+        // Backlog tracking is best effort. The tasks do not depend on it.
         let Ok(ends) = self.consumer.end_offsets(&partitions).await else { return };
         self.backlog.ends.extend(ends);
         self.handle.note_behind(true);
     }
 
-    /// Looks how much is left of it.
+    /// Checks whether the thread has caught up.
     pub fn watch_backlog(&mut self) {
         if self.handle.behind_since().is_none() {
             return;
@@ -44,7 +45,7 @@ impl Worker<'_> {
         let Backlog { mut ends, quiet_since } = std::mem::take(&mut self.backlog);
         ends.retain(|(partition, end)| match self.consumer.position(partition).now_or_never() {
             Some(Ok(position)) => position < *end,
-            // Another thread has the partition by now.
+            // The partition has been reassigned.
             Some(Err(_)) => false,
             None => true,
         });

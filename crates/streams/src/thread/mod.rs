@@ -1,18 +1,20 @@
-//! Stream threads: each has a consumer, a producer and the tasks that the group gave it.
+//! Stream threads. Each has a consumer, a producer and a set of assigned tasks.
 //!
-//! A thread of the operating system runs the tasks, so that an application's functions may take their time; the clients
-//! work inside the tokio runtime.
+//! Tasks run on a dedicated OS thread so that user functions can block. The clients run on the
+//! tokio runtime.
 //!
 //! # Layout
-//! - `worker`: the loop: poll, process, commit
-//! - `assignment`: tasks are created, restored and started
-//! - `backlog`: input that was there before
-//! - `tasks`: running tasks, and records that wait for them
-//! - `ordered`: turns that keep the timestamp order across repartition topics; `stages`: the order of the sub-topologies
-//! - `output`: the producer, with its transactions
-//! - `restore`: stores out of their changelogs
-//! - `rebalance`: tasks that come and go in a classic group; `streams_group`: in a group whose brokers assign them
-//! - `offset_metadata`: times that are committed with the offsets
+//! - `worker`: the poll, process and commit loop
+//! - `assignment`: creates, restores and starts tasks
+//! - `backlog`: tracks whether the thread has caught up with its input
+//! - `tasks`: the thread's tasks and their buffered records
+//! - `ordered`: scheduling that preserves timestamp order across repartition topics
+//! - `stages`: the order of the subtopologies
+//! - `output`: the producer and its transactions
+//! - `restore`: restores stores from their changelogs
+//! - `rebalance`: rebalances with the classic group protocol
+//! - `streams_group`: rebalances with the streams group protocol
+//! - `offset_metadata`: timestamps that are committed with the offsets
 
 mod assignment;
 mod backlog;
@@ -46,7 +48,7 @@ use crate::meters::ThreadMeters;
 use crate::state::ThreadState;
 use crate::task_assignor::ReceivedAssignment;
 
-/// A stream thread, as the others see it.
+/// The part of a stream thread that other threads can access.
 pub(crate) struct ThreadHandle {
     name: String,
     /// Number in the thread's name.
@@ -57,7 +59,7 @@ pub(crate) struct ThreadHandle {
     /// Last assignment, with the membership that it belongs to.
     assignment: Mutex<(ReceivedAssignment, Option<GroupMetadata>)>,
     joins: AtomicU8,
-    /// Time since which the thread runs, or has new tasks, without being up to date.
+    /// When the thread started catching up. `None` if it is up to date.
     behind_since: Mutex<Option<Instant>>,
     is_stopping: AtomicBool,
     stop: Notify,
@@ -81,7 +83,7 @@ impl ThreadHandle {
         }
     }
 
-    /// Starts a thread with the smallest number that no live one has.
+    /// Starts a thread with the lowest index that no live thread uses.
     pub fn start(application: &Arc<Application>) -> Result<Arc<Self>> {
         let mut threads = application.threads.lock();
         threads.retain(|thread| thread.is_alive());
@@ -112,23 +114,24 @@ impl ThreadHandle {
         &self.name
     }
 
-    /// Number of the next attempt to join; the leader ignores a rejoin that brings nothing new.
+    /// Returns a counter that makes each subscription unique, because rejoining with an unchanged
+    /// subscription does not trigger a rebalance.
     pub fn next_join(&self) -> u8 {
         self.joins.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Takes note of an assignment.
+    /// Stores a new assignment.
     pub fn received(&self, assignment: ReceivedAssignment, group: &GroupMetadata) {
         *self.assignment.lock() = (assignment, Some(group.clone()));
     }
 
-    /// Membership that owns the tasks.
+    /// Returns the group metadata under which the tasks were assigned.
     fn group(&self) -> Result<GroupMetadata> {
         let group = self.assignment.lock().1.clone();
         group.ok_or_else(|| streams("the thread has not joined the group yet"))
     }
 
-    /// Last assignment.
+    /// Returns the latest assignment.
     pub fn assignment(&self) -> ReceivedAssignment {
         self.assignment.lock().0.clone()
     }
@@ -145,7 +148,7 @@ impl ThreadHandle {
         *self.behind_since.lock() = is_behind.then(Instant::now);
     }
 
-    /// Time since which the thread still processes what was written before it had its tasks.
+    /// Returns when the thread started catching up on its backlog, or `None` if it is up to date.
     pub fn behind_since(&self) -> Option<Instant> {
         *self.behind_since.lock()
     }
@@ -154,7 +157,7 @@ impl ThreadHandle {
         self.state() != ThreadState::Dead
     }
 
-    /// Has the thread commit, and end.
+    /// Signals the thread to commit and exit.
     pub fn stop(&self) {
         self.is_stopping.store(true, Ordering::Release);
         self.stop.notify_one();
@@ -164,14 +167,14 @@ impl ThreadHandle {
         self.is_stopping.load(Ordering::Acquire)
     }
 
-    /// Waits until the thread has ended.
+    /// Waits until the thread has exited.
     pub async fn ended(&self) {
         // The sender lives as long as `self`.
         let _ = self.has_ended.subscribe().wait_for(|has_ended| *has_ended).await;
     }
 }
 
-/// Error for a function of the application that has panicked.
+/// Converts a panic in user code to an error.
 fn panicked(panic: Box<dyn Any + Send>) -> Result<()> {
     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
     let text = text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_default();

@@ -1,26 +1,27 @@
-//! Metadata of committed offsets, in the bytes of Kafka Streams: a task that moves or starts again continues with its times.
+//! Offset commit metadata, in the same format as Kafka Streams. It lets a task recover its
+//! partition and processor times after a restart or migration.
 
 use std::collections::BTreeMap;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::{Buf, BufMut as _, Bytes};
 
-/// Version with the times of processors.
+/// Current format version, which adds processor times.
 const VERSION: u8 = 2;
-/// Version with the time of the partition alone.
+/// Original format version, which has only the partition time.
 const FIRST_VERSION: u8 = 1;
 
 /// Times that are committed with the offset of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct OffsetMetadata {
-    /// Greatest timestamp of the partition's records; -1 if it is not known.
+    /// Highest record timestamp seen in the partition, or -1 if unknown.
     pub partition_time: i64,
     /// Times of the task's processors, by the name of their store.
     pub processors: BTreeMap<String, i64>,
 }
 
 impl OffsetMetadata {
-    /// Text for the offset.
+    /// Encodes the metadata string for an offset commit.
     pub fn encode(&self) -> String {
         let mut bytes = vec![VERSION];
         bytes.put_i64(self.partition_time);
@@ -35,7 +36,8 @@ impl OffsetMetadata {
         BASE64_STANDARD.encode(bytes)
     }
 
-    /// Reads the text of an offset. What is missing or unreadable counts as unknown: other clients may have committed it.
+    /// Decodes a metadata string. Missing or invalid parts are treated as unknown, because another
+    /// client may have committed the offset.
     pub fn decode(text: &str) -> Self {
         let mut bytes = Bytes::from(BASE64_STANDARD.decode(text).unwrap_or_default());
         let version = bytes.try_get_u8().unwrap_or_default();
@@ -94,13 +96,13 @@ mod tests {
     #[test]
     fn foreign_metadata_has_no_times() {
         let unknown = OffsetMetadata { partition_time: -1, processors: BTreeMap::new() };
-        // Nothing, a text, a later version, and a store whose name is longer than the rest.
+        // Empty, free text, an unknown version, and a store name length that exceeds the input.
         for text in ["", "committed by hand", "CQAAAYvP5WgA"] {
             assert_eq!(OffsetMetadata::decode(text), unknown, "{text}");
         }
         let cut = OffsetMetadata::decode("AgAAAYvP5WgAAAAAAQAAAAlhAAAAAAAAAAU=");
         assert_eq!(cut, OffsetMetadata { partition_time: 1_700_000_000_000, ..unknown.clone() });
-        // The first version has the time of the partition alone.
+        // Version 1 has only the partition time.
         let first = OffsetMetadata::decode("AQAAAYvP5WgA");
         assert_eq!(first, OffsetMetadata { partition_time: 1_700_000_000_000, ..unknown });
     }

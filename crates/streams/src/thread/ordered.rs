@@ -1,12 +1,16 @@
-//! Turns that keep the timestamp order across repartition topics (`ottla.repartition.keep.order`).
+//! Task scheduling that preserves timestamp order across repartition topics
+//! (`ottla.repartition.keep.order`).
 //!
-//! A partition of a repartition topic merges the records of all tasks that write it. If these tasks take turns freely, the
-//! first one moves the reader's stream time far ahead over a backlog, and the records of the others are dropped as late. Two
-//! rules prevent that among the tasks of one thread:
+//! A partition of a repartition topic merges the records of all tasks that write to it. If those
+//! tasks work through a backlog independently, the first task advances the reader's stream time so
+//! far that the other tasks' records are dropped as late. Two rules prevent this among the tasks of
+//! one thread:
 //!
-//! 1. The tasks that write a repartition topic process their records in one common timestamp order.
-//! 2. The reader of a repartition topic does not run ahead with its other inputs. A partition counts as lagging while written
-//!    records are on their way, and the topic's watermark is the smallest timestamp that its writers have yet to process.
+//! 1. The tasks that write to a repartition topic process their records in a single merged
+//!    timestamp order.
+//! 2. The reader of a repartition topic does not run ahead on its other inputs. A partition is
+//!    treated as lagging while written records are in flight, and the topic's watermark is the
+//!    lowest timestamp that its writers have yet to process.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -27,14 +31,15 @@ use crate::state_dir::Positions;
 /// For each repartition topic, the smallest timestamp that its writers have yet to process.
 type Watermarks = BTreeMap<Arc<str>, i64>;
 
-/// State of a thread that keeps the order.
+/// Scheduling state of a thread that preserves timestamp order.
 pub(super) struct Ordered {
     stages: Vec<Stage>,
     /// Repartition topics whose last record had the timestamp 0, which gives it priority over all other input of its reader.
     with_priority: BTreeSet<Arc<str>>,
     /// Offsets after the last written records, for the partitions in which the consumer has not reached them yet.
     in_flight: Positions,
-    /// True if the last turn has processed a record. Otherwise only new records or time can end the wait.
+    /// True if the last turn processed a record. If not, the tasks are waiting for new records or
+    /// for a timeout.
     pub has_progressed: bool,
 }
 
@@ -98,7 +103,8 @@ impl Ordered {
             }
             output.send(&mut produced).await?;
             if has_written {
-                // The readers learn from the acknowledged offsets which partitions still get records.
+                // The acknowledged offsets tell the readers which partitions have records in
+                // flight.
                 output.flush().await?;
             }
         }
@@ -107,7 +113,7 @@ impl Ordered {
     }
 }
 
-/// True if the consumer reads a partition and has not reached an offset.
+/// Returns true if `partition` is assigned to the consumer and its position is before `offset`.
 fn is_before(consumer: &mut Consumer, partition: &TopicPartition, offset: i64) -> bool {
     match consumer.position(partition).now_or_never() {
         Some(Ok(position)) => position < offset,
@@ -117,7 +123,7 @@ fn is_before(consumer: &mut Consumer, partition: &TopicPartition, offset: i64) -
     }
 }
 
-/// Gives the tasks of a stage their turn. Returns the smallest timestamp of the input that they have left.
+/// Runs one turn of a stage's tasks. Returns the lowest timestamp of their remaining input.
 fn process_stage(
     tasks: &mut Tasks,
     stage: &Stage,

@@ -1,4 +1,5 @@
-//! Producer of a stream thread: results, changelogs and, under exactly once, the offsets in the same transaction.
+//! A stream thread's producer. It writes output and changelog records and, under exactly-once,
+//! commits the input offsets in the same transaction.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -15,23 +16,24 @@ use ottla_streams_core::{ErrorKind, Result, StreamsConfig, task};
 use crate::errors::{failed, failed_records};
 use crate::state_dir::Positions;
 
-/// Records whose results are not looked at yet; beyond it a thread waits for the oldest.
+/// Maximum number of pending deliveries. At this limit, the thread waits for the oldest.
 const DELIVERIES_MAX: usize = 100_000;
 
 /// Offsets to commit, by partition.
 pub(super) type CommitOffsets = Vec<(TopicPartition, OffsetAndMetadata)>;
 
-/// Deliveries that are looked through for the batch of a record. Records go to few partitions in turn.
+/// Number of recent deliveries searched for a record's batch. Records usually alternate among a few
+/// partitions.
 const OPEN_BATCHES: usize = 16;
 
-/// A record that the producer has taken, or several of a batch.
+/// A pending send of one record, or of several records in the same batch.
 struct Sent {
     delivery: Delivery,
-    /// True if the record has a partition of its own, as those of changelogs have.
+    /// True if the record has an explicit partition, as changelog records do.
     is_placed: bool,
-    /// The record itself, if a handler may decide about its refusal.
+    /// A copy of the record, kept only if there is a production exception handler.
     record: Option<Box<task::ProducerRecord>>,
-    /// True for a record that the handler wanted to be written instead of a refused one.
+    /// True for a dead-letter record that the handler returned.
     is_dead_letter: bool,
 }
 
@@ -41,13 +43,16 @@ pub(super) struct Output {
     is_used: bool,
     in_transaction: bool,
     deliveries: VecDeque<Sent>,
-    /// Settings with a handler that may let refused records pass; none if there is no such handler.
+    /// The configuration that provides the production exception handler. `None` if no handler
+    /// applies.
     handler: Option<StreamsConfig>,
-    /// Records that the handler wants to be written instead of refused ones.
+    /// Dead-letter records waiting to be sent.
     dead_letters: Vec<task::ProducerRecord>,
-    /// Offset after the last written record of each partition, those of changelogs among them.
+    /// Offset after the last acknowledged record of each explicitly addressed partition, including
+    /// changelogs.
     written: Positions,
-    /// The same for all partitions, if the thread keeps the order across repartition topics.
+    /// Like `written`, for all partitions. Only tracked if the thread preserves order across
+    /// repartition topics.
     repartitioned: Option<Positions>,
 }
 
@@ -70,7 +75,7 @@ impl Output {
         })
     }
 
-    /// Prepares the producer for records. Transactions that an earlier one of the same name left open are aborted.
+    /// Initializes the producer. Aborts any transaction left open under the same transactional ID.
     pub async fn init(&mut self) -> Result<()> {
         self.is_used = true;
         if self.is_transactional {
@@ -84,7 +89,7 @@ impl Output {
         self.is_used
     }
 
-    /// Hands records to the producer, in order, and leaves an empty list.
+    /// Sends the records in order, draining `records`.
     pub async fn send(&mut self, records: &mut Vec<task::ProducerRecord>) -> Result<()> {
         if records.is_empty() && self.dead_letters.is_empty() {
             return Ok(());
@@ -152,7 +157,7 @@ impl Output {
         Ok(())
     }
 
-    /// Keeps a delivery, as part of one that is there already if that is of the same batch.
+    /// Tracks a delivery, merging it into a pending delivery of the same batch if possible.
     fn note(&mut self, mut delivery: Delivery, is_placed: bool) {
         for sent in self.deliveries.iter_mut().rev().take(OPEN_BATCHES) {
             match sent.delivery.absorb(delivery) {
@@ -167,7 +172,7 @@ impl Output {
         self.deliveries.push_back(Sent { delivery, is_placed, record, is_dead_letter });
     }
 
-    /// Takes the results that are there, and waits for the oldest ones if there are too many.
+    /// Handles completed deliveries, and waits for the oldest if too many are pending.
     async fn look_at_deliveries(&mut self) -> Result<()> {
         while let Some(Sent { delivery, .. }) = self.deliveries.front_mut() {
             let outcome = match delivery.now_or_never() {
@@ -203,8 +208,9 @@ impl Output {
         }
     }
 
-    /// Has the handler decide about a record that could not be written. Without its consent to go on, the tasks go back to
-    /// their last commit if another attempt may succeed, as after an outage; any other error ends the thread.
+    /// Passes a failed send to the production exception handler. Unless the handler resumes, a
+    /// retriable error (such as an outage) rolls the tasks back to their last commit, and any other
+    /// error terminates the thread.
     fn refused(
         &mut self,
         error: &ClientError,
@@ -218,23 +224,23 @@ impl Output {
             return Err(error);
         }
         if is_dead_letter {
-            // The handler would answer with another dead letter, which is larger still.
+            // Skip the handler, which would return another, even larger dead-letter record.
             if error.kind() == ErrorKind::TaskCorrupted {
                 return Err(error);
             }
-            tracing::error!(topic = %record.topic, %error, "dead letter dropped: the broker refused it");
+            tracing::error!(topic = %record.topic, %error, "dead-letter record dropped: the broker rejected it");
             return Ok(());
         }
         let response = refused_record(config, record, &error)?;
         if !response.resumes {
             return Err(error);
         }
-        tracing::warn!(topic = %record.topic, %error, "record dropped: the broker refused it");
+        tracing::warn!(topic = %record.topic, %error, "record dropped: the broker rejected it");
         self.dead_letters.extend(response.dead_letters);
         Ok(())
     }
 
-    /// Waits until all records are written, and the dead letters of those that are refused.
+    /// Waits until all records are acknowledged, including any resulting dead-letter records.
     pub async fn flush(&mut self) -> Result<()> {
         loop {
             self.producer.flush().await;
@@ -249,7 +255,7 @@ impl Output {
         }
     }
 
-    /// Commits the transaction, with these offsets in it.
+    /// Adds the offsets to the transaction and commits it.
     pub async fn commit(&mut self, offsets: &CommitOffsets, group: &GroupMetadata) -> Result<()> {
         if offsets.is_empty() && !self.in_transaction {
             return Ok(());
@@ -264,17 +270,17 @@ impl Output {
         self.flush().await
     }
 
-    /// Offsets after the last written records since the last call.
+    /// Returns and clears the offsets in `written`.
     pub fn take_written(&mut self) -> Positions {
         std::mem::take(&mut self.written)
     }
 
-    /// Offsets after the last written records of all partitions since the last call. They are tracked from the first call on.
+    /// Returns and clears the offsets in `repartitioned`. The first call enables their tracking.
     pub fn take_repartitioned(&mut self) -> Positions {
         self.repartitioned.replace(Positions::new()).unwrap_or_default()
     }
 
-    /// Closes the producer. What it has not written or committed by then is lost.
+    /// Closes the producer. Records that are unsent or uncommitted after `timeout` are discarded.
     pub async fn close(&mut self, timeout: Duration) {
         self.in_transaction = false;
         self.deliveries.clear();

@@ -1,4 +1,5 @@
-//! Tasks that come and go with the partitions of the thread's consumer.
+//! The rebalance listener, which commits and closes tasks as the consumer's partitions are revoked
+//! or lost.
 
 use std::sync::Arc;
 
@@ -13,7 +14,7 @@ use super::output::{CommitOffsets, Output};
 use super::tasks::Tasks;
 use crate::application::Application;
 
-/// State of a thread that its consumer's listener shares.
+/// State shared between a thread and its rebalance listener.
 pub(super) struct Shared {
     pub tasks: Arc<Mutex<Tasks>>,
     pub output: tokio::sync::Mutex<Output>,
@@ -21,12 +22,13 @@ pub(super) struct Shared {
     pub thread: Arc<ThreadHandle>,
     /// Notified when the assignment has changed.
     pub assigned: Notify,
-    /// First error of the listener, for the thread.
+    /// The first error in the listener, for the thread to handle.
     pub error: Mutex<Option<Error>>,
 }
 
 impl Shared {
-    /// Commits all that the tasks have processed. At least once, the offsets are left to the caller.
+    /// Commits everything the tasks have processed. Under at-least-once, flushes the output and
+    /// returns the offsets for the caller to commit.
     pub async fn commit(&self) -> Result<CommitOffsets> {
         let mut output = self.output.lock().await;
         let (running, mut offsets) = (self.tasks.lock().running_ids(), CommitOffsets::new());
@@ -35,7 +37,8 @@ impl Shared {
             return Ok(offsets);
         }
         for task in running {
-            // One after the other: the records of one task are on their way before the next one adds its own.
+            // One task at a time, so its records are in flight before the next task flushes its
+            // caches.
             let (mut produced, read) = self.tasks.lock().prepare_commit(task)?;
             output.send(&mut produced).await?;
             offsets.extend(read);
@@ -51,7 +54,7 @@ impl Shared {
         Ok(Vec::new())
     }
 
-    /// Writes the stores of the running tasks to disk, after their changelogs.
+    /// Writes the stores of the running tasks to disk. Their changelogs must have been flushed.
     pub async fn save(&self) -> Result<()> {
         let written = self.output.lock().await.take_written();
         self.tasks.lock().save(&written)
@@ -62,15 +65,15 @@ impl Shared {
     }
 }
 
-/// Tells the thread about changes of its consumer's assignment.
+/// Notifies the thread when its consumer's assignment changes.
 pub(super) struct Listener {
     pub shared: Arc<Shared>,
     pub application: Arc<Application>,
 }
 
 impl Listener {
-    /// Waits for a future. The callback runs inside the runtime's context, where waiting is not allowed: another thread
-    /// does it.
+    /// Blocks on a future. This needs a helper thread, because the callback runs in the runtime's
+    /// context, where `block_on` is not allowed.
     fn wait<T: Send>(&self, future: impl Future<Output = Result<T>> + Send) -> Result<T> {
         std::thread::scope(|scope| {
             let waiting = scope.spawn(|| self.application.runtime.block_on(future));
@@ -91,15 +94,16 @@ impl RebalanceListener for Listener {
     ) -> Vec<(TopicPartition, OffsetAndMetadata)> {
         let committed = self.wait(async {
             let offsets = self.shared.commit().await?;
-            // The state on disk may be ahead of the offsets: at least once, records are processed again after a failure.
+            // The state on disk may get ahead of the committed offsets. At-least-once allows this:
+            // records are reprocessed after a failure.
             if !self.shared.exactly_once {
                 self.shared.save().await?;
             }
             Ok(offsets)
         });
         self.shared.tasks.lock().take_away(partitions);
-        // The output of the tasks that stay is written as well, so their offsets are committed with the others. They keep
-        // them until the thread's own next commit: this one may fail.
+        // The output of retained tasks was flushed too, so their offsets are included. This commit
+        // may fail, so the thread's next commit includes those offsets again.
         committed.unwrap_or_else(|error| {
             self.shared.note(error);
             Vec::new()
@@ -109,7 +113,7 @@ impl RebalanceListener for Listener {
     fn lost(&mut self, partitions: &[TopicPartition]) {
         self.shared.tasks.lock().take_away(partitions);
         // The open transaction and the producer's records belong to the membership that has ended.
-        let message = "the group has removed the thread";
+        let message = "the thread was removed from the group";
         self.shared.note(Error::new(ErrorKind::TaskMigrated, message));
     }
 }

@@ -1,4 +1,5 @@
-//! Stores out of their changelogs: once before an active task begins, and for standby tasks all the time.
+//! Restores stores from their changelogs: once before an active task starts, and continuously for
+//! standby tasks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,27 +19,27 @@ use crate::listeners::SuspendReason;
 use crate::state_dir::Positions;
 use crate::topics;
 
-/// Memory of the restored rows of a task that wait for the disk at most.
+/// Maximum bytes of restored rows that a task buffers before writing them to disk.
 const UNWRITTEN_MAX: usize = 4 * 1024 * 1024;
-/// Time after which restored rows are written to disk in any case.
+/// Maximum time that restored rows are buffered before they are written to disk.
 const UNWRITTEN_AGE: Duration = Duration::from_secs(10);
 
-/// Part of a changelog that a store lacks.
+/// The range of a changelog that a store still has to restore.
 #[derive(Clone, Debug)]
 pub(super) struct Changelog {
     partition: TopicPartition,
     store: Arc<str>,
     start: i64,
-    /// End of the part; none for a standby task, which reads on.
+    /// Exclusive end offset. `None` for a standby task, which keeps reading.
     end: Option<i64>,
-    /// True if the task reads the changelog as a topic, too.
+    /// True if the changelog is also a source topic of the task.
     is_source: bool,
-    /// Records that were taken into the store so far.
+    /// Number of records restored so far.
     records: u64,
 }
 
 impl Changelog {
-    /// Position that the store has reached before it is restored.
+    /// Returns the position at which restoration starts.
     pub fn first_position(&self) -> (TopicPartition, i64) {
         (self.partition.clone(), self.start)
     }
@@ -49,7 +50,7 @@ pub(super) struct Restorer {
     consumer: Consumer,
     changelogs: BTreeMap<TopicPartition, (TaskId, Changelog)>,
     saved_at: Instant,
-    /// Time that writes to disk took since it was last asked for.
+    /// Time spent on disk writes since the last `take_saving_time`.
     saving: Duration,
     application: Arc<Application>,
 }
@@ -61,9 +62,11 @@ impl Restorer {
         Ok(Self { consumer, changelogs, saved_at, saving, application })
     }
 
-    /// Parts of changelogs that stores lack whose state is that of `positions`. None if a position lies outside of its
-    /// changelog: then the state belongs to another one. `limits` has the offsets at which the task continues in changelogs
-    /// that it reads as topics, too: what follows is not in its stores yet.
+    /// Returns the changelog ranges to restore for stores at `positions`. Returns `None` if a
+    /// position is out of range, which means that the local state does not match the changelog.
+    ///
+    /// `limits` holds the committed offsets of changelogs that are also source topics. Restoration
+    /// stops there, because the task has yet to process the later records.
     pub async fn find(
         &mut self,
         changelogs: &BTreeMap<Arc<str>, TopicPartition>,
@@ -94,8 +97,8 @@ impl Restorer {
         Ok(Some(found))
     }
 
-    /// Finds the leaders that the latest elections have left: a store whose changelog seems to end too early would lack what
-    /// its former owner wrote last.
+    /// Asks several brokers for the current leaders. A stale leader could report too low an end
+    /// offset, and the store would then miss the previous owner's last writes.
     async fn find_leaders(&self, changelogs: &[TopicPartition]) -> Result<()> {
         let topics: BTreeSet<&str> = changelogs.iter().map(|changelog| &*changelog.topic).collect();
         let topics: Vec<&str> = topics.into_iter().collect();
@@ -107,14 +110,15 @@ impl Restorer {
         found.await.map(drop).map_err(|error| failed(&error))
     }
 
-    /// Offsets of changelogs. The end is that after open transactions, whatever the consumer's isolation level: the last
-    /// one of an earlier owner may still get its markers, and the consumer waits for them on its way to the end.
+    /// Lists changelog offsets. The end offset includes open transactions regardless of the
+    /// consumer's isolation level. The previous owner's last transaction may still be waiting for
+    /// its markers, and reading to this end offset makes the consumer wait for them.
     async fn offsets(&self, changelogs: &[TopicPartition], at: OffsetSpec) -> Result<Positions> {
         let queries: Vec<_> = changelogs.iter().map(|changelog| (changelog.clone(), at)).collect();
         Ok(topics::offsets(&self.application.admin, &queries).await?.into_iter().collect())
     }
 
-    /// Begins to read the changelogs of a task.
+    /// Starts reading the changelogs of a task.
     pub async fn begin(
         &mut self,
         task: TaskId,
@@ -147,7 +151,7 @@ impl Restorer {
         Ok(())
     }
 
-    /// Has the changelogs of a standby task end where they end now: the task becomes active.
+    /// Promotes a standby task to active by bounding its changelogs at their current end offsets.
     pub async fn finish(&mut self, task: TaskId) -> Result<()> {
         let own = self.changelogs.values().filter(|(owner, _)| *owner == task);
         let own: Vec<_> = own.map(|(_, part)| part.partition.clone()).collect();
@@ -186,7 +190,7 @@ impl Restorer {
             .restore(|listener| listener.on_restore_end(partition, store, *records));
     }
 
-    /// Tells the listeners about a part that is not read any further.
+    /// Notifies the listeners that a changelog is no longer being read.
     fn tell_suspended(&self, part: &Changelog) {
         let Changelog { partition, store, end, records, .. } = part;
         let listeners = &self.application.listeners;
@@ -199,7 +203,7 @@ impl Restorer {
         }
     }
 
-    /// Ends the restoration of tasks that are gone.
+    /// Stops restoring all tasks that are not in `tasks`.
     pub async fn retain(&mut self, tasks: &BTreeSet<TaskId>) -> Result<()> {
         let is_gone = |_: &TopicPartition, part: &mut (TaskId, Changelog)| !tasks.contains(&part.0);
         let gone: Vec<_> = self.changelogs.extract_if(.., is_gone).collect();
@@ -212,19 +216,20 @@ impl Restorer {
         self.consumer.assign(&partitions).await.map_err(|error| failed(&error))
     }
 
-    /// True while a store of the task lacks records.
+    /// Returns true while any changelog of the task is being read.
     pub fn is_restoring(&self, task: TaskId) -> bool {
         self.changelogs.values().any(|(owner, _)| *owner == task)
     }
 
-    /// Records that the stores of a task lack; none unless its changelogs are being read.
+    /// Returns the task's total changelog lag, or `None` if it is unknown or the changelogs are not
+    /// being read.
     pub fn lag(&self, task: TaskId) -> Option<i64> {
         let own = self.changelogs.iter().filter(|(_, (owner, _))| *owner == task);
         let lags = own.map(|(partition, _)| self.consumer.lag(partition));
         lags.sum::<Option<i64>>().filter(|_| self.is_restoring(task))
     }
 
-    /// True while an active task waits for its stores.
+    /// Returns true while an active task is restoring.
     pub fn is_urgent(&self) -> bool {
         self.changelogs.values().any(|(_, part)| part.end.is_some())
     }
@@ -234,12 +239,12 @@ impl Restorer {
         self.changelogs.is_empty()
     }
 
-    /// Time that writes to disk took since the last call.
+    /// Returns the time spent on disk writes since the last call.
     pub fn take_saving_time(&mut self) -> Duration {
         std::mem::take(&mut self.saving)
     }
 
-    /// Reads what is there of the changelogs into the stores. Returns the number of records.
+    /// Polls the changelogs once and applies the records. Returns the number of records.
     pub async fn step(&mut self, tasks: &parking_lot::Mutex<Tasks>) -> Result<u64> {
         if self.is_idle() {
             return Ok(0);
@@ -260,7 +265,7 @@ impl Restorer {
         Ok(read)
     }
 
-    /// Takes records into the stores.
+    /// Applies changelog records to the stores.
     fn take(
         &mut self,
         records: Vec<ConsumerRecord>,
@@ -269,7 +274,7 @@ impl Restorer {
     ) -> Result<()> {
         let mut taken: Vec<(TopicPartition, u64)> = Vec::new();
         let mut records = records.into_iter().peekable();
-        // Records of a partition follow each other.
+        // The records of a partition are contiguous.
         while let Some(partition) = records.peek().map(ConsumerRecord::topic_partition) {
             let is_next = |record: &ConsumerRecord| {
                 record.partition == partition.partition && record.topic == partition.topic
@@ -292,7 +297,7 @@ impl Restorer {
             }
         }
         for (partition, position) in &mut *positions {
-            // Records after the end were left out.
+            // Records at or after the end offset were skipped.
             let end = self.changelogs.get(partition).and_then(|(_, part)| part.end);
             *position = end.map_or(*position, |end| end.min(*position));
         }
@@ -303,7 +308,7 @@ impl Restorer {
         self.save(tasks, positions)
     }
 
-    /// Tells the listeners about records that were taken into a store.
+    /// Notifies the listeners of a restored batch.
     fn tell_taken(&mut self, partition: &TopicPartition, next: i64, records: u64) {
         let Some((_, part)) = self.changelogs.get_mut(partition) else { return };
         part.records += records;
@@ -316,7 +321,8 @@ impl Restorer {
         }
     }
 
-    /// Ends what is restored, and writes to disk what has waited for long or is much.
+    /// Finishes fully restored changelogs. Writes a task's buffered rows to disk if it is done or a
+    /// size or age limit is reached.
     fn save(&mut self, tasks: &mut Tasks, positions: &Positions) -> Result<()> {
         let owners: BTreeSet<_> = self.changelogs.values().map(|(owner, _)| *owner).collect();
         let is_done = |partition: &TopicPartition, (_, part): &mut (TaskId, Changelog)| {

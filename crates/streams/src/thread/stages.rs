@@ -1,4 +1,4 @@
-//! Pure. The sub-topologies of an application, in the order in which records pass through them.
+//! Pure. Orders the subtopologies by the flow of records through them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

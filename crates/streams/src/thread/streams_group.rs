@@ -1,6 +1,9 @@
-//! The thread as a member of a streams group (`group.protocol=streams`): it follows each answer of the coordinator.
+//! Membership in a streams group (`group.protocol=streams`). The thread reconciles its tasks with
+//! each heartbeat response from the coordinator.
 //!
-//! Tasks go in this order: commit, close, tell the group. Only then does another member get them.
+//! To give up a task, the thread commits it, closes it, and only then reports that it no longer
+//! holds the task. The coordinator waits for that report before it assigns the task to another
+//! member.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,10 +27,10 @@ use crate::group_member;
 use crate::task_assignor::ReceivedAssignment;
 use crate::topics::CREATION_PATIENCE;
 
-/// Message for a group of another type.
-pub(super) const OTHER_PROTOCOL: &str = "The application's group is not a streams group. Stop all instances that have \
-     another group.protocol, then start this one: it goes on with their offsets and changelogs.";
-/// Message for a static member whose place is taken.
+/// Error message for a group that uses a different protocol.
+pub(super) const OTHER_PROTOCOL: &str = "The application's group is not a streams group. Stop all instances that use a different \
+     group.protocol, then start this instance. It will resume from their offsets and changelogs.";
+/// Error message for a static member whose instance ID is already in use.
 pub(super) const SAME_INSTANCE_ID: &str =
     "Another member of the application's group has this instance's group.instance.id.";
 
@@ -37,18 +40,18 @@ pub(super) struct StreamsGroup {
     progress: Progress,
 }
 
-/// State of the thread since it has joined.
+/// State that is reset each time the thread joins the group.
 #[derive(Default)]
 struct Progress {
-    /// Tasks that the thread has taken over; none before the first ones.
+    /// The last assignment applied. `None` before the first assignment.
     tasks: Option<AssignedTasks>,
     statuses: Vec<(StreamsStatus, String)>,
-    /// Time since which each answer says that source topics are missing.
+    /// Start of the current run of heartbeat responses that report missing source topics.
     sources_missing_since: Option<Instant>,
     offsets_reported_at: Option<Instant>,
 }
 
-/// Tasks of an assignment, with the partitions that the active ones read.
+/// The tasks of an assignment, with the input partitions of the active tasks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct AssignedTasks {
     active: BTreeMap<TaskId, Vec<Partition>>,
@@ -67,13 +70,14 @@ impl StreamsGroup {
         self.progress.tasks.as_ref().is_some_and(|tasks| !tasks.active.is_empty())
     }
 
-    /// Ends the membership. If the member `remains`, its tasks wait for it until its session times out.
+    /// Stops heartbeating. If `remains` is true, the member keeps its tasks until its session times
+    /// out. Otherwise it leaves the group.
     pub async fn close(&mut self, remains: bool) {
         if remains { self.member.suspend().await } else { self.member.leave().await }
     }
 }
 
-/// Waits for the coordinator's next answer; for ever without a streams group.
+/// Waits for the next heartbeat response. Never completes if `group` is `None`.
 pub(super) async fn heartbeat(
     group: &mut Option<StreamsGroup>,
     application: &Arc<Application>,
@@ -82,12 +86,12 @@ pub(super) async fn heartbeat(
     let refusal = match group.member.poll().await {
         Ok(StreamsEvent::Heartbeat(view)) => return Ok(view),
         Ok(_) => {
-            return Err(Error::new(ErrorKind::TaskMigrated, "the group has removed the thread"));
+            return Err(Error::new(ErrorKind::TaskMigrated, "the thread was removed from the group"));
         }
         Err(refusal) => refusal,
     };
     if application.ends_all() {
-        // A group that refuses this thread would refuse the next one that is started to tell it, too.
+        // The group would also reject the next thread started to request the shutdown.
         Application::end_with_all(application);
     }
     Err(match refusal.code() {
@@ -97,8 +101,9 @@ pub(super) async fn heartbeat(
         }
         Some(ErrorCode::InvalidRequest) if refusal.to_string().contains("Topology updates") => {
             streams(format!(
-                "The group refuses this instance: {refusal} A streams group keeps its first topology, with the settings of \
-             its internal topics, until the group is deleted."
+                "The group rejected this instance: {refusal} A streams group keeps its first \
+                 topology, including the settings of its internal topics, until the group is \
+                 deleted."
             ))
         }
         _ => failed(&refusal),
@@ -106,7 +111,7 @@ pub(super) async fn heartbeat(
 }
 
 impl Worker<'_> {
-    /// Begins to join the group, with the state that the instance has on disk.
+    /// Starts joining the group, reporting the offsets of the instance's local state.
     pub fn join_streams_group(&mut self) -> Result<()> {
         let (config, offsets) = (group_member::config(self.application)?, self.task_offsets());
         let group = self.group();
@@ -115,7 +120,7 @@ impl Worker<'_> {
         Ok(())
     }
 
-    /// Follows an answer of the coordinator: its statuses, then its tasks.
+    /// Applies the statuses and task assignment in a heartbeat response.
     pub async fn follow_streams_group(&mut self, view: &StreamsGroupView) -> Result<()> {
         self.refused_since = None;
         if let Some(detail) = view.status(StreamsStatus::ShutdownApplication) {
@@ -129,14 +134,15 @@ impl Worker<'_> {
         }
         let (tasks, is_complete) = self.assigned_tasks(view).await?;
         self.handle.received(received(&tasks, view), &view.metadata);
-        // An instance that runs goes on while the next assignment is delayed.
+        // A running instance keeps processing while the next assignment is delayed.
         let is_delayed =
             !self.is_assigned && view.status(StreamsStatus::AssignmentDelayed).is_some();
         let is_new = self.group().progress.tasks.as_ref() != Some(&tasks);
         if is_new {
             self.take_over(tasks).await?;
         }
-        // After the tasks: those that the group takes back for a problem with topics are committed by now.
+        // Checked after applying the tasks, so that tasks revoked because of a topic problem are
+        // committed first.
         let has_topics = self.check_statuses(view)?;
         self.is_assigned = has_topics && is_complete && !is_delayed;
         let reported_at = self.group().progress.offsets_reported_at;
@@ -154,8 +160,9 @@ impl Worker<'_> {
         self.streams_group.as_mut().expect("only members of a streams group get here")
     }
 
-    /// Tasks of an answer, and whether these are all. Brokers hear of new topics and partitions one after the other: a task
-    /// whose partitions are not known yet is left to the next answer.
+    /// Returns the tasks in a heartbeat response, and whether all of them were resolved. Topic
+    /// metadata takes time to reach all brokers, so a task with unknown partitions is deferred to
+    /// the next heartbeat.
     async fn assigned_tasks(&self, view: &StreamsGroupView) -> Result<(AssignedTasks, bool)> {
         let find = |task| find_task(&self.subtopologies, task);
         let active: Vec<_> = view.tasks.active.iter().map(find).collect::<Result<_>>()?;
@@ -181,7 +188,7 @@ impl Worker<'_> {
         Ok((AssignedTasks { active: known, standby }, is_complete))
     }
 
-    /// Commits and closes the active tasks that go, then creates the new ones.
+    /// Commits and closes the revoked active tasks, then creates the new tasks.
     async fn take_over(&mut self, tasks: AssignedTasks) -> Result<()> {
         tracing::info!(
             thread = self.handle.name(),
@@ -195,7 +202,8 @@ impl Worker<'_> {
         let mut revoked = self.consumer.assignment();
         revoked.retain(|partition| !partitions.contains(partition));
         if !revoked.is_empty() {
-            // At least once the offsets may find no taker in time: the next owner processes those records again.
+            // Under at-least-once, the offset commit may time out. The next owner then reprocesses
+            // those records.
             self.commit().await?;
             self.shared.tasks.lock().take_away(&revoked);
         }
@@ -205,7 +213,7 @@ impl Worker<'_> {
         self.take_assignment().await
     }
 
-    /// Logs new statuses, and fails for those that waiting does not help. Returns true if all topics are there.
+    /// Logs new statuses and fails on unrecoverable ones. Returns true if all topics exist.
     fn check_statuses(&mut self, view: &StreamsGroupView) -> Result<bool> {
         let (application, handle) = (self.application, self.handle);
         let progress = &mut self.group().progress;
@@ -214,7 +222,7 @@ impl Worker<'_> {
         {
             match status {
                 StreamsStatus::AssignmentDelayed | StreamsStatus::MissingInternalTopics => {
-                    tracing::info!(thread, ?status, detail, "the thread waits for its group");
+                    tracing::info!(thread, ?status, detail, "the thread is waiting for its group");
                 }
                 _ => tracing::warn!(thread, ?status, detail, "the group reports a problem"),
             }
@@ -243,14 +251,15 @@ impl Worker<'_> {
         Ok(false)
     }
 
-    /// State of tasks that do not run: the thread's copies, and those on disk that no thread has.
+    /// Returns the offsets of tasks that are not running: this thread's standby and restoring
+    /// tasks, and on-disk tasks that no thread owns.
     fn task_offsets(&self) -> TaskOffsets {
         let mut offsets = TaskOffsets::default();
         for (id, sum) in self.application.offset_sums(self.handle) {
             let mut parts = self.subtopologies.iter();
             let has_state =
                 parts.any(|part| part.id == id.subtopology && !part.changelogs.is_empty());
-            // Sums below zero stand for a running task, or for one whose positions are not known.
+            // A negative sum marks a running task or unknown positions.
             if has_state && sum >= 0 {
                 let task = (id.subtopology.to_string(), id.partition);
                 offsets.ends.extend(self.restorer.lag(id).map(|lag| (task.clone(), sum + lag)));
@@ -261,7 +270,7 @@ impl Worker<'_> {
     }
 }
 
-/// Id and subtopology of a task that the coordinator names.
+/// Resolves a task from the coordinator to its ID and subtopology.
 fn find_task<'a>(
     subtopologies: &'a [SubtopologyTopics],
     (subtopology, partition): &StreamsTask,
@@ -277,7 +286,8 @@ fn find_task<'a>(
     }
 }
 
-/// Partitions that a task reads; none while one of its topics is not known. A topic may have fewer partitions than others.
+/// Returns a task's input partitions, or an empty list while any source topic is unknown. Topics
+/// with too few partitions to include this task are skipped.
 fn partitions_of(id: TaskId, part: &SubtopologyTopics, image: &MetadataImage) -> Vec<Partition> {
     if part.sources.iter().any(|topic| image.partition(topic, 0).is_none()) {
         return Vec::new();
@@ -286,7 +296,7 @@ fn partitions_of(id: TaskId, part: &SubtopologyTopics, image: &MetadataImage) ->
     topics.map(|topic| (Arc::clone(topic), id.partition)).collect()
 }
 
-/// Tasks and endpoints in the form that the leader of a classic group gives them.
+/// Converts tasks and endpoints to the classic protocol's assignment format.
 fn received(tasks: &AssignedTasks, view: &StreamsGroupView) -> ReceivedAssignment {
     let (mut partitions, mut info) = (Vec::new(), AssignmentInfo::default());
     for (id, read) in &tasks.active {
@@ -294,7 +304,7 @@ fn received(tasks: &AssignedTasks, view: &StreamsGroupView) -> ReceivedAssignmen
         info.active_tasks.extend(read.iter().map(|_| *id));
     }
     info.standby_tasks = tasks.standby.iter().map(|id| (*id, Vec::new())).collect();
-    // Each thread of an instance has an entry of its own.
+    // There is one entry per thread, so entries with the same host are merged.
     for entry in &view.endpoints {
         let endpoint = &entry.user_endpoint;
         let host = HostInfo { host: endpoint.host.clone(), port: endpoint.port.into() };

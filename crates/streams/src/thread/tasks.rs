@@ -1,4 +1,4 @@
-//! Tasks of a thread, with the partitions that they read.
+//! The tasks of a thread, with their input partitions, offsets and local state.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -16,32 +16,32 @@ use super::offset_metadata::OffsetMetadata;
 use super::output::CommitOffsets;
 use crate::state_dir::{Positions, TaskState};
 
-/// Records that a task processes at most before others have their turn, and the producer gets what they led to.
+/// Maximum number of records that a task processes before other tasks run and its output is sent.
 pub(super) const RECORDS_PER_TURN: usize = 250;
 
-/// Use that a thread makes of a task.
+/// The role in which a thread holds a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
-    /// Keeps the stores up to date, so that it can take over.
+    /// Keeps the stores up to date for failover.
     Standby,
-    /// Active, but its stores lack records of their changelogs.
+    /// Active, but still restoring its stores.
     Restoring,
-    /// Active.
+    /// Active and processing records.
     Running,
 }
 
-/// Work of all tasks in a turn, and the records that it led to.
+/// The counters and output of one turn, in which every task runs once.
 #[derive(Default)]
 pub(crate) struct Turn {
     pub processed: u64,
     pub punctuated: u64,
     pub punctuation_time: Duration,
-    /// Records by the task that made them.
+    /// Output records, grouped by task.
     pub produced: Vec<Vec<ProducerRecord>>,
 }
 
 impl Turn {
-    /// Processes a task's share of records.
+    /// Processes up to `RECORDS_PER_TURN` records of a task.
     pub fn process(&mut self, task: &mut Task) -> Result<()> {
         for _ in 0..RECORDS_PER_TURN {
             if !task.process()? {
@@ -67,33 +67,33 @@ impl Turn {
     }
 }
 
-/// A task that has a store which is being queried.
+/// A task that hosts a replica of a queried store.
 pub(crate) struct StoreCopy<'a> {
     pub id: TaskId,
     pub role: Role,
     pub task: &'a mut Task,
 }
 
-/// A task of a thread.
+/// A task assigned to this thread.
 pub(crate) struct LocalTask {
     pub task: Task,
     pub partitions: BTreeSet<TopicPartition>,
     pub role: Role,
-    /// Ids that their topics have had, as far as they are known.
+    /// Every topic ID seen for each partition, used to detect recreated topics.
     topic_ids: BTreeMap<TopicPartition, Vec<Uuid>>,
     /// Offsets of processed records that are not committed.
     offsets: BTreeMap<TopicPartition, i64>,
     /// Last known committed offsets.
     committed: BTreeMap<TopicPartition, i64>,
-    /// Times of the processors that are committed with all of these offsets.
+    /// The processor times that were committed with every offset in `committed`.
     committed_times: BTreeMap<String, i64>,
     /// Changelog partitions by store.
     changelogs: BTreeMap<Arc<str>, TopicPartition>,
-    /// Positions in the changelogs that the stores stand for.
+    /// The changelog positions that the stores reflect.
     positions: Positions,
     /// Stores on disk, if the task has any.
     state: Option<TaskState>,
-    /// Records that the stores still lack before the task can begin.
+    /// Number of changelog records left to restore.
     pub unrestored: i64,
 }
 
@@ -122,29 +122,29 @@ impl LocalTask {
         local
     }
 
-    /// Reads these partitions from now on, and no others.
+    /// Replaces the task's input partitions.
     fn read(&mut self, partitions: BTreeSet<TopicPartition>) {
         let topics = partitions.iter().map(|partition| Arc::clone(&partition.topic)).collect();
         self.task.read_topics(&topics);
         self.topic_ids.retain(|partition, _| partitions.contains(partition));
         self.offsets.retain(|partition, _| partitions.contains(partition));
         self.committed.retain(|partition, _| partitions.contains(partition));
-        // Times that only a lost partition had are committed again with the others.
+        // Recommit the processor times, in case only a removed partition carried them.
         self.committed_times.clear();
         self.partitions = partitions;
     }
 
-    /// Forgets records, offsets and times of topics that were deleted and are there again. Returns their partitions.
+    /// Discards the records, offsets and times of recreated topics. Returns their partitions.
     fn forget_deleted(&mut self, image: &MetadataImage) -> Vec<TopicPartition> {
         let mut renewed = Vec::new();
         for partition in &self.partitions {
             let id = image.topic(&partition.topic).map_or(Uuid::ZERO, |topic| topic.topic_id);
-            // Older brokers have no ids. A partition without a leader cannot be read yet.
+            // Older brokers do not report topic IDs. A leaderless partition cannot be read yet.
             if id == Uuid::ZERO || image.leader(partition).is_err() {
                 continue;
             }
             let ids = self.topic_ids.entry(partition.clone()).or_default();
-            // A broker that is behind may name a former topic once more.
+            // A broker with stale metadata may report an old topic ID again.
             if ids.contains(&id) {
                 continue;
             }
@@ -162,7 +162,7 @@ impl LocalTask {
         renewed
     }
 
-    /// Continues with the offsets and times of the last commit.
+    /// Resumes from the offsets and times of the last commit.
     pub fn go_on_from(&mut self, committed: &[(TopicPartition, CommittedOffset)]) {
         for (partition, committed) in committed {
             let metadata = OffsetMetadata::decode(&committed.metadata);
@@ -173,14 +173,14 @@ impl LocalTask {
         }
     }
 
-    /// Begins to read a partition at an offset that is not committed yet.
+    /// Sets a partition's starting offset and marks it as needing a commit.
     fn begin_at(&mut self, partition: TopicPartition, offset: i64) {
         self.task.set_position(&partition.topic, partition.partition, offset);
         self.offsets.insert(partition, offset);
     }
 
-    /// Offsets to commit, with the times that go with them. New times of processors are committed with all partitions: one
-    /// of them may vanish.
+    /// Returns the offsets to commit, with their metadata. Changed processor times are committed on
+    /// every partition, because any single partition may disappear.
     fn offsets_to_commit(&self) -> CommitOffsets {
         let processors = self.task.processor_metadata();
         let mut offsets = self.offsets.clone();
@@ -200,17 +200,17 @@ impl LocalTask {
         offsets.into_iter().map(with_times).collect()
     }
 
-    /// Takes note of the positions in the changelogs that the stores have reached.
+    /// Records the changelog positions that the stores have reached.
     pub fn advance(&mut self, positions: &Positions) {
         for changelog in self.changelogs.values() {
-            // A topic that the task reads may be a changelog as well.
+            // A source topic may double as a changelog.
             let position = self.offsets.get(changelog).or_else(|| positions.get(changelog));
             self.positions.extend(position.map(|position| (changelog.clone(), *position)));
         }
     }
 
-    /// Writes what has changed in the stores on disk, with the positions in their changelogs that go with it. Stores in
-    /// memory begin anew after a restart: theirs are not kept.
+    /// Writes the changes of the persistent stores together with their changelog positions.
+    /// Positions of in-memory stores are not saved, because those stores are empty after a restart.
     pub fn save(&mut self, positions: &Positions) -> Result<()> {
         self.advance(positions);
         let Some(state) = &self.state else { return Ok(()) };
@@ -228,12 +228,12 @@ impl LocalTask {
     }
 }
 
-/// Tasks by name, and the task of each partition.
+/// A thread's tasks, indexed by task ID and by input partition.
 #[derive(Default)]
 pub(crate) struct Tasks {
     tasks: BTreeMap<TaskId, LocalTask>,
     owners: HashMap<TopicPartition, TaskId>,
-    /// Offsets that were committed since they were last taken.
+    /// Offsets committed since the last `take_committed`.
     committed: BTreeMap<TopicPartition, i64>,
 }
 
@@ -253,7 +253,7 @@ impl Tasks {
         }
     }
 
-    /// Shares the bytes for caches among the tasks.
+    /// Divides the cache budget evenly among the tasks.
     pub fn limit_caches(&mut self, bytes: usize) {
         let share = bytes / self.tasks.len().max(1);
         self.tasks.values_mut().for_each(|task| task.task.limit_caches(share));
@@ -271,7 +271,7 @@ impl Tasks {
         self.tasks.get_mut(&id)
     }
 
-    /// Tasks that read one of these partitions.
+    /// Returns the tasks that read any of the partitions.
     fn owners_of(&self, partitions: &[TopicPartition]) -> BTreeSet<TaskId> {
         partitions.iter().filter_map(|partition| self.owners.get(partition)).copied().collect()
     }
@@ -280,18 +280,18 @@ impl Tasks {
         self.tasks.values_mut().filter(|task| task.role == Role::Running)
     }
 
-    /// Tasks of a sub-topology, in any role.
+    /// Returns the tasks of a subtopology, in any role.
     pub fn of_subtopology(&mut self, subtopology: i32) -> impl Iterator<Item = &mut LocalTask> {
         let ids = TaskId::new(subtopology, 0)..=TaskId::new(subtopology, i32::MAX);
         self.tasks.range_mut(ids).map(|(_, task)| task)
     }
 
-    /// True if no active task waits for its stores.
+    /// Returns true if no active task is restoring.
     pub fn all_run(&self) -> bool {
         self.tasks.values().all(|task| task.role != Role::Restoring)
     }
 
-    /// Gives a task the partitions that it reads from now on. Returns those that are new to it.
+    /// Sets a task's input partitions. Returns the partitions that were added.
     pub fn assign(
         &mut self,
         id: TaskId,
@@ -308,13 +308,14 @@ impl Tasks {
         added
     }
 
-    /// Has active tasks forget topics that were deleted and are there again. Returns their partitions.
+    /// Resets the active tasks' progress in recreated topics. Returns the affected partitions.
     pub fn forget_deleted(&mut self, image: &MetadataImage) -> Vec<TopicPartition> {
         let active = self.tasks.values_mut().filter(|task| task.role != Role::Standby);
         active.flat_map(|task| task.forget_deleted(image)).collect()
     }
 
-    /// Has tasks begin at these offsets in partitions that are new to the application. Returns what there is to commit.
+    /// Sets the starting offsets of partitions that the application has not read before. Returns
+    /// the offsets to commit.
     pub fn begin_at(&mut self, offsets: Vec<(TopicPartition, i64)>) -> CommitOffsets {
         let new: Vec<_> = offsets.iter().map(|(partition, _)| partition.clone()).collect();
         for (partition, offset) in offsets {
@@ -328,7 +329,7 @@ impl Tasks {
         to_commit.filter(|(partition, _)| new.contains(partition)).collect()
     }
 
-    /// Takes partitions away from their tasks, and closes those that have none left.
+    /// Removes partitions from their tasks, and closes any task that has no partitions left.
     pub fn take_away(&mut self, partitions: &[TopicPartition]) {
         for id in self.owners_of(partitions) {
             let own = self.tasks.get(&id).map(|task| task.partitions.clone()).unwrap_or_default();
@@ -347,7 +348,7 @@ impl Tasks {
         self.ids().into_iter().for_each(|id| self.remove(id));
     }
 
-    /// Adds records to their tasks. Returns the first record of each partition that no task reads.
+    /// Buffers records in their tasks. Returns the first offset of each partition that has no task.
     pub fn add_records(
         &mut self,
         records: Vec<ConsumerRecord>,
@@ -374,29 +375,30 @@ impl Tasks {
         Ok(unread)
     }
 
-    /// Partitions that some of the active tasks read.
+    /// Returns the input partitions of the active tasks that match a predicate.
     pub fn partitions_of(&self, is_wanted: impl Fn(&TaskId) -> bool) -> Vec<TopicPartition> {
         let tasks =
             self.tasks.iter().filter(|(id, task)| task.role != Role::Standby && is_wanted(id));
         tasks.flat_map(|(_, task)| task.partitions.iter().cloned()).collect()
     }
 
-    /// True if all tasks run and have processed what they were given.
+    /// Returns true if no task is restoring or has buffered records.
     pub fn are_idle(&self) -> bool {
         self.all_run() && self.tasks.values().all(|task| !task.task.has_records())
     }
 
-    /// True if a task can process a record at once.
+    /// Returns true if any task is ready to process a record.
     pub fn have_work(&mut self) -> bool {
         self.running().any(|task| task.task.has_records() && task.task.is_ready())
     }
 
-    /// Active and standby tasks.
+    /// Returns the IDs of the active tasks and of the standby tasks.
     pub fn by_role(&self) -> (BTreeSet<TaskId>, BTreeSet<TaskId>) {
         self.tasks.keys().partition(|id| self.tasks[id].role != Role::Standby)
     }
 
-    /// Stores with their changelogs and the positions in them; none for running tasks, which are at their ends.
+    /// Returns each store with its changelog and position. The position is `None` for running
+    /// tasks, which are caught up.
     pub fn store_positions(&self) -> Vec<(Arc<str>, TopicPartition, Option<i64>)> {
         let mut positions = Vec::new();
         for task in self.tasks.values() {
@@ -409,14 +411,15 @@ impl Tasks {
         positions
     }
 
-    /// Sum of each task's positions in its changelogs; none for a running task, which is at their ends.
+    /// Returns the sum of each task's changelog positions, or `None` for a running task, which is
+    /// caught up.
     pub fn offset_sums(&self) -> Vec<(TaskId, Option<i64>)> {
         let sum =
             |task: &LocalTask| (task.role != Role::Running).then(|| task.positions.values().sum());
         self.tasks.iter().map(|(id, task)| (*id, sum(task))).collect()
     }
 
-    /// Metrics of all tasks. Their tags begin with those of the thread.
+    /// Returns the metrics of all tasks, with the thread's tags prepended.
     pub fn metrics(&mut self, thread: &[(&'static str, String)]) -> Vec<Metric> {
         let mut metrics = Vec::new();
         for (id, task) in &mut self.tasks {
@@ -431,7 +434,7 @@ impl Tasks {
         metrics
     }
 
-    /// Gives each task its turn. `spare` has empty lists for the records.
+    /// Runs one turn of each running task. `spare` supplies reusable output buffers.
     pub fn process(&mut self, now: i64, spare: &mut Vec<Vec<ProducerRecord>>) -> Result<Turn> {
         let mut turn = Turn::default();
         for LocalTask { task, .. } in self.running() {
@@ -445,7 +448,7 @@ impl Tasks {
         Ok(turn)
     }
 
-    /// Calls a function with each task that has a store.
+    /// Calls `visit` for each task that hosts `store`.
     pub fn each_copy(&mut self, store: &str, mut visit: impl FnMut(StoreCopy<'_>)) {
         for (id, LocalTask { task, role, .. }) in &mut self.tasks {
             if task.has_store(store) {
@@ -454,7 +457,8 @@ impl Tasks {
         }
     }
 
-    /// True if a processor asked for a commit, or if too many changes wait in memory for the disk.
+    /// Returns true if a processor requested a commit or unwritten changes exceed `unwritten_max`
+    /// bytes.
     pub fn want_commit(&mut self, unwritten_max: usize) -> bool {
         let mut unwritten = 0;
         for task in self.running() {
@@ -466,13 +470,13 @@ impl Tasks {
         unwritten > unwritten_max
     }
 
-    /// The tasks that have something to commit.
+    /// Returns the IDs of the running tasks, the only tasks that commit.
     pub fn running_ids(&self) -> Vec<TaskId> {
         let running = self.tasks.iter().filter(|(_, task)| task.role == Role::Running);
         running.map(|(id, _)| *id).collect()
     }
 
-    /// Empties the caches of a task. Returns what that produced, and the offsets to commit.
+    /// Flushes a task's caches. Returns the resulting records and the offsets to commit.
     pub fn prepare_commit(&mut self, id: TaskId) -> Result<(Vec<ProducerRecord>, CommitOffsets)> {
         let Some(task) = self.tasks.get_mut(&id) else { return Ok(Default::default()) };
         let processed = task.task.commit()?;
@@ -484,12 +488,12 @@ impl Tasks {
         Ok((task.task.take_produced(), task.offsets_to_commit()))
     }
 
-    /// Writes the stores of all running tasks to disk. `written` has the ends of their changelogs.
+    /// Writes the stores of all running tasks to disk. `written` holds their changelog end offsets.
     pub fn save(&mut self, written: &Positions) -> Result<()> {
         self.running().try_for_each(|task| task.save(written))
     }
 
-    /// Takes note that the offsets of the last commit are committed.
+    /// Marks the pending offsets as committed.
     pub fn committed(&mut self) {
         for task in self.tasks.values_mut().filter(|task| task.role == Role::Running) {
             task.committed.extend(task.offsets.iter().map(|(key, offset)| (key.clone(), *offset)));
@@ -498,12 +502,12 @@ impl Tasks {
         }
     }
 
-    /// Offsets that were committed since the last call.
+    /// Returns the offsets committed since the last call.
     pub fn take_committed(&mut self) -> BTreeMap<TopicPartition, i64> {
         std::mem::take(&mut self.committed)
     }
 
-    /// Takes note how much of each partition was not fetched yet.
+    /// Passes the consumer lag to the tasks that read more than one partition.
     pub fn set_lags(&mut self, lag: impl Fn(&TopicPartition) -> Option<i64>) {
         for LocalTask { task, partitions, .. } in
             self.running().filter(|task| task.partitions.len() > 1)
@@ -512,7 +516,8 @@ impl Tasks {
         }
     }
 
-    /// Partitions whose tasks have `limit` records or more of them waiting, or are not restored yet.
+    /// Returns the partitions that have at least `limit` buffered records or whose task is not
+    /// running yet.
     pub fn full_partitions(&self, limit: usize) -> BTreeSet<TopicPartition> {
         let mut full = BTreeSet::new();
         for task in self.tasks.values() {
@@ -525,7 +530,7 @@ impl Tasks {
     }
 }
 
-/// Record as tasks take it.
+/// Converts a consumer record to a task's input record.
 pub(crate) fn input(record: ConsumerRecord) -> InputRecord {
     let headers = record.headers.into_iter();
     InputRecord {
@@ -535,7 +540,8 @@ pub(crate) fn input(record: ConsumerRecord) -> InputRecord {
         timestamp: record.timestamp,
         key: record.key,
         value: record.value,
-        // Copies: headers are kept with the rows of caches, and these bytes lie in the memory of a whole fetch.
+        // Copy the values. Cache entries retain headers, and a slice would keep the whole fetch
+        // buffer alive.
         headers: headers
             .map(|header| {
                 let value = header.value.as_deref().map(Bytes::copy_from_slice);

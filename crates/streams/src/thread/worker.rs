@@ -1,4 +1,7 @@
-//! The loop of a stream thread.
+//! The main loop of a stream thread: poll, restore, process and commit.
+//!
+//! After a recoverable failure, the thread closes its tasks without committing, replaces its
+//! producer, and rejoins the group. Processing then resumes from the last commit.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -33,13 +36,13 @@ use crate::state::ThreadState;
 use crate::task_assignor::TaskAssignor;
 use crate::task_timeout::TaskTimeout;
 
-/// Longest time that a closing thread waits for its clients.
+/// Timeout for each step of a thread's shutdown.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Pause between attempts to join a group that has members of another kind.
+/// Backoff between attempts to join a group that has incompatible members.
 const REFUSED_PAUSE: Duration = Duration::from_millis(500);
-/// Pause before a thread joins again after a failure.
+/// Backoff before a thread rejoins after a failure.
 const JOIN_PAUSE: Duration = Duration::from_millis(100);
-/// Time beyond the session time-out that the coordinator may take to forget the members that have stopped.
+/// Extra time beyond the session timeout that the coordinator may need to expire stopped members.
 const REFUSED_MARGIN: Duration = Duration::from_secs(3);
 
 pub(super) struct Worker<'a> {
@@ -47,54 +50,54 @@ pub(super) struct Worker<'a> {
     pub handle: &'a Arc<ThreadHandle>,
     pub shared: Arc<Shared>,
     pub consumer: Consumer,
-    /// Membership with `group.protocol=streams`. Without it the consumer is the member, by its subscription.
+    /// Set with `group.protocol=streams`. Otherwise the consumer joins the group by subscribing.
     pub streams_group: Option<StreamsGroup>,
     pub restorer: Restorer,
     pub backlog: Backlog,
     pub subtopologies: Vec<SubtopologyTopics>,
     /// Set if the thread keeps the timestamp order across repartition topics.
     ordered: Option<Ordered>,
-    /// Metadata that were looked through for topics which are there again.
+    /// The metadata image that was last checked for recreated topics.
     pub seen: Option<Arc<MetadataImage>>,
-    /// Time at which this member asks for a rebalance.
+    /// Wall-clock time at which this member triggers a follow-up rebalance.
     pub next_rebalance_ms: Option<i64>,
-    /// True once the group has answered.
+    /// True once the thread has its assignment.
     pub is_assigned: bool,
-    /// True while another thread still has the state of a task.
+    /// True while another thread still holds the lock on an assigned task's state.
     pub waits_for_state: bool,
     committed_at: Instant,
-    /// Time since which the group rebalances.
+    /// When the current rebalance started.
     rebalancing_since: Option<Instant>,
     purged_at: Instant,
     summarised_at: Instant,
-    /// Records, punctuations and commits until the last summary.
+    /// Record, punctuation and commit totals at the last summary.
     summarised: [u64; 3],
     pub task_timeout: TaskTimeout,
-    /// Time since which members of another kind keep this one out of the group.
+    /// When incompatible members first prevented this thread from joining.
     pub refused_since: Option<Instant>,
-    /// True after a failure that only a new membership ends.
+    /// True at startup and after a failure that requires rejoining the group.
     must_join: bool,
-    /// Empty lists for the records of the next turn.
+    /// Output buffers to reuse in the next turn.
     spare: Vec<Vec<ProducerRecord>>,
 }
 
-/// Outcome of the wait with which a turn begins.
+/// The result of the poll at the start of a loop iteration.
 enum Polled {
     Records(Vec<ConsumerRecord>),
     /// A classic group has assigned tasks.
     Assignment,
-    /// The coordinator of a streams group has answered.
+    /// A heartbeat response from the streams group coordinator.
     Heartbeat(Box<StreamsGroupView>),
 }
 
-/// Answer of the group to a commit.
+/// The outcome of an offset commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Committed {
-    /// It has the offsets.
+    /// The offsets were committed.
     Done,
-    /// It rebalances, and takes no offsets meanwhile.
+    /// The commit was rejected because the group is rebalancing.
     Rebalancing,
-    /// None came in time.
+    /// The commit timed out.
     Unanswered,
 }
 
@@ -118,7 +121,7 @@ impl<'a> Worker<'a> {
         });
         let mut config = settings.consumer.clone();
         config.client.client_id = format!("{}-consumer", handle.name);
-        // Each thread is a member of its own.
+        // Each thread is a separate group member.
         let static_id = config.group_instance_id.take();
         config.group_instance_id = static_id.map(|id| format!("{id}-{}", handle.index));
         let mut restore = settings.restore_consumer.clone();
@@ -162,7 +165,8 @@ impl<'a> Worker<'a> {
         })
     }
 
-    /// Joins the group, as a new member without tasks: those of an earlier membership are closed without a commit.
+    /// Joins the group as a new member. Tasks from an earlier membership are closed without
+    /// committing.
     async fn join(&mut self) -> Result<()> {
         self.shared.tasks.lock().clear();
         self.backlog = Backlog::default();
@@ -173,7 +177,8 @@ impl<'a> Worker<'a> {
             self.application.thread_changed();
         }
         {
-            // Before the consumer leaves the group, which commits: the open transaction has no offsets any more.
+            // Discard the producer before leaving the group, which triggers a commit. The open
+            // transaction's input offsets were dropped with the tasks.
             let mut output = self.shared.output.lock().await;
             if output.is_used() {
                 output.close(Duration::ZERO).await;
@@ -185,7 +190,7 @@ impl<'a> Worker<'a> {
         if let Some(group) = &mut self.streams_group {
             group.member.suspend().await;
         }
-        // Forgets the earlier membership: its last assignment, and errors of its callbacks.
+        // Discard the earlier membership's pending assignment and listener error.
         let _ = self.shared.assigned.notified().now_or_never();
         self.shared.error.lock().take();
         self.application.global.ready().await;
@@ -232,25 +237,25 @@ impl<'a> Worker<'a> {
             if let Some(others) = members_in_the_way(&error)
                 && self.waits_for_the_group(others).await
             {
-                // A subscribed consumer continues with its attempts to join by itself.
+                // A subscribed consumer retries the join on its own.
                 self.must_join |= self.streams_group.is_some();
                 continue;
             }
             match error.kind() {
                 ErrorKind::TaskMigrated => tracing::warn!(
                     thread = self.handle.name(), %error,
-                    "the thread missed a rebalance: it closes its tasks and joins the group again"
+                    "the thread missed a rebalance; closing its tasks and rejoining the group"
                 ),
                 ErrorKind::TaskCorrupted => tracing::error!(
                     thread = self.handle.name(),
                     ?error,
-                    "records could not be written: the thread goes back to its last commit and tries again"
+                    "records could not be written; retrying from the last commit"
                 ),
                 _ => {
                     self.task_timeout.check(error.clone(), self.application).await?;
                     tracing::warn!(
                         thread = self.handle.name(), %error,
-                        "the cluster did not answer in time: the thread goes back to its last commit"
+                        "the cluster did not respond in time; retrying from the last commit"
                     );
                 }
             }
@@ -260,20 +265,21 @@ impl<'a> Worker<'a> {
         Ok(())
     }
 
-    /// Lets some time pass; a stop ends the pause, and the loop sees it.
+    /// Sleeps for `pause`, returning early if the thread is stopped.
     async fn pause(&self, pause: Duration) {
         let _ = tokio::time::timeout(pause, self.handle.stop.notified()).await;
     }
 
-    /// Lets some time pass before the next attempt to join a group whose `others` keep this member out. False once they have
-    /// been there for longer than the session of a stopped one: Kafka Streams leaves its members behind when it stops.
+    /// Backs off before retrying a join that the members described by `others` prevent. Returns
+    /// false once they have outlasted the session timeout. Until then they may be stopped
+    /// instances, because Kafka Streams does not leave the group on shutdown.
     async fn waits_for_the_group(&mut self, others: &str) -> bool {
         let session = self.application.settings.consumer.session_timeout;
         if self.refused_since.is_none() {
             tracing::warn!(
                 thread = self.handle.name(),
                 session_timeout_ms = session.as_millis(),
-                "the group has {others}: this one waits until the group has forgotten those that have stopped"
+                "the group has {others}; waiting for the sessions of stopped members to expire"
             );
         }
         let since = *self.refused_since.get_or_insert_with(Instant::now);
@@ -302,7 +308,7 @@ impl<'a> Worker<'a> {
         match polled {
             Polled::Records(mut records) => {
                 if !renewed.is_empty() {
-                    // They follow an offset of the old topic.
+                    // These records were fetched from an offset that belonged to the old topic.
                     records.retain(|record| !renewed.contains(&record.topic_partition()));
                 }
                 self.add_records(records)?;
@@ -322,7 +328,8 @@ impl<'a> Worker<'a> {
             self.consumer.enforce_rebalance().map_err(|error| failed(&error))?;
         }
         self.restore().await?;
-        // While it is paused the consumer continues, so that the group keeps this member, until its buffers are full.
+        // A paused instance keeps polling to stay in the group, and fetches until its buffers are
+        // full.
         self.pause_full_partitions()?;
         if !is_paused {
             self.process().await?;
@@ -335,9 +342,9 @@ impl<'a> Worker<'a> {
         Ok(())
     }
 
-    /// Waits for records, or for the group. None if the thread is stopped.
+    /// Waits for records or a group event. Returns `None` if the thread is stopped.
     async fn poll(&mut self, timeout: Duration) -> Result<Option<Polled>> {
-        // A consumer without a subscription refuses to poll while it has no partitions.
+        // Polling fails if the consumer has neither a subscription nor assigned partitions.
         let can_poll = self.streams_group.as_ref().is_none_or(StreamsGroup::has_partitions);
         let consumer = &mut self.consumer;
         let records = async {
@@ -358,7 +365,8 @@ impl<'a> Worker<'a> {
         })
     }
 
-    /// Partitions of tasks whose topic was deleted and created again since the last look. The tasks have forgotten the old one.
+    /// Returns the partitions whose topics were recreated since the last check, after resetting
+    /// them in their tasks.
     fn renewed_partitions(&mut self) -> Vec<TopicPartition> {
         let image = self.consumer.cluster().metadata();
         if self.seen.as_ref().is_some_and(|seen| Arc::ptr_eq(seen, &image)) {
@@ -368,18 +376,20 @@ impl<'a> Worker<'a> {
         for partition in &renewed {
             tracing::warn!(
                 thread = self.handle.name(), %partition,
-                "the topic was deleted and created again: it is read from its beginning"
+                "the topic was deleted and created again; reading it from the beginning"
             );
         }
         self.seen = Some(image);
         renewed
     }
 
-    /// True if it is time for a commit.
+    /// Returns true if a commit is due.
     ///
-    /// The group takes offsets again when it has rebalanced. That lasts as long as the session of a member that was killed,
-    /// so what cannot wait is written meanwhile: at least once the changes in memory, exactly once the transaction before
-    /// its time is up. The group takes the offsets of transactions until the very end of the rebalance.
+    /// The group rejects ordinary offset commits during a rebalance, which can last a whole session
+    /// timeout if a member crashed. In the meantime, the thread only commits when it cannot wait.
+    /// Under at-least-once, that is when buffered store changes must be written. Under
+    /// exactly-once, it is before the transaction times out, which works because transactional
+    /// offset commits are accepted until the very end of a rebalance.
     fn must_commit(&mut self) -> bool {
         let settings = &self.application.settings;
         let is_full = self.shared.tasks.lock().want_commit(settings.unwritten_bytes);
@@ -395,7 +405,7 @@ impl<'a> Worker<'a> {
         since.elapsed() >= patience && self.committed_at.elapsed() >= patience
     }
 
-    /// Logs what the thread has done since the last summary, if it is time for it.
+    /// Logs a summary of the thread's work if the summary interval has elapsed.
     fn summarise(&mut self) {
         let interval = self.application.settings.summary_interval;
         if interval.is_none_or(|interval| self.summarised_at.elapsed() < interval) {
@@ -415,7 +425,7 @@ impl<'a> Worker<'a> {
         );
     }
 
-    /// Gives each task its turn, and hands what it led to to the producer.
+    /// Runs one turn of each task and sends the output to the producer.
     async fn process(&mut self) -> Result<()> {
         let (now, begun) = (self.now(), Instant::now());
         let turn = if let Some(ordered) = &mut self.ordered {
@@ -462,13 +472,13 @@ impl<'a> Worker<'a> {
         }
         let unread = self.shared.tasks.lock().add_records(records)?;
         for (partition, offset) in unread {
-            // The task comes with the next assignment, and reads from here.
+            // The next assignment creates the task, which must start at this offset.
             self.consumer.seek(&partition, offset).map_err(|error| failed(&error))?;
         }
         Ok(())
     }
 
-    /// Pauses partitions with many waiting records, and resumes those with few.
+    /// Pauses partitions whose buffers are full and resumes the others.
     pub fn pause_full_partitions(&mut self) -> Result<()> {
         let limit = self.application.settings.buffered_records;
         let full = self.shared.tasks.lock().full_partitions(limit);
@@ -481,7 +491,8 @@ impl<'a> Worker<'a> {
         self.consumer.resume(&resume).map_err(|error| failed(&error))
     }
 
-    /// Commits all that the tasks have processed. Offsets that the group has not taken are left to the next commit.
+    /// Commits everything the tasks have processed. Offsets that fail to commit are included in the
+    /// next commit.
     pub async fn commit(&mut self) -> Result<Committed> {
         let begun = Instant::now();
         self.committed_at = begun;
@@ -492,18 +503,21 @@ impl<'a> Worker<'a> {
                 Err(error) if error.code() == Some(ErrorCode::RebalanceInProgress) => {
                     tracing::debug!(
                         thread = self.handle.name(),
-                        "a rebalance is under way: the next commit has the offsets"
+                        "a rebalance is in progress; the offsets will be included in the next \
+                         commit"
                     );
                     self.shared.save().await?;
                     return Ok(Committed::Rebalancing);
                 }
                 Err(error) => {
-                    // A topic may be gone: the next poll takes its partitions away.
+                    // A topic may have been deleted, in which case the next poll revokes its
+                    // partitions.
                     self.consumer.cluster().metadata_is_stale();
                     self.task_timeout.check(failed(&error), self.application).await?;
                     tracing::warn!(
                         thread = self.handle.name(), %error,
-                        "the offsets could not be committed: the next commit has them"
+                        "the offsets could not be committed; they will be included in the next \
+                         commit"
                     );
                     return Ok(Committed::Unanswered);
                 }
@@ -518,7 +532,8 @@ impl<'a> Worker<'a> {
         Ok(Committed::Done)
     }
 
-    /// Commits before the thread ends. While the group rebalances it takes no offsets, so the end of that is waited for.
+    /// Makes the final commit before shutdown. Waits for any rebalance to finish, since commits are
+    /// rejected until then.
     async fn commit_finally(&mut self) -> Result<()> {
         let begun = Instant::now();
         while !self.shared.tasks.lock().running_ids().is_empty() {
@@ -572,7 +587,7 @@ impl<'a> Worker<'a> {
         self.shared.tasks.lock().clear();
         self.shared.output.lock().await.close(CLOSE_TIMEOUT).await;
         if let Some(group) = &mut self.streams_group {
-            // The group removes the member by itself if it does not hear of this.
+            // If the leave request is lost, the member's session expires instead.
             let leaving = group.close(self.application.remains_in_group());
             let _ = tokio::time::timeout(CLOSE_TIMEOUT, leaving).await;
         }
@@ -587,8 +602,8 @@ impl<'a> Worker<'a> {
     }
 }
 
-/// Places at which the application begins in topics, where `auto.offset.reset` does not decide. Another instance may have
-/// written to a repartition topic before this one has its tasks.
+/// Returns the per-topic overrides of `auto.offset.reset`. Repartition topics always start at the
+/// earliest offset, because another instance may write to them before this instance has its tasks.
 fn beginnings(
     application: &Application,
     subtopologies: &[SubtopologyTopics],
@@ -607,11 +622,12 @@ fn beginnings(
     }
 }
 
-/// Members that an error names as the reason for which this one cannot join. They may have stopped.
+/// If existing members caused a join error, returns a description of them. They may already have
+/// stopped.
 fn members_in_the_way(error: &Error) -> Option<&'static str> {
     match error.message() {
         JVM_MEMBERS => {
-            Some("members of another kind, such as instances of Kafka Streams for the JVM")
+            Some("incompatible members, such as instances of Kafka Streams for the JVM")
         }
         streams_group::OTHER_PROTOCOL => Some("members with another group.protocol"),
         streams_group::SAME_INSTANCE_ID => Some("a member with the same group.instance.id"),
@@ -619,12 +635,14 @@ fn members_in_the_way(error: &Error) -> Option<&'static str> {
     }
 }
 
-/// True for errors after which an application that starts again continues from its last commit.
+/// Returns true for transient errors, after which a restarted application resumes from its last
+/// commit.
 fn is_passing(error: &Error) -> bool {
     matches!(error.kind(), ErrorKind::TaskMigrated | ErrorKind::TaskCorrupted | ErrorKind::Timeout)
 }
 
-/// Producer of a thread. Under exactly once its name is that of the thread's last producer, which it fences.
+/// Creates a thread's producer. Under exactly-once it reuses the transactional ID of the thread's
+/// previous producer, and so fences it.
 fn output_of(application: &Application, handle: &ThreadHandle) -> Result<Output> {
     let settings = &application.settings;
     let mut config = settings.producer.clone();

@@ -1,4 +1,4 @@
-//! Runs one case and writes down what came out, in the form in which the case records what Kafka did.
+//! Runs one case and returns its results in the format of the results recorded from Kafka Streams.
 
 use bytes::Bytes;
 use ottla_streams::handlers::{ErrorHandler, Failure, HandlerResponse};
@@ -12,7 +12,7 @@ use crate::options::text;
 use crate::steps::Steps;
 use crate::{partitioned, types};
 
-/// Handler of the cases that lets every record pass which could not be written.
+/// Production exception handler that skips every record that could not be written.
 struct ContinueOnProductionError;
 
 impl ErrorHandler for ContinueOnProductionError {
@@ -182,7 +182,7 @@ fn add_headers(node: &mut Map<String, Json>, headers: &[Header]) {
     }
 }
 
-/// Rows of a store; none if nobody uses it, or if it is versioned.
+/// Returns the rows of a store, or `None` if the store is unused or versioned.
 fn contents(context: &mut ProcessorContext<'_>, name: &str) -> Result<Option<Json>> {
     let Ok(kind) = context.store_kind(name) else { return Ok(None) };
     let row = |(key, row): (Value, Row)| {

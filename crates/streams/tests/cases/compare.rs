@@ -1,13 +1,13 @@
-//! Compares what came out of a case with what Kafka made of it.
+//! Compares a case's results with the results recorded from Kafka Streams.
 
 use serde_json::{Value as Json, json};
 
-/// First difference between two results, or none.
+/// Returns the first difference between two results, if any.
 pub fn difference(kafka: &Json, ours: &Json) -> Option<String> {
     differ("", &comparable(kafka), &comparable(ours))
 }
 
-/// Result without what differs between languages: messages of errors.
+/// Removes error messages, which differ between Java and Rust.
 fn comparable(recorded: &Json) -> Json {
     let mut recorded = recorded.clone();
     if let Some(causes) = recorded["error"]["causes"].as_array() {
@@ -23,7 +23,7 @@ fn comparable(recorded: &Json) -> Json {
 fn differ(path: &str, kafka: &Json, ours: &Json) -> Option<String> {
     match (kafka, ours) {
         (Json::Object(left), Json::Object(right)) => {
-            // An error says why all else is missing.
+            // Compare the error first, since it explains any missing results.
             let names = ["error"].into_iter().map(str::to_owned);
             let names = names.chain(left.keys().cloned()).chain(right.keys().cloned());
             let part = |name: String| {

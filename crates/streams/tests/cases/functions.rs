@@ -1,4 +1,5 @@
-//! Expressions and combiners of the cases: variables, and the closed library of functions over them.
+//! Evaluates the expressions and combiners in cases, which consist of variables and a fixed set of
+//! functions.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +7,7 @@ use ottla_streams::value::Value;
 use ottla_streams::windows::WindowedKey;
 use ottla_streams::{Error, ErrorKind, Result};
 
-/// Variables by name; null is a variable without a value.
+/// Variables by name. `None` is null.
 pub type Scope = BTreeMap<String, Option<Value>>;
 
 pub fn scope(key: Option<&Value>, value: Option<&Value>) -> Scope {
@@ -78,7 +79,7 @@ fn parse_long(text: &str) -> Result<i64> {
     })
 }
 
-/// Text of any value, as Java's `toString` gives it.
+/// Formats a value as Java's `toString` does.
 pub fn text(it: Option<&Value>) -> String {
     let Some(it) = it else { return "null".to_owned() };
     if let Some(text) = it.get::<String>() {
@@ -113,7 +114,7 @@ fn number(it: Option<&Value>) -> Result<i64> {
     parse_long(&text(Some(it)))
 }
 
-/// Whole number that a text is, if it has at most 18 digits.
+/// Parses an integer of at most 18 digits.
 fn whole(text: &str) -> Option<i64> {
     let digits = text.strip_prefix('-').unwrap_or(text);
     let fits = (1..=18).contains(&digits.len()) && digits.bytes().all(|byte| byte.is_ascii_digit());
@@ -181,7 +182,8 @@ fn failed(message: String) -> Error {
     Error::new(ErrorKind::IllegalState, message)
 }
 
-/// Result of a combiner: a joiner (left, right), an aggregator (aggregate, value), a reducer or a merger.
+/// Evaluates a combiner: a joiner (left, right), an aggregator (aggregate, value), a reducer or a
+/// merger.
 pub fn combine(
     name: &str,
     key: Option<&Value>,

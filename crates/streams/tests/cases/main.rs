@@ -1,7 +1,8 @@
-//! Runs the cases that were recorded from Kafka Streams itself, and counts those that come out the same.
+//! Runs the cases recorded from Kafka Streams and checks that the results match.
 //!
-//! `STREAMS_CASES` is their folder, from the project's root. A word after `--` runs only the cases whose path has it.
-//! The test fails if one of them does. Cases that join or aggregate also run with four partitions.
+//! `STREAMS_CASES` is the case directory, relative to the project root. An argument after `--`
+//! selects the cases whose path contains it. The test fails if any case differs. Cases that join or
+//! aggregate also run with four partitions.
 
 mod case;
 mod compare;
@@ -64,7 +65,7 @@ fn find(folder: &Path, files: &mut Vec<PathBuf>) {
     }
 }
 
-/// First difference of a case, or none.
+/// Runs a case and returns the first difference, if any.
 fn check(case: &serde_json::Value) -> Option<String> {
     let with_partitions = || {
         let difference =

@@ -1,4 +1,5 @@
-//! Control objects of the steps: names, serdes, stores, windows. Each is none when the step has none of its fields.
+//! Parses the options of a step: names, serdes, stores and windows. An option is `None` if the step
+//! sets none of its fields.
 
 use std::sync::Arc;
 
@@ -46,7 +47,8 @@ fn serde(node: &Json, field: &str) -> Option<SerdeRef> {
     text(node, field).map(types::serde)
 }
 
-/// A topic's own serde, unless the step names another or wants that of the settings.
+/// Returns the topic's serde, unless the step names another serde or asks for the configured
+/// default.
 fn topic_serde(topics: &Json, step: &Json, part: &str) -> Option<SerdeRef> {
     let named = serde(step, &format!("{part}_serde"));
     if named.is_some() || step.get("serdes").is_some() {
@@ -250,7 +252,7 @@ fn extractor(name: &str) -> TimestampExtractorRef {
     }
 }
 
-/// Timestamps that an expression computes.
+/// Timestamp extractor that evaluates an expression.
 struct Computed(String);
 
 impl TimestampExtractor for Computed {

@@ -40,7 +40,7 @@ pub fn compare(
     }
 }
 
-/// Returns the records that the topology writes to other topics than its internal ones.
+/// Returns the records that the topology writes to non-internal topics.
 fn run(
     topology: &Topology,
     config: &StreamsConfig,
@@ -76,7 +76,7 @@ struct Cluster {
     partitions: i32,
     /// The next offset of each topic, which its partitions share.
     offsets: BTreeMap<Arc<str>, i64>,
-    /// The number of records without a key, which go to the partitions in turn.
+    /// Counter for distributing keyless records round-robin.
     keyless: i32,
 }
 

@@ -1,4 +1,5 @@
-//! A processor written as data: lists of actions for start, record and punctuation.
+//! A scripted processor, defined by lists of actions to run on init, on each record and on
+//! punctuation.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -18,14 +19,14 @@ use crate::functions::{self, Scope, evaluate, scope, text};
 
 type Schedules = Arc<Mutex<BTreeMap<String, Cancellable>>>;
 
-/// Answer of a store: a value, and a timestamp that came with it.
+/// The result of a store operation: a value and its timestamp.
 type Answer = (Option<Value>, Option<i64>);
 
 #[derive(Clone)]
 pub struct Script {
     script: Arc<Json>,
     schedules: Schedules,
-    /// The record that is being processed, if its key must stay.
+    /// The current record, in a fixed-key processor.
     fixed: Option<FixedKeyRecord>,
 }
 
@@ -187,7 +188,7 @@ impl FixedKeyProcessor for Script {
     }
 }
 
-/// The expression in a field, or the variable of the field's name where it is absent.
+/// Evaluates the expression in `field`, defaulting to the variable of the same name.
 fn value(action: &Json, field: &str, scope: &Scope) -> Result<Option<Value>> {
     match action.get(field) {
         Some(expression) => evaluate(expression.as_str().expect("an expression"), scope),
@@ -203,7 +204,7 @@ fn time(value: Option<Value>) -> Result<i64> {
     Ok(*value.ok_or_else(|| null("a time"))?.cast::<i64>()?)
 }
 
-/// Binds a store's answer to NAME, and a timestamp that came with it to NAME_timestamp.
+/// Binds a store result to `NAME` and its timestamp to `NAME_timestamp`.
 fn bind(name: &str, (value, timestamp): Answer, scope: &mut Scope) {
     scope.insert(name.to_owned(), value);
     scope.insert(format!("{name}_timestamp"), timestamp.map(Value::new));

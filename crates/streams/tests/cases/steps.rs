@@ -1,4 +1,4 @@
-//! Steps of a case as calls on the crate's own builders.
+//! Translates the steps of a case into calls to the topology builders.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -53,7 +53,7 @@ pub struct Steps<'a> {
     builder: StreamsBuilder,
     results: HashMap<&'a str, Built>,
     topology: Option<Topology>,
-    /// Names of the stores that the case gave one.
+    /// The stores that the case names explicitly.
     pub stores: Vec<String>,
     /// Lines that `peek` and `foreach` wrote.
     pub calls: Arc<Mutex<Vec<String>>>,
@@ -428,7 +428,8 @@ fn mapper(step: &Json, field: &str) -> Mapper {
     Arc::new(move |key, value| evaluate(&expression, &scope(key, value)))
 }
 
-/// Foreign key of a row. The expression is given the row's own key only if it begins with it.
+/// Returns the foreign-key extractor. The expression receives the row's key only if it starts with
+/// `key`.
 fn foreign_key(step: &Json) -> Mapper {
     let (mapper, gets_key) =
         (mapper(step, "foreign_key"), step["foreign_key"].to_string().starts_with("\"key"));
@@ -450,7 +451,7 @@ fn list(items: Option<Value>) -> Result<Vec<Value>> {
     items.map_or_else(|| Ok(Vec::new()), |items| items.cast::<Vec<Value>>().cloned())
 }
 
-/// Function of two values, in the order in which they are passed.
+/// Returns a combiner that takes its two values in the order given.
 fn joiner_of(step: &Json, field: &str) -> Combiner {
     let name = expression(step, field);
     Arc::new(move |_, a, b| combine(&name, None, a, b))

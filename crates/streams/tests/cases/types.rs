@@ -1,4 +1,4 @@
-//! Serdes that a case can name, and how their values look in JSON.
+//! The serdes that a case can name, and the JSON representation of their values.
 
 use std::sync::Arc;
 
@@ -37,7 +37,7 @@ fn session_windowed(name: &str) -> Option<&str> {
     name.strip_prefix("session_windowed(")?.strip_suffix(')')
 }
 
-/// Text that refuses, in both directions, all that begins with an exclamation mark.
+/// String serde that fails, in both directions, on strings that start with an exclamation mark.
 struct Picky(SerdeRef);
 
 fn checked(value: &Value) -> Result<()> {
@@ -81,7 +81,7 @@ pub fn from_json(serde: &str, node: &Json) -> Option<Value> {
     })
 }
 
-/// A literal of a case, such as an initial aggregate: whole numbers are longs.
+/// Converts a literal in a case, such as an initial aggregate. Integers become longs.
 pub fn literal(node: Option<&Json>) -> Option<Value> {
     match node? {
         Json::Null => None,

@@ -1,4 +1,4 @@
-//! Behaviour that the typed API adds to that of Kafka Streams: types, errors, stores.
+//! Tests behavior specific to the typed API: types, errors and stores.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ fn config() -> StreamsConfig {
     StreamsConfig::new([("application.id", "test")])
 }
 
-/// Driver of the steps on the topic `in`.
+/// Creates a test driver for steps that read the topic `in`.
 fn driver(
     config: &StreamsConfig,
     steps: impl FnOnce(&StreamsBuilder) -> Result<()>,
@@ -134,7 +134,7 @@ fn joins_by_foreign_key_follow_the_partitioners_of_their_tables() -> Result<()> 
     Ok(())
 }
 
-/// Counts values in several stores, and sends the counts as the clock moves.
+/// Counts values in several stores and forwards the counts on punctuation.
 struct Counter;
 
 impl Processor<String, i64, String, i64> for Counter {

@@ -1,4 +1,5 @@
-//! Typed topologies do what Apache Kafka Streams does with the same steps, as recorded in `golden.txt`.
+//! Checks that typed topologies behave like the same topologies in Kafka Streams, as recorded in
+//! `golden.txt`.
 
 #[path = "../../examples/enriched-clicks.rs"]
 mod enriched_clicks;
@@ -39,7 +40,7 @@ fn typed_topologies_equal_those_of_kafka_streams() {
     }
 }
 
-/// Text between a heading and the next.
+/// Returns the text under a heading.
 fn section<'a>(golden: &'a str, name: &str) -> &'a str {
     let start = golden.find(&format!("# {name}\n")).expect("the heading") + name.len() + 3;
     golden[start..].split("\n# ").next().expect("a section").trim_end()
@@ -78,7 +79,7 @@ fn run(steps: fn(&StreamsBuilder) -> Result<()>, topics: &[&str]) -> Result<Stri
     Ok(text.trim_end().to_owned())
 }
 
-/// Letters as they are, other bytes in hexadecimal.
+/// Formats printable ASCII as is and other bytes in hexadecimal.
 fn shown(bytes: Option<&Bytes>) -> String {
     let Some(bytes) = bytes else { return "null".to_owned() };
     let letter = |byte: &u8| match byte {
@@ -88,7 +89,7 @@ fn shown(bytes: Option<&Bytes>) -> String {
     bytes.iter().map(letter).collect()
 }
 
-/// Bytes of a value, which is the same when it is read back.
+/// Serializes a value and checks that it round-trips.
 fn written<T: Data + std::fmt::Debug>(value: T) -> String {
     written_by(&T::serde(), value)
 }

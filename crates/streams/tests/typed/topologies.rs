@@ -1,4 +1,4 @@
-//! The topologies of `Golden.java` with the typed API, step by step.
+//! The topologies of `Golden.java`, written with the typed API.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use ottla_streams::{
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Name, steps, and the topics that get records.
+/// A scenario's name, steps and input topics.
 pub type Scenario = (&'static str, fn(&StreamsBuilder) -> Result<()>, &'static [&'static str]);
 
 pub const SCENARIOS: [Scenario; 11] = [
@@ -33,12 +33,12 @@ fn number(text: &str) -> i64 {
     text.parse().expect("the input holds numbers")
 }
 
-/// Both texts with a plus between them.
+/// Joins two strings with a plus sign.
 fn pair(one: &str, two: &str) -> String {
     format!("{one}+{two}")
 }
 
-/// The same as Java writes it where one is missing.
+/// Like `pair`, but writes a missing side as `null`, as Java does.
 fn pair_or_null(one: Option<&str>, two: Option<&str>) -> String {
     pair(one.unwrap_or("null"), two.unwrap_or("null"))
 }
@@ -235,7 +235,7 @@ fn cogrouped(builder: &StreamsBuilder) -> Result<()> {
     Ok(())
 }
 
-/// Passes a value on only if it differs from the one before it with the same key.
+/// Forwards a record only if its value differs from the previous value for the same key.
 struct Changes;
 
 impl Processor<String, String, String, i64> for Changes {

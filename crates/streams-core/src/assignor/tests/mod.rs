@@ -1,4 +1,5 @@
-//! `recorded`: against what Kafka Streams writes and decides. `properties`: random groups over several rebalances.
+//! Assignor tests. `recorded` compares encodings and assignments with Kafka Streams, and
+//! `properties` runs random groups through many rebalances.
 
 mod properties;
 mod recorded;
@@ -8,7 +9,7 @@ use std::sync::Arc;
 use super::*;
 use crate::task::TaskId;
 
-/// Partitions from `in-0 in-1`.
+/// Parses a partition list such as `in-0 in-1`.
 fn keys(text: &str) -> Vec<Partition> {
     let key = |entry: &str| {
         let (topic, index) = entry.rsplit_once('-').expect("topic-partition");

@@ -1,5 +1,5 @@
-//! Random applications whose processes come and go, over many rebalances. The members do what they are told, and restore
-//! state between rebalances.
+//! Property tests in which processes randomly join and leave over many rebalances. Members apply
+//! their assignments and restore state between rebalances.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,7 +11,8 @@ use crate::task::TaskId;
 use crate::topology::{Changelog, SubtopologyTopics, TaskPlan};
 
 const SEEDS: u64 = 300;
-/// Rebalances in which a group without news comes to rest: one for each warm-up replica, and two to move each.
+/// Maximum number of rebalances for an unchanged group to converge: one per warm-up replica, plus
+/// two per move.
 const REST_MAX: usize = 200;
 const END_OFFSET: i64 = 1_000;
 
@@ -79,7 +80,7 @@ impl Group {
         }
     }
 
-    /// One rebalance: assigns, checks, and has the members follow.
+    /// Runs one rebalance: computes, checks and applies an assignment.
     fn rebalance(&mut self) -> Assignment {
         let clients = ClientState::of_members(self.members.clone());
         let assignment = assign(&self.tasks, &clients, &self.config);
@@ -93,7 +94,8 @@ impl Group {
                 tasks.map(|task| (member.subscription.process_id, *task, member.id.clone())),
             );
         }
-        // One thread of a process has the state of a task, its user if there is one.
+        // Only one thread per process reports a task's state: the thread that owns the task, if
+        // any.
         for member in &mut self.members {
             let process = member.subscription.process_id;
             member.subscription.task_offset_sums.retain(|task, _| {
@@ -104,7 +106,7 @@ impl Group {
         assignment
     }
 
-    /// Checks the rules of every assignment.
+    /// Checks the invariants that every assignment must satisfy.
     fn check(&self, assignment: &Assignment) {
         let mut read = BTreeMap::new();
         let mut copies = BTreeSet::new();
@@ -123,13 +125,14 @@ impl Group {
             }
             for task in active.keys().chain(assigned.info.standby_tasks.keys()) {
                 let is_new = copies.insert((member.subscription.process_id, *task));
-                // A task may change threads: its new one waits until the old one has revoked it.
+                // A task may change threads. The new thread waits until the old thread has revoked
+                // it.
                 assert!(is_new || assignment.needs_rebalance, "{task} runs twice in a process");
             }
         }
     }
 
-    /// Rebalances until none has to follow.
+    /// Rebalances until no follow-up rebalance is needed.
     fn come_to_rest(&mut self) -> Assignment {
         for _ in 0..REST_MAX {
             let assignment = self.rebalance();
@@ -140,7 +143,7 @@ impl Group {
         panic!("the group does not come to rest");
     }
 
-    /// Checks the rules of a group at rest.
+    /// Checks the invariants of a converged group.
     fn check_rest(&self, assignment: &Assignment) {
         let clients = ClientState::of_members(self.members.clone());
         let standbys = self.config.num_standby_replicas.min(clients.len() - 1);
@@ -163,7 +166,7 @@ impl Group {
     }
 }
 
-/// Takes over an assignment: revokes, runs active tasks, and restores the state of standby ones.
+/// Applies an assignment: revokes tasks, runs the active tasks and restores the standby tasks.
 fn follow(member: &mut Member, assigned: &MemberAssignment) {
     member.owned.clone_from(&assigned.partitions);
     let sums = &mut member.subscription.task_offset_sums;
@@ -185,7 +188,7 @@ fn every_task_runs_once_and_a_group_comes_to_rest() {
             } else {
                 group.remove_process();
             }
-            // The next change may come before the group is at rest.
+            // The next change may happen before the group has converged.
             if group.dice.one_in(3) {
                 group.rebalance();
                 continue;

@@ -1,4 +1,5 @@
-//! Bytes and decisions of Kafka Streams 4.4.0, from `tests/golden/streams-assignor`; the programs there wrote them.
+//! Compares encodings and assignments with Kafka Streams 4.4.0. The recordings and the programs
+//! that produced them are in `tests/golden/streams-assignor`.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -17,7 +18,7 @@ fn process(text: &str) -> ProcessId {
     ProcessId(bits.to_be_bytes())
 }
 
-/// Bytes of the line that begins with `name`.
+/// Returns the bytes recorded on the line that starts with `name`.
 fn recorded(name: &str) -> Bytes {
     let lines = include_str!("../../../../../tests/golden/streams-assignor/bytes.txt").lines();
     let named = lines.filter_map(|line| line.split_once(' ')).find(|(found, _)| *found == name);
@@ -105,7 +106,7 @@ fn tasks_are_assigned_as_kafka_assigns_them() {
     assert!(different.is_empty(), "{different}");
 }
 
-/// Assigns the tasks of a recorded case; returns its result as the case has it.
+/// Assigns the tasks of a recorded case and returns the result in the recording's format.
 fn replay(given: &str) -> String {
     let mut lines = given.lines();
     let first = lines.next().expect("settings");
@@ -133,7 +134,7 @@ fn replay(given: &str) -> String {
     found.join("\n")
 }
 
-/// Entries of `1,2`, or none of `-`.
+/// Splits a list such as `1,2`. `-` is the empty list.
 fn list(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').filter(|entry| *entry != "-")
 }
@@ -143,8 +144,8 @@ fn shown(tasks: impl IntoIterator<Item = TaskId>) -> String {
     if names.is_empty() { "-".to_owned() } else { names.join(",") }
 }
 
-/// A task from `0_1=1234` with the end offset of its changelog, or from `0_1` without state. Each reads one partition,
-/// whose name sorts as the task does.
+/// Parses a stateful task with its changelog end offset (`0_1=1234`) or a stateless task (`0_1`).
+/// Each task reads one partition, whose name sorts in task order.
 fn grouped(entry: &str) -> (TaskId, GroupedTask) {
     let (name, end) = entry.split_once('=').map_or((entry, None), |(name, end)| (name, Some(end)));
     let partitions = keys(&name.replace('_', "-"));
@@ -153,7 +154,7 @@ fn grouped(entry: &str) -> (TaskId, GroupedTask) {
     (task(name), GroupedTask { partitions, changelogs, end_offset_sum })
 }
 
-/// Members of `client UUID TAGS MEMBER:OFFSETS …`.
+/// Parses the members in a line of the form `client UUID TAGS MEMBER:OFFSETS …`.
 fn members(line: &str) -> Vec<Member> {
     let words: Vec<&str> = line.split(' ').collect();
     let [_, id, tags, threads @ ..] = &words[..] else { panic!("a client: {line}") };
