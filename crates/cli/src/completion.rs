@@ -24,7 +24,8 @@ const SCRIPTS: [(&str, &str); 3] = [
     ("fish", include_str!("completion/ottla.fish")),
 ];
 
-const USAGE: &str = "Prints a shell completion script for subcommands, options, and topic and group names.
+const USAGE: &str =
+    "Prints a shell completion script for subcommands, options, and topic and group names.
 
 Usage: ottla completion bash|zsh|fish
 

@@ -8,7 +8,8 @@ use ottla_command_line::options::{Stop, end};
 
 use crate::connect_worker::read_properties;
 
-const USAGE: &str = "Manage internal topics required by Kafka Connect clusters (config, status, and offset topics).
+const USAGE: &str =
+    "Manage internal topics required by Kafka Connect clusters (config, status, and offset topics).
 
 Usage: ottla connect-internal-topics create --worker-config WORKER.properties
 

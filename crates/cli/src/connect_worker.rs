@@ -30,7 +30,8 @@ Usage: ottla connect-standalone WORKER.properties [CONNECTOR.properties | CONNEC
 
 Unless `listeners` is set, the REST API is at http://127.0.0.1:8083.";
 
-const DISTRIBUTED_USAGE: &str = "Runs a Kafka Connect worker that shares connectors with the other workers in its group.
+const DISTRIBUTED_USAGE: &str =
+    "Runs a Kafka Connect worker that shares connectors with the other workers in its group.
 
 Usage: ottla connect-distributed WORKER.properties
 

@@ -60,8 +60,11 @@ fn command() -> Command {
             .placeholder("DIRECTORY"),
         )
         .argument(
-            Argument::new(&["--host"], "Host name for the nodes of a new cluster. The default is localhost.")
-                .placeholder("HOST"),
+            Argument::new(
+                &["--host"],
+                "Host name for the nodes of a new cluster. The default is localhost.",
+            )
+            .placeholder("HOST"),
         )
 }
 

@@ -68,7 +68,9 @@ fn section<'k>(title: &str, keys: impl IntoIterator<Item = &'k Key>) -> String {
 
 #[test]
 fn the_pages_of_service_keys_are_current() {
-    let http = || section("HTTP and authentication", ottla_http_server::KEYS.iter().chain(confluent::KEYS));
+    let http = || {
+        section("HTTP and authentication", ottla_http_server::KEYS.iter().chain(confluent::KEYS))
+    };
     page::check(
         "configuration-registry.md",
         &(REGISTRY.to_owned() + &section("Registry", registry::KEYS) + &http()),

@@ -37,8 +37,11 @@ fn command() -> Command {
     Command::new("kafka-server-stop")
         .description("Stops the nodes that run on this machine.")
         .argument(
-            Argument::new(&["--process-role"], "Stop only nodes with this role: broker or controller.")
-                .placeholder("ROLE"),
+            Argument::new(
+                &["--process-role"],
+                "Stop only nodes with this role: broker or controller.",
+            )
+            .placeholder("ROLE"),
         )
         .argument(
             Argument::new(&["--node-id"], "Stop only the node with this ID.")
@@ -65,7 +68,9 @@ fn execute(arguments: &[String]) -> Result<(), Stop> {
     let is_apache = Mode::current() == Mode::Apache;
     if wanted.is_empty() && !is_apache {
         let such = if nodes.is_empty() { "" } else { "such " };
-        return Err(Stop::refused(format!("error: no {such}node is running on this machine for the current user")));
+        return Err(Stop::refused(format!(
+            "error: no {such}node is running on this machine for the current user"
+        )));
     }
     if wanted.is_empty() {
         output::line("No kafka server to stop")?;

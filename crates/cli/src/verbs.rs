@@ -172,7 +172,11 @@ const GROUPS: &[(&str, &[Verb])] = &[
                 "check that replicas hold the same records",
                 replica_verification::run,
             ),
-            verb("leader-election", "trigger preferred or unclean leader elections", leader_election::run),
+            verb(
+                "leader-election",
+                "trigger preferred or unclean leader elections",
+                leader_election::run,
+            ),
             verb("metadata-quorum", "show the controllers and their lag", metadata_quorum::run),
             verb(
                 "broker-api-versions",
@@ -220,11 +224,7 @@ const GROUPS: &[(&str, &[Verb])] = &[
     (
         "Use from a shell",
         &[
-            verb(
-                "completion",
-                "print a completion script for bash, zsh or fish",
-                completion::run,
-            ),
+            verb("completion", "print a completion script for bash, zsh or fish", completion::run),
             verb("run-class", "run a tool by the name of its Java class", run_class::run),
         ],
     ),

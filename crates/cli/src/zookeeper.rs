@@ -12,7 +12,8 @@ use ottla_command_line::options::{Stop, end};
 use ottla_command_line::output;
 use tokio::signal::unix::{SignalKind, signal};
 
-const EXPLANATION: &str = "ZooKeeper is not needed: a node keeps the cluster's metadata in its own quorum (KRaft).
+const EXPLANATION: &str =
+    "ZooKeeper is not needed: a node keeps the cluster's metadata in its own quorum (KRaft).
   start a node   ottla start [server.properties]
   old options    --zookeeper host:2181 connects to the broker at host:9092";
 

@@ -334,7 +334,10 @@ impl Cluster {
 
     /// Fails if no bootstrap host name has resolved for `bootstrap.resolve.timeout.ms` (KIP-909).
     async fn limit_resolving(&self, addresses: &[String]) -> Result<(), Error> {
-        let mut last = io::Error::new(io::ErrorKind::NotFound, "the host names did not resolve to any address");
+        let mut last = io::Error::new(
+            io::ErrorKind::NotFound,
+            "the host names did not resolve to any address",
+        );
         for address in addresses {
             match self.inner.pool.resolve(address).await {
                 Ok(found) if found.is_empty() => {}

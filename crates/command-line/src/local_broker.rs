@@ -48,7 +48,10 @@ pub fn wait_until_it_listens(servers: &[String]) -> Result<(), Stop> {
 /// Returns an error message if it is certain that none of the servers is reachable right now.
 fn absence(servers: &[String]) -> Option<String> {
     let (reason, hint) = if is_refused(servers) {
-        ("no broker listens on", "run `ottla start` to start one, or specify another with --bootstrap-server")
+        (
+            "no broker listens on",
+            "run `ottla start` to start one, or specify another with --bootstrap-server",
+        )
     } else if !servers.is_empty() && servers.iter().all(|server| is_unknown(server)) {
         ("cannot resolve", "check the host name in --bootstrap-server")
     } else {

@@ -45,9 +45,18 @@ const PACKAGES: [&str; 5] = ["java.", "javax.", "joptsimple.", "org.apache.", "c
 
 /// Lowercase phrases that a reason must contain, and the hint to show. The first matching row wins.
 const HINTS: [(&[&str], &str); 9] = [
-    (&["could not connect"], "check that a broker is running there, or specify another with --bootstrap-server"),
-    (&["ssl handshake"], "check security.protocol and ssl.truststore.location in the --command-config file"),
-    (&["authentication failed"], "check sasl.mechanism and sasl.jaas.config in the --command-config file"),
+    (
+        &["could not connect"],
+        "check that a broker is running there, or specify another with --bootstrap-server",
+    ),
+    (
+        &["ssl handshake"],
+        "check security.protocol and ssl.truststore.location in the --command-config file",
+    ),
+    (
+        &["authentication failed"],
+        "check sasl.mechanism and sasl.jaas.config in the --command-config file",
+    ),
     (&["authorization failed"], "`ottla acls --list` shows the permissions"),
     (&["not authorized"], "`ottla acls --list` shows the permissions"),
     (&["connection to", "was closed"], "a listener with TLS or SASL needs --command-config FILE"),

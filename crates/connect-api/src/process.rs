@@ -223,8 +223,10 @@ impl Description {
 
 fn key(json: &Json) -> Result<ConfigKey, ConnectError> {
     let kind = text(json, "type")?;
-    let kind =
-        TYPES.iter().find(|(_, name)| *name == kind).ok_or_else(|| invalid("unknown setting type"))?;
+    let kind = TYPES
+        .iter()
+        .find(|(_, name)| *name == kind)
+        .ok_or_else(|| invalid("unknown setting type"))?;
     let importance = json.get("importance").and_then(Json::as_str);
     let importance = IMPORTANCES.iter().find(|(_, name)| Some(*name) == importance);
     let name = text(json, "name")?;
@@ -458,7 +460,8 @@ impl Codec {
             return if is_done { Ok(Answer::Done) } else { Err(invalid("unknown response")) };
         }
         let record = |json: &Json| {
-            let source = json.get("source").ok_or_else(|| invalid("a record has no source field"))?;
+            let source =
+                json.get("source").ok_or_else(|| invalid("a record has no source field"))?;
             let (partition, offset) = pair(source)?;
             Ok(SourceRecord { record: self.parse_record(json)?, partition, offset })
         };
@@ -521,7 +524,8 @@ impl Codec {
         let number = |name: &str| json.get(name).and_then(Json::as_i64);
         let header = |json: &Json| {
             let (key, value) = pair(json)?;
-            let key = key.as_str().ok_or_else(|| invalid("a header name must be a string"))?.to_owned();
+            let key =
+                key.as_str().ok_or_else(|| invalid("a header name must be a string"))?.to_owned();
             Ok(Header { key, value: self.parse_value(Some(&value))? })
         };
         Ok(ConnectRecord {

@@ -15,16 +15,16 @@ const SIGNATURES: &[&str] = &["HmacSHA256"];
 
 /// Settings common to all workers.
 pub static COMMON_KEYS: &[Key] = &[
-    Key::new("bootstrap.servers", List, "Brokers to contact for the initial connection to the cluster.")
-        .rule(Rule::AnyItems)
-        .or("localhost:9092"),
+    Key::new(
+        "bootstrap.servers",
+        List,
+        "Brokers to contact for the initial connection to the cluster.",
+    )
+    .rule(Rule::AnyItems)
+    .or("localhost:9092"),
     Key::new("client.id", Text, "Name of the worker in the brokers' logs.").or(""),
     Key::new("key.converter", Class, "Default converter for record keys. Required."),
-    Key::new(
-        "value.converter",
-        Class,
-        "Default converter for record values. Required.",
-    ),
+    Key::new("value.converter", Class, "Default converter for record values. Required."),
     Key::new("header.converter", Class, "Default converter for record headers.")
         .or("org.apache.kafka.connect.storage.SimpleHeaderConverter"),
     Key::new("offset.flush.interval.ms", Long, "Interval between offset commits.")
@@ -33,9 +33,13 @@ pub static COMMON_KEYS: &[Key] = &[
     Key::new("offset.flush.timeout.ms", Long, "Timeout for an offset commit.")
         .or("5000")
         .rule(Rule::AtLeast(0)),
-    Key::new("task.shutdown.graceful.timeout.ms", Long, "How long to wait for tasks to shut down gracefully.")
-        .or("5000")
-        .rule(Rule::AtLeast(0)),
+    Key::new(
+        "task.shutdown.graceful.timeout.ms",
+        Long,
+        "How long to wait for tasks to shut down gracefully.",
+    )
+    .or("5000")
+    .rule(Rule::AtLeast(0)),
     Key::new(
         "topic.creation.enable",
         Boolean,
@@ -48,7 +52,12 @@ pub static COMMON_KEYS: &[Key] = &[
         "Whether to track the topics that each connector uses.",
     )
     .or("true"),
-    Key::new("topic.tracking.allow.reset", Boolean, "Whether REST requests may reset a connector's tracked topics.").or("true"),
+    Key::new(
+        "topic.tracking.allow.reset",
+        Boolean,
+        "Whether REST requests may reset a connector's tracked topics.",
+    )
+    .or("true"),
     Key::new(
         "connector.client.config.override.policy",
         Text,
@@ -140,9 +149,13 @@ pub static REST_KEYS: &[Key] = &[
     )
     .rule(Rule::AnyItems)
     .or(""),
-    Key::new("ssl.client.auth", Text, "If set to required, clients must present a trusted certificate.")
-        .or("none")
-        .rule(Rule::OneOf(&["required", "requested", "none"])),
+    Key::new(
+        "ssl.client.auth",
+        Text,
+        "If set to required, clients must present a trusted certificate.",
+    )
+    .or("none")
+    .rule(Rule::OneOf(&["required", "requested", "none"])),
     Key::refused(
         "rest.servlet.initializor.classes",
         List,
@@ -194,16 +207,30 @@ pub static DISTRIBUTED_KEYS: &[Key] = &[
     .or("3"),
     number("offset.storage.partitions", "25", 1, "Number of partitions in the offsets topic."),
     number("status.storage.partitions", "5", 1, "Number of partitions in the status topic."),
-    Key::new(CREATES_INTERNAL_TOPICS, Boolean, "Whether to create the internal topics if they do not exist.")
-        .or("true"),
-    number("session.timeout.ms", "10000", 1, "Time without heartbeats after which a worker loses its tasks."),
+    Key::new(
+        CREATES_INTERNAL_TOPICS,
+        Boolean,
+        "Whether to create the internal topics if they do not exist.",
+    )
+    .or("true"),
+    number(
+        "session.timeout.ms",
+        "10000",
+        1,
+        "Time without heartbeats after which a worker loses its tasks.",
+    ),
     number(
         "heartbeat.interval.ms",
         "3000",
         1,
         "Interval between heartbeats to the group coordinator.",
     ),
-    number("rebalance.timeout.ms", "60000", 1, "Maximum time for workers to rejoin during a rebalance."),
+    number(
+        "rebalance.timeout.ms",
+        "60000",
+        1,
+        "Maximum time for workers to rejoin during a rebalance.",
+    ),
     number(
         "scheduled.rebalance.max.delay.ms",
         "300000",
@@ -219,13 +246,22 @@ pub static DISTRIBUTED_KEYS: &[Key] = &[
         0,
         "Lifetime of the session key that signs requests between workers.",
     ),
-    Key::new("inter.worker.key.generation.algorithm", Text, "Algorithm used to generate the session key.")
-        .or("HmacSHA256")
-        .rule(Rule::OneOf(SIGNATURES)),
-    Key::new("inter.worker.key.size", Int, "").effect(Effect::None("the algorithm determines the key size")),
-    Key::new("inter.worker.signature.algorithm", Text, "Algorithm used to sign requests between workers.")
-        .or("HmacSHA256")
-        .rule(Rule::OneOf(SIGNATURES)),
+    Key::new(
+        "inter.worker.key.generation.algorithm",
+        Text,
+        "Algorithm used to generate the session key.",
+    )
+    .or("HmacSHA256")
+    .rule(Rule::OneOf(SIGNATURES)),
+    Key::new("inter.worker.key.size", Int, "")
+        .effect(Effect::None("the algorithm determines the key size")),
+    Key::new(
+        "inter.worker.signature.algorithm",
+        Text,
+        "Algorithm used to sign requests between workers.",
+    )
+    .or("HmacSHA256")
+    .rule(Rule::OneOf(SIGNATURES)),
     Key::unused(
         "inter.worker.verification.algorithms",
         List,

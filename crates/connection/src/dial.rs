@@ -110,7 +110,10 @@ impl Dialer {
         }
         let mut outcome = Err(Error::Connect {
             address: self.address.clone(),
-            source: Arc::new(io::Error::new(io::ErrorKind::NotFound, "the host name did not resolve to any address")),
+            source: Arc::new(io::Error::new(
+                io::ErrorKind::NotFound,
+                "the host name did not resolve to any address",
+            )),
         });
         // Remove the address first, so that it counts as tried even if the attempt is canceled.
         while let Some(next) = self.untried.pop_front() {
@@ -145,7 +148,8 @@ impl Dialer {
 }
 
 async fn connect_to_any(address: &str, options: &ConnectionOptions) -> io::Result<TcpStream> {
-    let mut last = io::Error::new(io::ErrorKind::NotFound, "the host name did not resolve to any address");
+    let mut last =
+        io::Error::new(io::ErrorKind::NotFound, "the host name did not resolve to any address");
     for resolved in lookup_host(address).await? {
         match connect_to(resolved, options).await {
             Ok(stream) => return Ok(stream),

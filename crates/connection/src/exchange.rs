@@ -213,11 +213,16 @@ impl Responses<'_> {
             return Err(format!("received a response of only {} bytes", frame.len()));
         };
         let correlation_id = i32::from_be_bytes(*prefix);
-        let (expected, caller) =
-            self.unanswered.lock().pop_front().ok_or("received a response with no matching request")?;
+        let (expected, caller) = self
+            .unanswered
+            .lock()
+            .pop_front()
+            .ok_or("received a response with no matching request")?;
         self.shared.in_flight.fetch_sub(1, Ordering::Relaxed);
         if correlation_id != expected {
-            return Err(format!("received a response with correlation id {correlation_id}, expected {expected}"));
+            return Err(format!(
+                "received a response with correlation id {correlation_id}, expected {expected}"
+            ));
         }
         // Fails if the caller was dropped before its response came.
         let _ = caller.send(frame);

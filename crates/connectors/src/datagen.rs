@@ -54,8 +54,12 @@ impl Connector for Datagen {
             ConfigKey::new(RATE, ConfigType::Int, "Records per second for each task.")
                 .or("10")
                 .check(checks::at_least_one),
-            ConfigKey::new(COUNT, ConfigType::Long, "Total number of records for each task, or -1 for no limit.")
-                .or("-1"),
+            ConfigKey::new(
+                COUNT,
+                ConfigType::Long,
+                "Total number of records for each task, or -1 for no limit.",
+            )
+            .or("-1"),
         ])
     }
 

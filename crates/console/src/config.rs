@@ -80,15 +80,15 @@ impl ConsoleConfig {
             && !is_loopback(&issuer.host)
         {
             let host = &issuer.host;
-            warnings.push(format!("tokens are fetched from {host} unencrypted; hint: use https://"));
+            warnings
+                .push(format!("tokens are fetched from {host} unencrypted; hint: use https://"));
         }
         let trial = match mechanisms.first() {
             Some(first) => Some(first.settings(&client, "user", "password", false)),
             None => takes_tokens.then(|| bearer_settings(&client, "token")),
         };
         let checked = ClientConfig::from_properties(trial.as_ref().unwrap_or(&client));
-        let checked =
-            checked.map_err(|error| StartError::new("invalid client settings", error))?;
+        let checked = checked.map_err(|error| StartError::new("invalid client settings", error))?;
         warnings.extend(checked.warnings.iter().map(ToString::to_string));
 
         let listener = own.read("listener", |text| {
@@ -219,8 +219,7 @@ fn mechanisms(
     named.retain(|mechanism| is_named(mechanism.name()).unwrap_or(true));
     let takes_tokens = is_named(BEARER).unwrap_or(has_provider);
     if named.is_empty() && !takes_tokens {
-        let detail =
-            "the console supports only SCRAM-SHA-512, SCRAM-SHA-256, PLAIN or OAUTHBEARER";
+        let detail = "the console supports only SCRAM-SHA-512, SCRAM-SHA-256, PLAIN or OAUTHBEARER";
         return Err(StartError::config("sasl.mechanism", detail));
     }
     Ok((named, takes_tokens))

@@ -101,7 +101,9 @@ impl Issuer {
         let named = document["issuer"].as_str().unwrap_or_default();
         if named.trim_end_matches('/') != self.url {
             let (named, url) = (cut(named), &self.url);
-            return Err(ProviderError::Failed(format!("it reports its issuer as \"{named}\", not {url}")));
+            return Err(ProviderError::Failed(format!(
+                "it reports its issuer as \"{named}\", not {url}"
+            )));
         }
         let is_usable = |url: &&str| {
             (url.starts_with("https://") || !self.is_secure && url.starts_with("http://"))
@@ -109,7 +111,9 @@ impl Issuer {
         };
         let endpoint = |name: &str| {
             let url = document[name].as_str().filter(is_usable).map(str::to_owned);
-            url.ok_or_else(|| ProviderError::Failed(format!("it advertises no {name} with https://")))
+            url.ok_or_else(|| {
+                ProviderError::Failed(format!("it advertises no {name} with https://"))
+            })
         };
         let methods = document["token_endpoint_auth_methods_supported"].as_array();
         let has = |method: &str| methods.is_some_and(|all| all.iter().any(|one| one == method));
@@ -222,8 +226,12 @@ async fn ask(request: axum::http::Result<Request<Bytes>>) -> Result<Value, Provi
             let description = answer["error_description"].as_str().unwrap_or_default();
             Err(ProviderError::refused(code, description))
         }
-        _ if !status.is_success() => Err(ProviderError::Failed(format!("{path} returned {status}"))),
-        _ if !answer.is_object() => Err(ProviderError::Failed(format!("{path} did not return a JSON object"))),
+        _ if !status.is_success() => {
+            Err(ProviderError::Failed(format!("{path} returned {status}")))
+        }
+        _ if !answer.is_object() => {
+            Err(ProviderError::Failed(format!("{path} did not return a JSON object")))
+        }
         _ => Ok(answer),
     }
 }

@@ -67,19 +67,22 @@ impl From<Error> for Refusal {
         let (status, hint) = match error.kind() {
             _ if matches!(error, Error::Tls { .. }) => (
                 StatusCode::BAD_GATEWAY,
-                Some("Give the console an ssl.truststore.location with the brokers' CA certificate."),
+                Some(
+                    "Give the console an ssl.truststore.location with the brokers' CA certificate.",
+                ),
             ),
             ErrorKind::Network | ErrorKind::Timeout => (
                 StatusCode::SERVICE_UNAVAILABLE,
-                Some("Reload the page in a moment. ottla status shows which brokers are responding."),
+                Some(
+                    "Reload the page in a moment. ottla status shows which brokers are responding.",
+                ),
             ),
             ErrorKind::Authentication => {
                 (StatusCode::FORBIDDEN, Some("Log out, and log in again."))
             }
-            _ if name.ends_with("AUTHORIZATION_FAILED") => (
-                StatusCode::FORBIDDEN,
-                Some("Ask a cluster administrator for the permission."),
-            ),
+            _ if name.ends_with("AUTHORIZATION_FAILED") => {
+                (StatusCode::FORBIDDEN, Some("Ask a cluster administrator for the permission."))
+            }
             _ if name.starts_with("UNKNOWN_TOPIC") || name.ends_with("NOT_FOUND") => {
                 (StatusCode::NOT_FOUND, None)
             }
@@ -103,12 +106,16 @@ impl From<ServiceError> for Refusal {
                 Self { login: Some(kind), ..Self::new(StatusCode::OK, sentence) }
             }
             // The worker's address has a default, so a missing worker is not an HTTP error.
-            ServiceError::Away { kind: ServiceKind::Connect, .. } => Self::new(StatusCode::OK, sentence).hint(
-                "Start a worker with ottla connect-distributed \
+            ServiceError::Away { kind: ServiceKind::Connect, .. } => {
+                Self::new(StatusCode::OK, sentence).hint(
+                    "Start a worker with ottla connect-distributed \
                  config/connect-distributed.properties, or set ottla.console.connect.url to \
                  your worker's URL.",
-            ),
-            ServiceError::Refused { status, .. } if status.is_client_error() => Self::new(status, sentence),
+                )
+            }
+            ServiceError::Refused { status, .. } if status.is_client_error() => {
+                Self::new(status, sentence)
+            }
             _ => Self::new(StatusCode::BAD_GATEWAY, sentence),
         }
     }

@@ -56,7 +56,8 @@ impl Sites {
         origin: Option<&str>,
         is_change: bool,
     ) -> Result<(), String> {
-        const HINT: &str = "If the console is behind a proxy or uses another host name, set ottla.console.url.";
+        const HINT: &str =
+            "If the console is behind a proxy or uses another host name, set ottla.console.url.";
         if !self.answers_to(host) {
             return Err(format!("This console does not accept the host name {host}. {HINT}"));
         }

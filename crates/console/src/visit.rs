@@ -102,8 +102,7 @@ impl Visit {
     pub(crate) fn number<T: FromStr>(&self, name: &str, label: &str) -> Result<Option<T>, Refusal> {
         let text = self.text(name).trim();
         let number = (!text.is_empty()).then(|| text.replace(',', "").parse()).transpose();
-        number
-            .map_err(|_| Refusal::mistake(format!("{label}: {text} is not a valid number.")))
+        number.map_err(|_| Refusal::mistake(format!("{label}: {text} is not a valid number.")))
     }
 
     /// Returns the URL builder.

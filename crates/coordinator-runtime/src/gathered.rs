@@ -156,7 +156,9 @@ impl<R: GatheredRequest> GatheredRequests<R> {
             Err(error) => Err(error),
         };
         answer
-            .map_err(|error| tracing::debug!(broker, api, %error, "another broker is not responding"))
+            .map_err(
+                |error| tracing::debug!(broker, api, %error, "another broker is not responding"),
+            )
             .ok()
     }
 }

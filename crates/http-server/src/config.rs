@@ -19,10 +19,18 @@ pub const KEYS: &[Key] = &[
         "Origins allowed to make cross-origin requests, as regular expressions; `*` allows all.",
     )
     .or(""),
-    Key::new("access.control.allow.methods", Kind::String, "Methods allowed in cross-origin requests.")
-        .or(""),
-    Key::new("access.control.allow.headers", Kind::String, "Headers allowed in cross-origin requests.")
-        .or(""),
+    Key::new(
+        "access.control.allow.methods",
+        Kind::String,
+        "Methods allowed in cross-origin requests.",
+    )
+    .or(""),
+    Key::new(
+        "access.control.allow.headers",
+        Kind::String,
+        "Headers allowed in cross-origin requests.",
+    )
+    .or(""),
     Key::new(
         "response.http.headers.config",
         Kind::String,

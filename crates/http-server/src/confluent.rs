@@ -46,9 +46,14 @@ pub const fn guard(name: &'static str) -> Key {
 
 /// Settings that these servers share in addition to [`crate::KEYS`].
 pub const KEYS: &[Key] = &[
-    Key::new("authentication.method", Kind::String, "BASIC requires callers to send a username and password.")
-        .or("NONE"),
-    Key::new("authentication.realm", Kind::String, "The JAAS context that defines the users.").or(""),
+    Key::new(
+        "authentication.method",
+        Kind::String,
+        "BASIC requires callers to send a username and password.",
+    )
+    .or("NONE"),
+    Key::new("authentication.realm", Kind::String, "The JAAS context that defines the users.")
+        .or(""),
     Key::new(
         "authentication.roles",
         Kind::List,
@@ -66,8 +71,12 @@ pub const KEYS: &[Key] = &[
         "REQUIRED: callers need a certificate that ssl.truststore.location trusts.",
     )
     .or("NONE"),
-    Key::new("ssl.keystore.reload", Kind::Boolean, "Whether to reload changed key stores and trust stores for new connections.")
-        .or("true"),
+    Key::new(
+        "ssl.keystore.reload",
+        Kind::Boolean,
+        "Whether to reload changed key stores and trust stores for new connections.",
+    )
+    .or("true"),
     Key::unused(
         "ssl.keystore.watch.location",
         Kind::String,
@@ -175,8 +184,7 @@ fn login(values: &BTreeMap<String, String>) -> Result<Login, ConfigError> {
     };
     let realm = text("authentication.realm");
     if realm.is_empty() {
-        let message =
-            "authentication.method=BASIC needs authentication.realm, which names a context in \
+        let message = "authentication.method=BASIC needs authentication.realm, which names a context in \
              the JAAS file";
         return Err(ConfigError(message.to_owned()));
     }

@@ -43,8 +43,7 @@ impl FatalError {
                 level.downgrade()
             ),
             Self::MetadataLog(LogError::Apply { .. }) => {
-                "a different version wrote this record: start the node with that version"
-                    .to_owned()
+                "a different version wrote this record: start the node with that version".to_owned()
             }
             Self::UnreportedDirectory(_) => {
                 "check the disk and the connection to the active controller, then restart the \

@@ -218,8 +218,10 @@ impl MetadataSource {
                      in meta.properties",
                 )),
             },
-            Ok(Err(_)) => Err(failed("the metadata thread has exited")
-                .hint("see the log above for the reason")),
+            Ok(Err(_)) => {
+                Err(failed("the metadata thread has exited")
+                    .hint("see the log above for the reason"))
+            }
             Err(_) => {
                 let state = self.quorum.state().borrow().clone();
                 let detail = match (state.refusal, state.controller) {
@@ -227,7 +229,9 @@ impl MetadataSource {
                     (None, Some(active)) => {
                         format!("controller {} at {} did not send it", active.id, active.address)
                     }
-                    (None, None) => format!("no active controller was found{}", self.other_addresses()),
+                    (None, None) => {
+                        format!("no active controller was found{}", self.other_addresses())
+                    }
                 };
                 Err(failed(&detail).hint(match state.refusal {
                     Some(ErrorCode::ClusterAuthorizationFailed) => NODE_WITHOUT_PERMISSION,

@@ -81,7 +81,9 @@ impl Collector {
             return Err("the URL must begin with http:// or https://".to_owned());
         };
         if authority.host().is_empty() || authority.as_str().contains('@') {
-            return Err("the URL must have a host and must not contain a username or password".to_owned());
+            return Err(
+                "the URL must have a host and must not contain a username or password".to_owned()
+            );
         }
         if url.path() == "/" && url.query().is_none() {
             url = parse(&format!("{scheme}://{authority}/v1/metrics"))?;
@@ -158,7 +160,10 @@ impl Collector {
         }
         match (std::mem::replace(&mut self.is_failing, failure.is_some()), failure) {
             (false, Some(reason)) => {
-                tracing::warn!(reason, "the collector at {ENDPOINT} is not accepting client metrics");
+                tracing::warn!(
+                    reason,
+                    "the collector at {ENDPOINT} is not accepting client metrics"
+                );
             }
             (true, None) => {
                 tracing::info!("the collector at {ENDPOINT} is accepting client metrics again")

@@ -357,8 +357,9 @@ fn absolute(key: &str, name: &str) -> Result<ConfiguredDirectory, StartError> {
 pub(crate) fn explained(path: &Path, error: &ottla_log::Error) -> StartError {
     let failed = StartError::directory_failed(path, error);
     match error {
-        ottla_log::Error::Locked { .. } => failed
-            .hint("another process is using it; stop that process, or set log.dirs to another directory"),
+        ottla_log::Error::Locked { .. } => failed.hint(
+            "another process is using it; stop that process, or set log.dirs to another directory",
+        ),
         ottla_log::Error::Corrupt { .. } => {
             failed.hint("restore meta.properties from a backup: it names the cluster and the node")
         }

@@ -162,7 +162,8 @@ impl MemoryStore {
             return failed("the request was lost");
         }
         let is_late = one_in(faults.late);
-        let outcome = if is_late { failed("no response") } else { effect(&mut state.contents, key) };
+        let outcome =
+            if is_late { failed("no response") } else { effect(&mut state.contents, key) };
         if is_late || one_in(faults.repeated) {
             let (due, key) = ((now + self.up_to(faults.late_max), state.requests), key.to_owned());
             state.late.insert(due, Box::new(move |contents| drop(effect(contents, &key))));

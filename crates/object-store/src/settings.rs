@@ -178,7 +178,8 @@ impl StoreSettings {
     /// # Errors
     /// Returns a message that describes the invalid setting.
     pub fn open(&self) -> Result<Arc<dyn ObjectStore>, String> {
-        let kind = self.kind().ok_or_else(|| format!("the object storage URL must be {URL_FORMS}"))?;
+        let kind =
+            self.kind().ok_or_else(|| format!("the object storage URL must be {URL_FORMS}"))?;
         self.check_settings_apply_to(kind)?;
         let (authority, path) = self.authority_and_path();
         Ok(match kind {

@@ -128,7 +128,8 @@ pub async fn list_all(store: &dyn ObjectStore, prefix: &str) -> Result<Vec<Objec
 pub(crate) fn check_key(store: &dyn ObjectStore, key: &str) -> Result<(), StoreError> {
     if key.split('/').any(|part| matches!(part, "" | "." | "..")) || key.contains(char::is_control)
     {
-        let detail = "a key must not contain control characters, or path segments that are empty, . or ..";
+        let detail =
+            "a key must not contain control characters, or path segments that are empty, . or ..";
         return Err(StoreError::Refused { url: store.url(key), detail: detail.to_owned() });
     }
     Ok(())
@@ -142,7 +143,8 @@ pub(crate) fn within(
 ) -> Result<Range<u64>, StoreError> {
     let within = range.start..range.end.min(bytes);
     if within.is_empty() {
-        let detail = format!("the object has {bytes} bytes, none of which are in the range {range:?}");
+        let detail =
+            format!("the object has {bytes} bytes, none of which are in the range {range:?}");
         return Err(StoreError::Refused { url, detail });
     }
     Ok(within)

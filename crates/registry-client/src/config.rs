@@ -155,9 +155,9 @@ fn token(values: &BTreeMap<String, String>) -> Result<Option<String>, ConfigErro
                            to STATIC_TOKEN";
             Err(ConfigError(message.to_owned()))
         }
-        (Some(other), _) => {
-            Err(ConfigError(format!("bearer.auth.credentials.source must be STATIC_TOKEN, not {other}")))
-        }
+        (Some(other), _) => Err(ConfigError(format!(
+            "bearer.auth.credentials.source must be STATIC_TOKEN, not {other}"
+        ))),
     }
 }
 

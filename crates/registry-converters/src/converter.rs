@@ -268,9 +268,9 @@ impl<F: Format> Converter for RegistryConverter<F> {
         let bytes = self.to_bytes_with_headers(topic, &mut headers, value)?;
         match headers.is_empty() {
             true => Ok(bytes),
-            false => {
-                Err(ConnectError::data("the schema ID must be written to a header, but headers are not available here"))
-            }
+            false => Err(ConnectError::data(
+                "the schema ID must be written to a header, but headers are not available here",
+            )),
         }
     }
 

@@ -82,10 +82,14 @@ pub fn json_schema() -> ConfigDef {
             "false",
             "Treat properties that are not required as optional.",
         ),
-        ConfigKey::new("decimal.format", ConfigType::String, "Format of decimals: BASE64 or NUMERIC.")
-            .or("BASE64")
-            .importance(Importance::Low)
-            .check(|name, value| checks::one_of_any_case(name, value, &["BASE64", "NUMERIC"])),
+        ConfigKey::new(
+            "decimal.format",
+            ConfigType::String,
+            "Format of decimals: BASE64 or NUMERIC.",
+        )
+        .or("BASE64")
+        .importance(Importance::Low)
+        .check(|name, value| checks::one_of_any_case(name, value, &["BASE64", "NUMERIC"])),
     ];
     ConfigDef::new(common().into_iter().chain(own))
 }

@@ -6,7 +6,8 @@ use ottla_settings::Kind::{Boolean, Class, Int, List, Long, Password, Short, Str
 use ottla_settings::{Key, Rule, Value};
 
 const NO_JVM: &str = "there is no JVM";
-const ONE_LISTENER: &str = "inter.instance.protocol selects the listener for traffic between instances";
+const ONE_LISTENER: &str =
+    "inter.instance.protocol selects the listener for traffic between instances";
 const TOPIC: &str = "the Kafka client settings control how the topic is read and written";
 const MEDIA_TYPE: &str = "responses are always JSON";
 const TASKS: &str = "requests run as tasks on a shared scheduler that uses all cores";
@@ -14,8 +15,7 @@ const IN_MEMORY: &str = "all schemas are in memory";
 const CLEAR: &str = "schema metadata is stored unencrypted; hint: keep secrets out of it";
 const ROLES: &str = "per-subject permissions are not supported; hint: remove the setting, and restrict access with \
      authentication.method=BASIC and authentication.roles";
-const HEADER: &str =
-    "the header is not added automatically; hint: set response.http.headers.config with this \
+const HEADER: &str = "the header is not added automatically; hint: set response.http.headers.config with this \
      header instead";
 
 fn level(_: &str, value: &Value) -> Result<(), String> {
@@ -59,13 +59,10 @@ pub const KEYS: &[Key] = &[
         Text,
         "Older name of inter.instance.protocol.",
     ),
-    Key::new(
-        "schema.registry.group.id",
-        Text,
-        "Group in which the instances elect a leader.",
-    )
-    .or("schema-registry"),
-    Key::new("leader.eligibility", Boolean, "Whether this instance can become the leader.").or("true"),
+    Key::new("schema.registry.group.id", Text, "Group in which the instances elect a leader.")
+        .or("schema-registry"),
+    Key::new("leader.eligibility", Boolean, "Whether this instance can become the leader.")
+        .or("true"),
     Key::new(
         "master.eligibility",
         Boolean,
@@ -81,15 +78,15 @@ pub const KEYS: &[Key] = &[
         "10000",
         "Time without a heartbeat from the leader before a new leader is elected.",
     ),
-    time("kafkagroup.heartbeat.interval.ms", "3000", "Interval between heartbeats to the group coordinator."),
+    time(
+        "kafkagroup.heartbeat.interval.ms",
+        "3000",
+        "Interval between heartbeats to the group coordinator.",
+    ),
     time("kafkagroup.rebalance.timeout.ms", "300000", "Timeout for a leader election."),
-    Key::new(
-        "schema.compatibility.level",
-        Text,
-        "Default compatibility level of subjects.",
-    )
-    .or("backward")
-    .rule(Rule::Own(level)),
+    Key::new("schema.compatibility.level", Text, "Default compatibility level of subjects.")
+        .or("backward")
+        .rule(Rule::Own(level)),
     Key::new(
         "avro.compatibility.level",
         Text,
@@ -105,7 +102,11 @@ pub const KEYS: &[Key] = &[
         "Replication factor of the schemas topic, capped at the number of brokers.",
     )
     .or("3"),
-    time("kafkastore.init.timeout.ms", "60000", "Timeout for creating and reading the schemas topic."),
+    time(
+        "kafkastore.init.timeout.ms",
+        "60000",
+        "Timeout for creating and reading the schemas topic.",
+    ),
     Key::unused("kafkastore.checkpoint.dir", Text, "/tmp", IN_MEMORY),
     Key::unused("kafkastore.checkpoint.version", Int, "0", IN_MEMORY),
     Key::unused("kafkastore.connection.url", Text, "", "there is no ZooKeeper"),
@@ -132,7 +133,12 @@ pub const KEYS: &[Key] = &[
         "false",
         "an instance always reads the topic before it joins the election",
     ),
-    Key::unused("leader.election.sticky", Boolean, "false", "the current leader is always preferred"),
+    Key::unused(
+        "leader.election.sticky",
+        Boolean,
+        "false",
+        "the current leader is always preferred",
+    ),
     Key::unused("inter.instance.headers.whitelist", List, "", "only the credentials are forwarded"),
     Key::unused("inter.instance.listener.name", Text, "", ONE_LISTENER),
     Key::unused("listener.protocol.map", List, "", ONE_LISTENER),
@@ -166,8 +172,13 @@ pub const KEYS: &[Key] = &[
     )
     .idle(&["true"]),
     Key::unused("schema.validate.new.schemas", Boolean, "true", "new schemas are always checked"),
-    Key::unused("size.limit.filter.enabled", Boolean, "true", "requests are always limited to 1 MiB")
-        .idle(&["false"]),
+    Key::unused(
+        "size.limit.filter.enabled",
+        Boolean,
+        "true",
+        "requests are always limited to 1 MiB",
+    )
+    .idle(&["false"]),
     Key::unused(
         "size.limit.filter.max.request.body.size",
         Int,
@@ -186,12 +197,7 @@ pub const KEYS: &[Key] = &[
     ),
     Key::unused("metric.reporters", List, "", NO_JVM),
     Key::unused("metrics.jmx.prefix", Text, "kafka.schema.registry", NO_JVM),
-    Key::unused(
-        "proxy.protocol.enabled",
-        Boolean,
-        "false",
-        "the PROXY protocol is not supported",
-    ),
+    Key::unused("proxy.protocol.enabled", Boolean, "false", "the PROXY protocol is not supported"),
     Key::unused(
         "request.logger.name",
         Text,
@@ -199,12 +205,7 @@ pub const KEYS: &[Key] = &[
         "log levels are configured separately",
     ),
     Key::unused("request.queue.capacity", Int, "2147483647", TASKS),
-    Key::unused(
-        "request.timeout.ms",
-        Long,
-        "600000",
-        "each step of a request has its own timeout",
-    ),
+    Key::unused("request.timeout.ms", Long, "600000", "each step of a request has its own timeout"),
     Key::unused(
         "response.mediatype.default",
         Text,

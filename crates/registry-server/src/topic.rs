@@ -42,8 +42,11 @@ pub(crate) async fn prepare(
     let count = found.partitions.len();
     if count > 1 {
         let problem = format!("the topic {topic} has {count} partitions");
-        return Err(StartError::new(problem, "changes cannot be ordered across several partitions")
-            .hint("set kafkastore.topic to another topic, or delete this one if it is empty"));
+        return Err(StartError::new(
+            problem,
+            "changes cannot be ordered across several partitions",
+        )
+        .hint("set kafkastore.topic to another topic, or delete this one if it is empty"));
     }
     let configs = ottla_service::configs(admin, topic, &[POLICY]).await.map_err(unreachable)?;
     let policy = configs.get(POLICY).map_or("", String::as_str);

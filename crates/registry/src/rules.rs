@@ -83,7 +83,10 @@ impl RuleSettings {
         if let Some(name) =
             environment.as_ref().filter(|name| !ENVIRONMENTS.contains(&name.as_str()))
         {
-            return Err(format!("{ENVIRONMENT} must be one of {}, not {name}", ENVIRONMENTS.join(", ")));
+            return Err(format!(
+                "{ENVIRONMENT} must be one of {}, not {name}",
+                ENVIRONMENTS.join(", ")
+            ));
         }
         Ok(Self { executors: executors.collect(), environment })
     }

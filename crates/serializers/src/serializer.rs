@@ -166,8 +166,7 @@ impl Ready {
             (Some(headers), id) => set_header(headers, settings.config.field.id_header(), id),
             (None, None) => {}
             (None, Some(_)) => {
-                let message =
-                    "the schema ID is configured to be sent in a header: serialize with the \
+                let message = "the schema ID is configured to be sent in a header: serialize with the \
                      record's headers";
                 return Err(Error::data(message));
             }

@@ -155,7 +155,10 @@ impl World {
             for offset in batch.first_offset..=batch.last_offset {
                 let progress = (batch.delivery_count, batch.delivery_state);
                 assert!(states.insert(offset, progress).is_none(), "{offset} has two states");
-                assert!(share.sent[&offset].contains(&progress), "{offset} has a state that was never sent");
+                assert!(
+                    share.sent[&offset].contains(&progress),
+                    "{offset} has a state that was never sent"
+                );
             }
         }
         for (offset, accepted) in share.accepted.range(start..) {

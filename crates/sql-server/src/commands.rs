@@ -93,7 +93,8 @@ impl Command {
     /// Decodes a record. A command from a later release is accepted even if its plan is unreadable,
     /// because its position in the sequence is known.
     pub fn decode(record: &ConsumerRecord) -> Result<Self, String> {
-        let read = |content: Option<&str>| Json::parse_exact(content.ok_or("it is not a UTF-8 string")?);
+        let read =
+            |content: Option<&str>| Json::parse_exact(content.ok_or("it is not a UTF-8 string")?);
         let (key, value) = (read(record.key_str())?, read(record.value_str())?);
         let planned = value.get("after").and_then(Json::as_i64).map(|after| Planned {
             plan: value
@@ -179,8 +180,7 @@ impl CommandLog {
             // The response for a duplicate batch has no offset.
             -1 => self.find((&key, &value), after).await,
             offset if offset < after => {
-                let message =
-                    "the command topic was truncated; hint: restart the SQL server";
+                let message = "the command topic was truncated; hint: restart the SQL server";
                 let code = ErrorCode::OffsetOutOfRange;
                 Err(ApiError { code, message: Some(message.to_owned()) }.into())
             }

@@ -34,8 +34,12 @@ pub static SERVER_KEYS: &[Key] = &[
         "File of statements to run in headless mode, in which requests cannot make changes.",
     )
     .or(""),
-    Key::new("ksql.extension.dir", Text, "Directory of WebAssembly modules with user-defined functions.")
-        .or(""),
+    Key::new(
+        "ksql.extension.dir",
+        Text,
+        "Directory of WebAssembly modules with user-defined functions.",
+    )
+    .or(""),
     Key::new(
         "ksql.schema.registry.url",
         Text,
@@ -89,24 +93,20 @@ pub static SERVER_KEYS: &[Key] = &[
         "Materialize SOURCE tables for pull queries.",
     )
     .or("true"),
-    Key::new(
-        "ksql.query.persistent.active.limit",
-        Int,
-        "Maximum number of persistent queries.",
-    )
-    .or("2147483647"),
-    Key::new("ksql.heartbeat.enable", Boolean, "Send heartbeats to the other servers.")
-        .or("false"),
+    Key::new("ksql.query.persistent.active.limit", Int, "Maximum number of persistent queries.")
+        .or("2147483647"),
+    Key::new("ksql.heartbeat.enable", Boolean, "Send heartbeats to the other servers.").or("false"),
     Key::new("ksql.heartbeat.send.interval.ms", Long, "Interval between heartbeats.").or("100"),
-    Key::new("ksql.heartbeat.window.ms", Long, "Time without a heartbeat after which a server is considered down.")
-        .or("2000"),
     Key::new(
-        "ksql.lag.reporting.enable",
-        Boolean,
-        "Report state store lag to the other servers.",
+        "ksql.heartbeat.window.ms",
+        Long,
+        "Time without a heartbeat after which a server is considered down.",
     )
-    .or("false"),
-    Key::new("ksql.lag.reporting.send.interval.ms", Long, "Interval between lag reports.").or("5000"),
+    .or("2000"),
+    Key::new("ksql.lag.reporting.enable", Boolean, "Report state store lag to the other servers.")
+        .or("false"),
+    Key::new("ksql.lag.reporting.send.interval.ms", Long, "Interval between lag reports.")
+        .or("5000"),
     Key::new(
         "ksql.logging.processing.topic.auto.create",
         Boolean,
@@ -120,9 +120,18 @@ pub static SERVER_KEYS: &[Key] = &[
          ksql_processing_log.",
     )
     .or(""),
-    Key::new("ksql.logging.processing.topic.partitions", Int, "Number of partitions of the processing log topic.").or("1"),
-    Key::new("ksql.logging.processing.topic.replication.factor", Short, "Replication factor of the processing log topic.")
-        .or("1"),
+    Key::new(
+        "ksql.logging.processing.topic.partitions",
+        Int,
+        "Number of partitions of the processing log topic.",
+    )
+    .or("1"),
+    Key::new(
+        "ksql.logging.processing.topic.replication.factor",
+        Short,
+        "Replication factor of the processing log topic.",
+    )
+    .or("1"),
     Key::new(
         "ksql.logging.processing.stream.auto.create",
         Boolean,
@@ -131,28 +140,50 @@ pub static SERVER_KEYS: &[Key] = &[
     .or("false"),
     Key::new("ksql.logging.processing.stream.name", Text, "Name of the processing log stream.")
         .or("KSQL_PROCESSING_LOG"),
-    Key::new("ksql.logging.processing.rows.include", Boolean, "Include row data in the processing log.")
-        .or("false"),
+    Key::new(
+        "ksql.logging.processing.rows.include",
+        Boolean,
+        "Include row data in the processing log.",
+    )
+    .or("false"),
     Key::new(
         "ksql.properties.overrides.validation.mode",
         Text,
         "denylist or allowlist: the list that controls which settings requests may override.",
     )
     .or("denylist"),
-    Key::new("ksql.properties.overrides.denylist", List, "Additional settings that requests cannot override.")
-        .rule(Rule::AnyItems)
-        .or(""),
-    Key::new("ksql.properties.overrides.allowlist", List, "The only settings that requests may override.")
-        .rule(Rule::AnyItems)
-        .or(""),
+    Key::new(
+        "ksql.properties.overrides.denylist",
+        List,
+        "Additional settings that requests cannot override.",
+    )
+    .rule(Rule::AnyItems)
+    .or(""),
+    Key::new(
+        "ksql.properties.overrides.allowlist",
+        List,
+        "The only settings that requests may override.",
+    )
+    .rule(Rule::AnyItems)
+    .or(""),
     Key::unused(
         "ksql.properties.overrides.validation.restore.enabled",
         Boolean,
         "true",
         "settings of stored statements are always checked",
     ),
-    Key::unused("ksql.headers.columns.enabled", Boolean, "true", "header columns are always enabled"),
-    Key::unused("ksql.internal.listener", Text, "", "the other servers connect to the regular listeners"),
+    Key::unused(
+        "ksql.headers.columns.enabled",
+        Boolean,
+        "true",
+        "header columns are always enabled",
+    ),
+    Key::unused(
+        "ksql.internal.listener",
+        Text,
+        "",
+        "the other servers connect to the regular listeners",
+    ),
     Key::unused("listeners.proxy.protocol", List, "", "the PROXY protocol is not supported"),
     Key::unused(
         "ksql.connect.worker.config",

@@ -113,7 +113,9 @@ impl Overrides {
             "allowlist" => {
                 let allowed = list(ALLOWED);
                 if let Some(pattern) = allowed.iter().find(|name| name.contains(['*', '?'])) {
-                    return Err(format!("{ALLOWED} accepts only names, but {pattern} is a pattern"));
+                    return Err(format!(
+                        "{ALLOWED} accepts only names, but {pattern} is a pattern"
+                    ));
                 }
                 Ok(Self::Only(allowed.iter().map(|key| plain_key(key).to_owned()).collect()))
             }

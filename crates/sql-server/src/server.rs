@@ -264,10 +264,9 @@ impl Server {
     /// Returns each component of the health check with its error, if any.
     pub fn health(&self) -> [(&'static str, Option<String>); 3] {
         let outage = self.outage.lock().clone();
-        let waits =
-            self.known().waiting.first_key_value().map(|(name, wait)| {
-                format!("the statement that created {name} is waiting: {}", wait.cause)
-            });
+        let waits = self.known().waiting.first_key_value().map(|(name, wait)| {
+            format!("the statement that created {name} is waiting: {}", wait.cause)
+        });
         let problem = outage.clone().or_else(|| self.later_release()).or(waits);
         [("metastore", None), ("kafka", outage), ("commandRunner", problem)]
     }

@@ -48,7 +48,8 @@ impl Serde for RowSerde {
     }
 
     fn deserialize(&self, _topic: &str, bytes: &Bytes) -> Result<Value> {
-        let broken = || Error::new(ErrorKind::Serialization, "the data is not a valid internal row");
+        let broken =
+            || Error::new(ErrorKind::Serialization, "the data is not a valid internal row");
         let mut rest = &bytes[..];
         let row = match count(&mut rest) {
             Some(1) => read(&mut rest, 1).map(RowValue::one),
@@ -107,7 +108,8 @@ impl Serde for SourceRowSerde {
     }
 
     fn deserialize(&self, _topic: &str, bytes: &Bytes) -> Result<Value> {
-        let broken = || Error::new(ErrorKind::Serialization, "the data is not a valid row for this source");
+        let broken =
+            || Error::new(ErrorKind::Serialization, "the data is not a valid row for this source");
         let row = read_row(bytes).and_then(|row| self.fit(row));
         row.map(|row| Value::new(RowValue::from(row))).ok_or_else(broken)
     }

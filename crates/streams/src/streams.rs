@@ -280,10 +280,9 @@ impl KafkaStreams {
         let found = states.wait_for(|now| *now == state || now.has_completed_shutdown()).await;
         match found {
             Ok(found) if *found == state => Ok(()),
-            _ => Err(self
-                .application
-                .last_error()
-                .unwrap_or_else(|| streams(format!("the instance shut down before reaching state {state}")))),
+            _ => Err(self.application.last_error().unwrap_or_else(|| {
+                streams(format!("the instance shut down before reaching state {state}"))
+            })),
         }
     }
 

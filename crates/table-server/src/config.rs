@@ -19,15 +19,24 @@ const MEMORY: &str = "iceberg.memory.max.bytes";
 /// This crate's settings. The external catalog settings have the same names as in the Iceberg sink
 /// for Kafka Connect.
 const KEYS: &[Key] = &[
-    Key::new("iceberg.s3.endpoint", Kind::String, "S3 endpoint that is advertised to table readers."),
+    Key::new(
+        "iceberg.s3.endpoint",
+        Kind::String,
+        "S3 endpoint that is advertised to table readers.",
+    ),
     Key::new(MEMORY, Kind::Long, "Memory limit for all table writers on the node.")
         .or("1073741824")
         .rule(Rule::AtLeast(16 << 20)),
     Key::new(URI, Kind::String, "External REST catalog to use instead of the built-in catalog."),
     Key::new("iceberg.catalog.warehouse", Kind::String, "Warehouse in the external catalog."),
-    Key::new("iceberg.catalog.namespace", Kind::String, "Namespace in the external catalog.").or(NAMESPACE),
+    Key::new("iceberg.catalog.namespace", Kind::String, "Namespace in the external catalog.")
+        .or(NAMESPACE),
     Key::new("iceberg.catalog.token", Kind::Password, "Bearer token for the external catalog."),
-    Key::new(CREDENTIAL, Kind::Password, "OAuth 2 client credentials for the external catalog, as ID:SECRET."),
+    Key::new(
+        CREDENTIAL,
+        Kind::Password,
+        "OAuth 2 client credentials for the external catalog, as ID:SECRET.",
+    ),
     Key::new("iceberg.catalog.oauth2-server-uri", Kind::String, "OAuth 2 token endpoint."),
     Key::new("iceberg.catalog.scope", Kind::String, "OAuth 2 scope to request.").or("catalog"),
 ];
@@ -122,7 +131,10 @@ impl ForeignConfig {
         for (key, uri) in [(URI, &uri), ("iceberg.catalog.oauth2-server-uri", &token_uri)] {
             let is_http = uri.starts_with("http://") || uri.starts_with("https://");
             if !is_http || uri.contains('@') || uri.parse::<axum::http::Uri>().is_err() {
-                return Err(StartError::config(key, "expected http:// or https://, without credentials"));
+                return Err(StartError::config(
+                    key,
+                    "expected http:// or https://, without credentials",
+                ));
             }
         }
         let has_tls = values.keys().any(|key| key.starts_with(OF_CATALOG_TLS));
@@ -155,8 +167,10 @@ impl CatalogConfig {
         users: Properties,
     ) -> Result<Self, StartError> {
         if text(values, URI).is_some() {
-            let error =
-                StartError::config(URI, "the tables are in that catalog, so readers must connect to it directly");
+            let error = StartError::config(
+                URI,
+                "the tables are in that catalog, so readers must connect to it directly",
+            );
             return Err(error.hint("remove either this setting or ottla.iceberg.listener"));
         }
         let listener = text(values, "listeners").and_then(|text| Address::parse(&text));

@@ -33,9 +33,10 @@ pub fn decode(bytes: &[u8]) -> Result<String, Mistake> {
     let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
     match text.split_once('\0') {
         None => Ok(text),
-        Some((before, _)) => {
-            Err(Mistake::after(before, "unexpected NUL character; the file is damaged or not a text file"))
-        }
+        Some((before, _)) => Err(Mistake::after(
+            before,
+            "unexpected NUL character; the file is damaged or not a text file",
+        )),
     }
 }
 

@@ -115,7 +115,10 @@ impl ClientTls {
         let host = host.trim_start_matches('[').trim_end_matches(']');
         let host = host.split('%').next().unwrap_or_default();
         let name = ServerName::try_from(host.to_owned()).map_err(|_| {
-            io::Error::new(io::ErrorKind::InvalidInput, format!("'{host}' is not a valid host name"))
+            io::Error::new(
+                io::ErrorKind::InvalidInput,
+                format!("'{host}' is not a valid host name"),
+            )
         })?;
         let connected = self.state.load().connector.connect(name, stream);
         connected.await.map_err(TlsFailure::explain)

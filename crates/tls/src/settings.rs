@@ -54,7 +54,8 @@ pub(crate) fn protocols(
     for name in list(&enabled) {
         let known = PROTOCOLS.iter().find(|(known, _)| *known == name);
         let (_, version) = known.ok_or_else(|| {
-            let reason = format!("{name} is not supported; hint: TLSv1.2 and TLSv1.3 are supported");
+            let reason =
+                format!("{name} is not supported; hint: TLSv1.2 and TLSv1.3 are supported");
             invalid("ssl.enabled.protocols", &enabled, reason)
         })?;
         versions.push(*version);
@@ -116,7 +117,9 @@ pub(crate) fn checks_host_names(settings: Settings<'_>) -> Result<bool, TlsError
         Some(value) if value.trim().is_empty() => Ok(false),
         Some(value) if value.trim().eq_ignore_ascii_case("https") => Ok(true),
         Some(value) => {
-            let reason = format!("Unknown identification algorithm: {value}; hint: use https or an empty value");
+            let reason = format!(
+                "Unknown identification algorithm: {value}; hint: use https or an empty value"
+            );
             Err(invalid(KEY, &value, reason))
         }
     }

@@ -103,7 +103,9 @@ fn tell_once(brokers: &str, looked: &Result<Health, Error>, is_json: bool) -> Re
 
 fn no_answer(brokers: &str, error: &Error) -> String {
     let hint = match error.kind() {
-        ErrorKind::Authentication => "check the credentials and the trust store in --command-config",
+        ErrorKind::Authentication => {
+            "check the credentials and the trust store in --command-config"
+        }
         _ if matches!(error, Error::Disconnected { .. }) => {
             "a listener with TLS or SASL needs --command-config"
         }

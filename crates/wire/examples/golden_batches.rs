@@ -25,7 +25,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         };
         let mut compressions = vec![Compression::of(kind)];
         for level in levels {
-            compressions.push(Compression::with_level(kind, *level).ok_or("invalid compression level")?);
+            compressions
+                .push(Compression::with_level(kind, *level).ok_or("invalid compression level")?);
         }
         for compression in compressions {
             for source in ["small-none.bin", "large-none.bin"] {

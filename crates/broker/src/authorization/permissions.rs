@@ -202,10 +202,7 @@ impl<'a> Client<'a> {
 fn read(record: &AccessControlEntryRecord) -> Option<Acl> {
     let acl = Acl::from_record(record);
     if acl.is_none() {
-        tracing::warn!(
-            ?record,
-            "ignoring an ACL with codes that this version does not recognize"
-        );
+        tracing::warn!(?record, "ignoring an ACL with codes that this version does not recognize");
     }
     acl
 }

@@ -75,7 +75,11 @@ fn work(metrics: &mut Families<'_>, looks: &[Look]) -> fmt::Result {
     for (name, help, count) in [
         ("offset_commit", "Offsets committed", sum(|look| look.work.offset_commits)),
         ("offset_expiration", "Offsets expired", sum(|look| look.work.offset_expirations)),
-        ("offset_deletion", "Offsets deleted by an administrator", sum(|look| look.work.offset_deletions)),
+        (
+            "offset_deletion",
+            "Offsets deleted by an administrator",
+            sum(|look| look.work.offset_deletions),
+        ),
         (
             "group_completed_rebalance",
             "Completed rebalances of classic groups",

@@ -20,12 +20,16 @@ const COUNTERS: [Family<LogStoreCounts>; 7] = [
 
 /// Sums over the partitions that this broker leads.
 const TOPIC_GAUGES: [Family<StoredTopicReport>; 4] = [
-    ("partitions_taking_over", "Partitions waiting for failover to complete", |one| one.taking_over),
+    ("partitions_taking_over", "Partitions waiting for failover to complete", |one| {
+        one.taking_over
+    }),
     ("partitions_unclaimed", "Diskless partitions that are not in object storage yet", |one| {
         one.unclaimed
     }),
     ("partitions_claimed", "Diskless partitions that are in object storage", |one| one.claimed),
-    ("unjournaled_bytes", "Bytes waiting to be uploaded to the journal", |one| one.unjournaled_bytes),
+    ("unjournaled_bytes", "Bytes waiting to be uploaded to the journal", |one| {
+        one.unjournaled_bytes
+    }),
 ];
 
 /// Writes the object storage counters and the per-topic backlog gauges.

@@ -16,8 +16,18 @@ pub(crate) fn write(metrics: &mut Families<'_>, quotas: &Quotas, now: Duration) 
     let requested = ("Request", quotas.request_time.report(now));
     let delay = "Throttle time after a client's last request, in ms";
     let families: [(&str, &str, &[_], Value); 3] = [
-        ("byte_rate", "A client's throughput, in bytes per second", &[&produced, &fetched], |one| one.rate),
-        ("request_time", "A client's request handling time, as a percentage of one CPU", &[&requested], |one| one.rate),
+        (
+            "byte_rate",
+            "A client's throughput, in bytes per second",
+            &[&produced, &fetched],
+            |one| one.rate,
+        ),
+        (
+            "request_time",
+            "A client's request handling time, as a percentage of one CPU",
+            &[&requested],
+            |one| one.rate,
+        ),
         ("throttle_time", delay, &[&produced, &fetched, &requested], |one| one.delay_ms as f64),
     ];
     for (name, help, kinds, value) in families {

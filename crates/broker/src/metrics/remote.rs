@@ -21,14 +21,20 @@ const TOPIC_COUNTERS: [Family<RemoteCounts>; 10] = [
     ("remotecopyrequests", "Attempts to copy a segment", |counts| counts.copy_requests),
     ("remotecopybytes", "Bytes copied to remote storage", |counts| counts.copy_bytes),
     ("remotecopyerrors", "Copies that failed", |counts| counts.copy_errors),
-    ("remotedeleterequests", "Attempts to delete a remote segment", |counts| counts.delete_requests),
+    ("remotedeleterequests", "Attempts to delete a remote segment", |counts| {
+        counts.delete_requests
+    }),
     ("remotedeleteerrors", "Deletions that failed", |counts| counts.delete_errors),
-    ("buildremotelogauxstaterequests", "Attempts by followers to bootstrap from remote storage", |counts| {
-        counts.start_requests
-    }),
-    ("buildremotelogauxstateerrors", "Failed attempts to bootstrap from remote storage", |counts| {
-        counts.start_errors
-    }),
+    (
+        "buildremotelogauxstaterequests",
+        "Attempts by followers to bootstrap from remote storage",
+        |counts| counts.start_requests,
+    ),
+    (
+        "buildremotelogauxstateerrors",
+        "Failed attempts to bootstrap from remote storage",
+        |counts| counts.start_errors,
+    ),
 ];
 
 /// Sums over the partitions that this broker leads.
@@ -47,9 +53,11 @@ const TOPIC_GAUGES: [Family<RemotePartitionReport>; 7] = [
     }),
     ("remotelogmetadatacount", "Remote segments", |one| one.status.segments),
     ("remotelogsizebytes", "Bytes of remote segments", |one| one.status.remote_bytes),
-    ("remotelogsizecomputationtime", "Time taken to compute the remote log size, in nanoseconds", |one| {
-        one.status_time.as_nanos() as u64
-    }),
+    (
+        "remotelogsizecomputationtime",
+        "Time taken to compute the remote log size, in nanoseconds",
+        |one| one.status_time.as_nanos() as u64,
+    ),
 ];
 
 const PARTITION_GAUGES: [Family<RemotePartitionReport>; 3] = [

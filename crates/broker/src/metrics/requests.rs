@@ -269,9 +269,11 @@ impl RequestMetrics {
         }
         let counters: [(&str, &str, fn(&Meter) -> &AtomicU64); 3] = [
             ("kafka_network_requests", "Requests answered.", |meter| &meter.count),
-            ("kafka_network_requests_closed", "Requests that caused their connection to be closed.", |meter| {
-                &meter.closed
-            }),
+            (
+                "kafka_network_requests_closed",
+                "Requests that caused their connection to be closed.",
+                |meter| &meter.closed,
+            ),
             ("kafka_network_response_bytes", "Bytes of responses.", |meter| &meter.response_bytes),
         ];
         let labels = |api: &ApiKey| [("request", api.to_string())];

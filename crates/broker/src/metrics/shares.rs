@@ -26,7 +26,11 @@ pub(crate) fn write(
     let name = format!("{GROUPS}deadletterqueuerecordcount");
     metrics.counter(&name, "Dead-letter records that this broker has written", written)?;
     let name = format!("{GROUPS}deadletterqueuefailedrecordcount");
-    metrics.counter(&name, "Records archived without being written to the dead-letter queue", failed)?;
+    metrics.counter(
+        &name,
+        "Records archived without being written to the dead-letter queue",
+        failed,
+    )?;
     let (sessions, partitions) = groups.session_counts();
     let name = format!("{SESSIONS}sharesessionscount");
     metrics.gauge(&name, "Members of share groups that fetch from this broker", sessions)?;

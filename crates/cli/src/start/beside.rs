@@ -71,7 +71,9 @@ fn check_callers<P: HttpPart>(
     let remote = open.iter().find(|address| !is_loopback(&address.authority));
     let remote = remote.filter(|_| !own_client::is_open_to_others(node.config, node.listening));
     let (address, reason) = match remote {
-        _ if own_client::has_login(values, P::CLIENT) => (first, "access Kafka with its credentials"),
+        _ if own_client::has_login(values, P::CLIENT) => {
+            (first, "access Kafka with its credentials")
+        }
         Some(remote) => (remote, "access Kafka through a listener that accepts only local clients"),
         None => return Ok(()),
     };
@@ -107,14 +109,16 @@ pub(super) fn settings<P: Part>(
     let of_client =
         given.iter().filter_map(|(key, value)| Some((key.strip_prefix(P::CLIENT)?, value)));
     let of_client = of_client.map(|(key, value)| (key.to_owned(), value.clone())).collect();
-    let client = own_client::settings(node.config, node.listening, &of_client).with_context(|| {
-        format!(
-            "{} has no Kafka credentials that this node accepts\n  hint: set \
+    let client =
+        own_client::settings(node.config, node.listening, &of_client).with_context(|| {
+            format!(
+                "{} has no Kafka credentials that this node accepts\n  hint: set \
              {}security.protocol and the related settings in the file named by {file}; \
              docs/security.md has an example",
-            P::TITLE, P::CLIENT
-        )
-    })?;
+                P::TITLE,
+                P::CLIENT
+            )
+        })?;
     let mut values = Values::from([("listeners".to_owned(), listener.to_owned())]);
     if listener.split(',').filter_map(Address::parse).any(|address| address.is_secure) {
         // Unprefixed TLS settings in the file belong to the service's Kafka clients, unless those

@@ -52,7 +52,8 @@ impl Tables {
             return Self::default();
         }
         let started = async {
-            let store = store.context("no object storage is configured\n  hint: set ottla.remote.storage.url")?;
+            let store = store
+                .context("no object storage is configured\n  hint: set ottla.remote.storage.url")?;
             let others = registry::for_clients(around, registry, "schema.registry.");
             let values = beside::settings::<Self>(around, listener.unwrap_or_default(), others)?;
             let (config, warnings) = TablesConfig::from_properties(&values, store.clone())?;

@@ -46,8 +46,7 @@ pub(super) fn command() -> Command {
 }
 
 fn restore() -> Command {
-    let from =
-        "The object store to restore from: an s3://, gs://, abfss:// or file:// URL, as in \
+    let from = "The object store to restore from: an s3://, gs://, abfss:// or file:// URL, as in \
          ottla.remote.storage.url.";
     let config = "The configuration file that the node will be started with. If omitted, the defaults of \
          `ottla start` apply.";

@@ -73,7 +73,10 @@ fn summary(report: &RestoreReport, is_dry_run: bool) -> String {
     let mut row = |name: &str, value: String| {
         let _ = writeln!(text, "  {name:<13}{value}");
     };
-    row("metadata", format!("as of {}, its last change in object storage", time(report.metadata_ms)));
+    row(
+        "metadata",
+        format!("as of {}, its last change in object storage", time(report.metadata_ms)),
+    );
     if let Some((oldest, newest)) = report.snapshots_ms {
         let (count, oldest, newest) = (report.snapshots, time(oldest), time(newest));
         row(

@@ -39,13 +39,19 @@ const KEYS: Effect = Effect::None("this client treats keys as bytes");
 const VALUES: Effect = Effect::None("this client treats values as bytes");
 const WINDOWS: Effect = Effect::None("metrics are not sampled in windows");
 
-const SERVERS: Key =
-    Key::new("bootstrap.servers", List, "Comma-separated `host:port` addresses of brokers for the initial connection.");
+const SERVERS: Key = Key::new(
+    "bootstrap.servers",
+    List,
+    "Comma-separated `host:port` addresses of brokers for the initial connection.",
+);
 const CLIENT_ID: Key =
     Key::new("client.id", String, "Identifies the client in broker logs and quotas.").or("");
-const RACK: Key =
-    Key::new("client.rack", String, "The client's rack. Consumers fetch from replicas in the same rack.")
-        .or("");
+const RACK: Key = Key::new(
+    "client.rack",
+    String,
+    "The client's rack. Consumers fetch from replicas in the same rack.",
+)
+.or("");
 const IDLE: Key = Key::new(
     "connections.max.idle.ms",
     Long,

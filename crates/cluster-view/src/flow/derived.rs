@@ -61,7 +61,8 @@ impl Flow {
         if !topics.is_empty() && origin.key.is_none() && trace(origin).is_none() {
             all.remarks.push(
                 "Derived records cannot be found: this record has neither a key nor a \
-                 traceparent header.".to_owned(),
+                 traceparent header."
+                    .to_owned(),
             );
             return all;
         }

@@ -53,7 +53,8 @@ pub(super) fn note_unasked_workers(facts: &mut Facts, has_workers: bool) {
     let workers =
         facts.groups.iter().find(|group| group.protocol == "connect" && group.is_active());
     if let Some(workers) = workers.filter(|_| !has_workers) {
-        let reason = format!("workers are running in group {}, but none is at a known address", workers.id);
+        let reason =
+            format!("workers are running in group {}, but none is at a known address", workers.id);
         facts.gaps.push(Gap::limit(CONNECTORS, reason));
     }
 }

@@ -86,8 +86,7 @@ fn writable(schema: &AvroSchema, id: TypeId, value: Json) -> Result<Json, String
         }
         (kind, Json::Number(digits)) => match scale(schema, id) {
             Some(scale) => {
-                let unfit =
-                    || format!("{digits} is not a valid decimal with scale {scale}");
+                let unfit = || format!("{digits} is not a valid decimal with scale {scale}");
                 let bytes = decimal_bytes(kind, &digits, scale).ok_or_else(unfit)?;
                 Json::Array(bytes.into_iter().map(|byte| Json::Integer(byte.into())).collect())
             }

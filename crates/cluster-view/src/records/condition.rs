@@ -259,7 +259,9 @@ fn plain(message: &str) -> String {
         "Syntax error at or near ';'" | "The statement ends too early" => {
             "it ends too early".to_owned()
         }
-        reason => reason.replace("Syntax error", "syntax error").replace("'`", "'").replace("`'", "'"),
+        reason => {
+            reason.replace("Syntax error", "syntax error").replace("'`", "'").replace("`'", "'")
+        }
     }
 }
 
@@ -271,7 +273,12 @@ fn checked(part: &Expr) -> Result<Option<Path>, String> {
         Expr::Column(source, name, _) => {
             let path = Path::at_start(name).filter(|path| source.is_none() && path.text == *name);
             path.map(Some).ok_or_else(|| {
-                let name = source.iter().chain([name]).map(|word| word.to_lowercase()).collect::<Vec<_>>().join(".");
+                let name = source
+                    .iter()
+                    .chain([name])
+                    .map(|word| word.to_lowercase())
+                    .collect::<Vec<_>>()
+                    .join(".");
                 format!(
                     "{name} is unknown: use value.FIELD, key, headers.NAME, partition, offset \
                      or timestamp, and put strings in single quotes"

@@ -36,8 +36,7 @@ impl Filter {
         }
         let behind_where = path::word(text).filter(|(word, _)| word.eq_ignore_ascii_case("where"));
         let condition = Condition::parse(behind_where.map_or(text, |(_, rest)| rest), now_ms);
-        let condition =
-            condition.map_err(|reason| format!("invalid condition: {reason}"))?;
+        let condition = condition.map_err(|reason| format!("invalid condition: {reason}"))?;
         Ok(Self { words: Vec::new(), condition: Some(condition) })
     }
 

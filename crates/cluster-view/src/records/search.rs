@@ -212,10 +212,7 @@ impl Search {
     pub fn gaps(&self) -> Vec<String> {
         let partitions: Vec<_> = self.left_out.iter().map(i32::to_string).collect();
         let left_out = (!partitions.is_empty()).then(|| {
-            format!(
-                "Skipped partitions whose leader did not respond: {}.",
-                partitions.join(", ")
-            )
+            format!("Skipped partitions whose leader did not respond: {}.", partitions.join(", "))
         });
         left_out.into_iter().chain(self.reader.unreadable.clone()).collect()
     }

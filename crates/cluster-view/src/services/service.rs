@@ -108,9 +108,13 @@ impl Service {
             let request = Request::get(&url).body(()).ok();
             let uri = request.as_ref().map(Request::uri);
             match uri.and_then(|uri| uri.scheme_str().zip(uri.authority())) {
-                _ if url.contains('@') => Err(format!("a URL for {kind} must not contain credentials")),
+                _ if url.contains('@') => {
+                    Err(format!("a URL for {kind} must not contain credentials"))
+                }
                 Some(("http" | "https", _)) => Ok(url),
-                _ => Err(format!("{url} is not a valid URL for {kind}, such as http://localhost:8081")),
+                _ => Err(format!(
+                    "{url} is not a valid URL for {kind}, such as http://localhost:8081"
+                )),
             }
         };
         let urls = urls.split(',').map(checked).collect::<Result<_, _>>()?;

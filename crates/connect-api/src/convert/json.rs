@@ -42,9 +42,12 @@ pub fn config() -> ConfigDef {
         )
         .or("true")
         .shown("Schemas", 0, Width::Medium, "Enable Schemas"),
-        key("schemas.cache.size", ConfigType::Int, "Number of schemas to cache.")
-            .or("1000")
-            .shown("Schemas", 1, Width::Medium, "Schema Cache Size"),
+        key("schemas.cache.size", ConfigType::Int, "Number of schemas to cache.").or("1000").shown(
+            "Schemas",
+            1,
+            Width::Medium,
+            "Schema Cache Size",
+        ),
         key("schema.content", ConfigType::String, "Schema of all values that are read, as JSON.")
             .or_null()
             .shown("Schemas", 2, Width::Medium, "Schema Content"),
@@ -528,7 +531,9 @@ fn to_value(
     }
     let (schema, around) = Around::resolve(schema, around).ok_or_else(|| {
         let id = schema.struct_id().unwrap_or_default();
-        ConnectError::data(format!("The schema refers to the struct {id}, which does not enclose it"))
+        ConnectError::data(format!(
+            "The schema refers to the struct {id}, which does not enclose it"
+        ))
     })?;
     let double = match json {
         Json::Integer(number) => Some(*number as f64),

@@ -193,8 +193,10 @@ impl Transform for HoistField {
 pub fn replace_config() -> ConfigDef {
     let list = |name, documentation| ConfigKey::new(name, ConfigType::List, documentation).or("");
     ConfigDef::new([
-        list("exclude", "Fields to exclude. Takes precedence over include.").check(checks::distinct),
-        list("include", "Fields to include. If set, all other fields are dropped.").check(checks::distinct),
+        list("exclude", "Fields to exclude. Takes precedence over include.")
+            .check(checks::distinct),
+        list("include", "Fields to include. If set, all other fields are dropped.")
+            .check(checks::distinct),
         list("renames", "Fields to rename, as old:new.").check(|name, value| {
             let ConfigValue::List(items) = value else { return Ok(()) };
             let broken = items.iter().find(|item| item.split(':').count() != 2);

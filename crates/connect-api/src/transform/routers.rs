@@ -32,8 +32,12 @@ pub fn regex_config() -> ConfigDef {
         )
         .importance(Importance::High)
         .check(checks::regex),
-        ConfigKey::new("replacement", ConfigType::String, "New topic name; $1 is the first capture group.")
-            .importance(Importance::High),
+        ConfigKey::new(
+            "replacement",
+            ConfigType::String,
+            "New topic name; $1 is the first capture group.",
+        )
+        .importance(Importance::High),
     ])
 }
 

@@ -84,9 +84,7 @@ impl OpenLogs {
         let _ = self.last_status.send(());
         let abort = self.statuses.abort_handle();
         if tokio::time::timeout(LAST_STATUSES_TIMEOUT, self.statuses).await.is_err() {
-            tracing::warn!(
-                "cannot write the final task statuses: the brokers are not responding"
-            );
+            tracing::warn!("cannot write the final task statuses: the brokers are not responding");
             abort.abort();
         }
         for log in &self.logs {

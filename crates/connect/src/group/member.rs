@@ -227,9 +227,7 @@ pub fn join(
         url: context.url(),
         newest: match cluster.protocol.as_str() {
             "eager" => {
-                tracing::warn!(
-                    "connect.protocol=eager is not supported: using compatible instead"
-                );
+                tracing::warn!("connect.protocol=eager is not supported: using compatible instead");
                 "compatible".to_owned()
             }
             name => name.to_owned(),

@@ -140,7 +140,13 @@ fn shared(worker: Option<&Properties>) -> Vec<ConfigKey> {
         .shown(COMMON, 5, Short, "Enforce tasks max"),
         converter("key.converter", "Converter for record keys.", 6, "Key converter class", worker),
         version("key.converter.plugin.version", 7, "Key converter version"),
-        converter("value.converter", "Converter for record values.", 8, "Value converter class", worker),
+        converter(
+            "value.converter",
+            "Converter for record values.",
+            8,
+            "Value converter class",
+            worker,
+        ),
         version("value.converter.plugin.version", 9, "Value converter version"),
         converter(
             "header.converter",
@@ -181,9 +187,14 @@ fn shared(worker: Option<&Properties>) -> Vec<ConfigKey> {
         )
         .or("0")
         .shown(ERRORS, 1, Medium, "Retry Timeout for Errors"),
-        key("errors.retry.delay.max.ms", LongType, Some, "Maximum delay between retries, in milliseconds.")
-            .or("60000")
-            .shown(ERRORS, 2, Medium, "Maximum Delay Between Retries for Errors"),
+        key(
+            "errors.retry.delay.max.ms",
+            LongType,
+            Some,
+            "Maximum delay between retries, in milliseconds.",
+        )
+        .or("60000")
+        .shown(ERRORS, 2, Medium, "Maximum Delay Between Retries for Errors"),
         key(
             "errors.tolerance",
             String,

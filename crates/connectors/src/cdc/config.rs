@@ -116,9 +116,8 @@ impl CdcConfig {
     /// Fails if the limit is exceeded and the configured action is `fail`.
     pub fn check_count(&self, count: usize) -> Result<(), ConnectError> {
         let Some(max) = self.tables_max.filter(|max| count > *max) else { return Ok(()) };
-        let message = format!(
-            "the filters match {count} tables, but guardrail.collections.max is {max}"
-        );
+        let message =
+            format!("the filters match {count} tables, but guardrail.collections.max is {max}");
         if self.limits_tables {
             return Err(ConnectError::connect(message));
         }

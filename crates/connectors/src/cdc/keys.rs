@@ -55,8 +55,14 @@ pub fn common() -> Vec<ConfigKey> {
         text("topic.prefix", "Prefix of the topic names, which have the form PREFIX.SCHEMA.TABLE.")
             .importance(Importance::High)
             .check(checks::non_empty),
-        list("table.include.list", "Tables to capture, as regular expressions that match SCHEMA.TABLE."),
-        list("table.exclude.list", "Tables to exclude, as regular expressions that match SCHEMA.TABLE."),
+        list(
+            "table.include.list",
+            "Tables to capture, as regular expressions that match SCHEMA.TABLE.",
+        ),
+        list(
+            "table.exclude.list",
+            "Tables to exclude, as regular expressions that match SCHEMA.TABLE.",
+        ),
         list(
             "column.include.list",
             "Columns to capture, as regular expressions that match SCHEMA.TABLE.COLUMN.",
@@ -71,16 +77,20 @@ pub fn common() -> Vec<ConfigKey> {
             "Write a tombstone after each delete event.",
         )
         .or("true"),
-        low("skipped.operations", ConfigType::List, "Operations to skip: any of c, u, d and t, or none.")
-            .or("t"),
+        low(
+            "skipped.operations",
+            ConfigType::List,
+            "Operations to skip: any of c, u, d and t, or none.",
+        )
+        .or("t"),
         text("decimal.handling.mode", "How decimal values are represented.")
             .or("precise")
             .check(|name, value| checks::one_of(name, value, &["precise", "double", "string"])),
-        low("binary.handling.mode", ConfigType::String, "How binary values are represented.").or("bytes").check(
-            |name, value| {
+        low("binary.handling.mode", ConfigType::String, "How binary values are represented.")
+            .or("bytes")
+            .check(|name, value| {
                 checks::one_of(name, value, &["bytes", "base64", "base64-url-safe", "hex"])
-            },
-        ),
+            }),
         text(KEY_COLUMNS, "Custom key columns: SCHEMA.TABLE:COLUMN,COLUMN;...").or(""),
         low(
             SELECTS,
@@ -118,30 +128,53 @@ pub fn common() -> Vec<ConfigKey> {
              semicolon to use it within a statement.",
         )
         .or(""),
-        low("schema.name.adjustment.mode", ConfigType::String, "How schema names are adjusted for Avro.")
-            .or("none")
-            .check(adjustments),
-        low("field.name.adjustment.mode", ConfigType::String, "How field names are adjusted for Avro.")
-            .or("none")
-            .check(adjustments),
+        low(
+            "schema.name.adjustment.mode",
+            ConfigType::String,
+            "How schema names are adjusted for Avro.",
+        )
+        .or("none")
+        .check(adjustments),
+        low(
+            "field.name.adjustment.mode",
+            ConfigType::String,
+            "How field names are adjusted for Avro.",
+        )
+        .or("none")
+        .check(adjustments),
         low("topic.delimiter", ConfigType::String, "Delimiter between the parts of a topic name.")
             .or("."),
-        low("topic.heartbeat.name", ConfigType::String, "Full name of the heartbeat topic.")
-            .or(""),
-        low("guardrail.collections.max", ConfigType::Int, "Maximum number of captured tables; 0 for no limit.")
-            .or("0")
-            .check(checks::at_least_zero),
-        low("guardrail.collections.limit.action", ConfigType::String, "Action to take when the table limit is exceeded.")
-            .or("warn")
-            .check(|name, value| checks::one_of(name, value, &["warn", "fail"])),
-        low("errors.max.retries", ConfigType::Int, "Maximum number of retries after a retriable error; -1 for no limit.")
-            .or("-1"),
+        low("topic.heartbeat.name", ConfigType::String, "Full name of the heartbeat topic.").or(""),
+        low(
+            "guardrail.collections.max",
+            ConfigType::Int,
+            "Maximum number of captured tables; 0 for no limit.",
+        )
+        .or("0")
+        .check(checks::at_least_zero),
+        low(
+            "guardrail.collections.limit.action",
+            ConfigType::String,
+            "Action to take when the table limit is exceeded.",
+        )
+        .or("warn")
+        .check(|name, value| checks::one_of(name, value, &["warn", "fail"])),
+        low(
+            "errors.max.retries",
+            ConfigType::Int,
+            "Maximum number of retries after a retriable error; -1 for no limit.",
+        )
+        .or("-1"),
         low("converters", ConfigType::String, "Java classes that convert columns.")
             .or("")
             .check(no_classes),
-        key("heartbeat.interval.ms", ConfigType::Int, "Interval between heartbeats; 0 disables them.")
-            .or("0")
-            .check(checks::at_least_zero),
+        key(
+            "heartbeat.interval.ms",
+            ConfigType::Int,
+            "Interval between heartbeats; 0 disables them.",
+        )
+        .or("0")
+        .check(checks::at_least_zero),
         low(
             "heartbeat.action.query",
             ConfigType::String,

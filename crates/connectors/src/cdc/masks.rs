@@ -154,7 +154,11 @@ fn mask(key: &str, columns: &str) -> Result<Option<Mask>, ConnectError> {
     let refused = |reason: &str| ConnectError::config(invalid(key, columns, reason));
     let count = |prefix: &str| {
         let count = key.strip_prefix(prefix)?.strip_suffix(".chars")?;
-        Some(count.parse::<usize>().map_err(|_| refused("the length in the setting name must be a number")))
+        Some(
+            count
+                .parse::<usize>()
+                .map_err(|_| refused("the length in the setting name must be a number")),
+        )
     };
     if let Some(count) = count("column.mask.with.") {
         return count.map(|count| Some(Mask::Stars(count)));
@@ -170,9 +174,9 @@ fn mask(key: &str, columns: &str) -> Result<Option<Mask>, ConnectError> {
         Some(rest) => (rest, false),
         None => (rest, true),
     };
-    let (name, salt) = rest
-        .split_once(".with.salt.")
-        .ok_or_else(|| refused("the setting name must have the form column.mask.hash.v2.ALGORITHM.with.salt.SALT"))?;
+    let (name, salt) = rest.split_once(".with.salt.").ok_or_else(|| {
+        refused("the setting name must have the form column.mask.hash.v2.ALGORITHM.with.salt.SALT")
+    })?;
     let algorithm = Algorithm::named(name)
         .ok_or_else(|| refused("the algorithm must be MD5, SHA-1, SHA-256, SHA-384 or SHA-512"))?;
     Ok(Some(Mask::Hash(Hash { algorithm, salt: salt.to_owned(), is_java_object })))

@@ -26,7 +26,9 @@ pub fn definition() -> ConfigDef {
         .or_null(),
         text("username", "User to authenticate as.").or("default"),
         text("password", "Password of the user.").or(""),
-        text("database", "Database that contains the tables.").or("default").check(checks::non_empty),
+        text("database", "Database that contains the tables.")
+            .or("default")
+            .check(checks::non_empty),
         text(
             "topic2TableMap",
             "Table names that differ from their topic names: TOPIC=TABLE,TOPIC=TABLE.",
@@ -46,11 +48,9 @@ pub fn definition() -> ConfigDef {
             "clickhouseSettings",
             "ClickHouse settings to apply to each insert: NAME=VALUE,NAME=VALUE.",
         ),
-        text("insertFormat", "Format of string values: json, csv or tsv.")
-            .or("json")
-            .check(|name, value| {
-                checks::one_of_any_case(name, value, &["json", "csv", "tsv", "none"])
-            }),
+        text("insertFormat", "Format of string values: json, csv or tsv.").or("json").check(
+            |name, value| checks::one_of_any_case(name, value, &["json", "csv", "tsv", "none"]),
+        ),
         flag(
             "bypassSchemaValidation",
             "Write a struct even if it lacks a value for a non-nullable column that has no \
@@ -60,9 +60,7 @@ pub fn definition() -> ConfigDef {
             "ignorePartitionsWhenBatching",
             "Write the records of all partitions of a topic in one insert.",
         ),
-        number("timeoutSeconds", "Query timeout, in seconds.")
-            .or("30")
-            .check(checks::at_least_one),
+        number("timeoutSeconds", "Query timeout, in seconds.").or("30").check(checks::at_least_one),
         number("clickhouseClientInsertTimeoutMs", "Insert timeout, in milliseconds.")
             .or("240000")
             .check(checks::at_least_one),

@@ -43,7 +43,9 @@ pub fn keys() -> [ConfigKey; 6] {
         .importance(Importance::High)
         .check(checks::non_empty),
         text("connection.user", "Database user.").importance(Importance::High).or_null(),
-        text("connection.password", "Password of the database user.").importance(Importance::High).or_null(),
+        text("connection.password", "Password of the database user.")
+            .importance(Importance::High)
+            .or_null(),
         text("dialect.name", "Database dialect, which must match the URL.")
             .importance(Importance::Low)
             .or("")

@@ -67,11 +67,19 @@ fn keys() -> Vec<ConfigKey> {
                 )
             }),
         key("refresh.groups.enabled", ConfigType::Boolean, "Look for new groups.").or("true"),
-        key("refresh.groups.interval.seconds", ConfigType::Long, "Interval between checks for new groups.")
-            .or("600"),
+        key(
+            "refresh.groups.interval.seconds",
+            ConfigType::Long,
+            "Interval between checks for new groups.",
+        )
+        .or("600"),
         key("emit.checkpoints.enabled", ConfigType::Boolean, "Write checkpoints.").or("true"),
-        key("emit.checkpoints.interval.seconds", ConfigType::Long, "Interval between checkpoints for each group.")
-            .or("60"),
+        key(
+            "emit.checkpoints.interval.seconds",
+            ConfigType::Long,
+            "Interval between checkpoints for each group.",
+        )
+        .or("60"),
         key(
             "sync.group.offsets.enabled",
             ConfigType::Boolean,

@@ -47,8 +47,12 @@ impl Connector for MirrorHeartbeat {
         let key = |name, kind, text| ConfigKey::new(name, kind, text).importance(Importance::Low);
         definition([
             key("emit.heartbeats.enabled", ConfigType::Boolean, "Write heartbeats.").or("true"),
-            key("emit.heartbeats.interval.seconds", ConfigType::Long, "Interval between heartbeats.")
-                .or("1"),
+            key(
+                "emit.heartbeats.interval.seconds",
+                ConfigType::Long,
+                "Interval between heartbeats.",
+            )
+            .or("1"),
             key(
                 "heartbeats.topic.replication.factor",
                 ConfigType::Short,

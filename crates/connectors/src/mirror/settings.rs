@@ -66,13 +66,16 @@ fn common_keys() -> Vec<ConfigKey> {
         key(TARGET_ALIAS, ConfigType::String, "Alias of the target cluster.")
             .or("target")
             .importance(Importance::High),
-        key("admin.timeout.ms", ConfigType::Long, "Timeout for admin requests.")
-            .or("60000"),
+        key("admin.timeout.ms", ConfigType::Long, "Timeout for admin requests.").or("60000"),
         key(POLICY, ConfigType::Class, "Policy that names topics on the target cluster.")
             .or(POLICIES[0])
             .check(|name, value| one_class(name, value, &POLICIES)),
-        key(SEPARATOR, ConfigType::String, "Separator between the cluster alias and the topic name.")
-            .or("."),
+        key(
+            SEPARATOR,
+            ConfigType::String,
+            "Separator between the cluster alias and the topic name.",
+        )
+        .or("."),
         key(
             INTERNAL_SEPARATOR,
             ConfigType::Boolean,
@@ -105,7 +108,12 @@ pub fn replication_keys() -> Vec<ConfigKey> {
             .check(|name, value| {
                 one_class(name, value, &["org.apache.kafka.connect.mirror.DefaultTopicFilter"])
             }),
-        key("consumer.poll.timeout.ms", ConfigType::Long, "Timeout for polling the source cluster.").or("1000"),
+        key(
+            "consumer.poll.timeout.ms",
+            ConfigType::Long,
+            "Timeout for polling the source cluster.",
+        )
+        .or("1000"),
         key(
             OFFSET_SYNCS_LOCATION,
             ConfigType::String,
@@ -119,8 +127,12 @@ pub fn replication_keys() -> Vec<ConfigKey> {
             "Replication factor of the offset-syncs topic.",
         )
         .or("3"),
-        key("emit.offset-syncs.enabled", ConfigType::Boolean, "Whether to write offset syncs, which map source offsets to target offsets.")
-            .or("true"),
+        key(
+            "emit.offset-syncs.enabled",
+            ConfigType::Boolean,
+            "Whether to write offset syncs, which map source offsets to target offsets.",
+        )
+        .or("true"),
     ]
 }
 

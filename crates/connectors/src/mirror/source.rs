@@ -54,22 +54,37 @@ fn keys() -> Vec<ConfigKey> {
             .or(EXCLUDED_CONFIGS)
             .importance(Importance::High)
             .check(patterns),
-        key("config.property.filter.class", ConfigType::Class, "Class that selects the topic configurations to replicate.")
-            .or(CONFIG_FILTER)
-            .check(|name, value| one_class(name, value, &[CONFIG_FILTER])),
+        key(
+            "config.property.filter.class",
+            ConfigType::Class,
+            "Class that selects the topic configurations to replicate.",
+        )
+        .or(CONFIG_FILTER)
+        .check(|name, value| one_class(name, value, &[CONFIG_FILTER])),
         key("use.defaults.from", ConfigType::String, "Cluster whose defaults a topic gets.")
             .or("target")
             .check(|name, value| checks::one_of(name, value, &["source", "target"])),
         flag("refresh.topics.enabled", "Look for new topics and partitions."),
         interval("refresh.topics.interval.seconds", "Interval between checks for new topics."),
         flag("sync.topic.configs.enabled", "Replicate configurations of topics."),
-        interval("sync.topic.configs.interval.seconds", "Interval between topic configuration syncs."),
+        interval(
+            "sync.topic.configs.interval.seconds",
+            "Interval between topic configuration syncs.",
+        ),
         flag("sync.topic.acls.enabled", "Replicate ACLs of topics."),
         interval("sync.topic.acls.interval.seconds", "Interval between topic ACL syncs."),
-        key("replication.factor", ConfigType::Int, "Replication factor of new topics on the target cluster.")
-            .or("2"),
-        key("offset.lag.max", ConfigType::Long, "Maximum number of records by which a translated offset may lag.")
-            .or("100"),
+        key(
+            "replication.factor",
+            ConfigType::Int,
+            "Replication factor of new topics on the target cluster.",
+        )
+        .or("2"),
+        key(
+            "offset.lag.max",
+            ConfigType::Long,
+            "Maximum number of records by which a translated offset may lag.",
+        )
+        .or("100"),
         flag(
             "heartbeats.replication.enabled",
             "Whether to replicate heartbeats topics even if `topics` does not match them.",

@@ -31,8 +31,9 @@ impl<T: Copy> Classes<T> {
         let Some(unknown) = classes.split(',').find(is_unknown) else { return Ok(()) };
         let served: Vec<&str> = self.served.iter().map(|(name, _)| *name).collect();
         let (package, served) = (self.package, served.join(", "));
-        let reason =
-            format!("Java classes cannot be loaded; the supported classes in {package} are: {served}");
+        let reason = format!(
+            "Java classes cannot be loaded; the supported classes in {package} are: {served}"
+        );
         Err(invalid(key, unknown, &reason))
     }
 }

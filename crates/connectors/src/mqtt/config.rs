@@ -107,8 +107,12 @@ fn client_keys() -> Vec<ConfigKey> {
         ),
         number("mqtt.qos", "0", "Quality of service: 0, 1 or 2.")
             .check(|name, value| between(name, value, 0, 2)),
-        number("mqtt.connect.timeout.seconds", "30", "How long to wait for the server, in seconds.")
-            .check(checks::at_least_one),
+        number(
+            "mqtt.connect.timeout.seconds",
+            "30",
+            "How long to wait for the server, in seconds.",
+        )
+        .check(checks::at_least_one),
         number(
             "mqtt.keepalive.interval.seconds",
             "60",

@@ -156,7 +156,9 @@ impl MqttTask {
             }
         };
         if payload.len() > PAYLOAD_BYTES_MAX {
-            return Err(ConnectError::data("The value exceeds the maximum size of an MQTT message"));
+            return Err(ConnectError::data(
+                "The value exceeds the maximum size of an MQTT message",
+            ));
         }
         Ok(Message {
             topic,

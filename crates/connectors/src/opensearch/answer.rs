@@ -54,7 +54,9 @@ pub fn outcomes(body: &[u8], operations: &[&Operation]) -> Result<Vec<Outcome>, 
         if matches!(outcome, Outcome::Later(_)) {
             waiting.insert(document);
         } else if *outcome == Outcome::Written && waiting.contains(&document) {
-            *outcome = Outcome::Later("an earlier record for the same document is being retried".to_owned());
+            *outcome = Outcome::Later(
+                "an earlier record for the same document is being retried".to_owned(),
+            );
         }
     }
     Ok(outcomes)

@@ -101,9 +101,9 @@ impl Cluster {
         if let Some(login) = &self.login {
             request = request.header(AUTHORIZATION, login.clone());
         }
-        request
-            .body(body)
-            .map_err(|error| ConnectError::connect(format!("cannot build the request for {path}: {error}")))
+        request.body(body).map_err(|error| {
+            ConnectError::connect(format!("cannot build the request for {path}: {error}"))
+        })
     }
 }
 

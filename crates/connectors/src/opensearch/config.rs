@@ -160,7 +160,9 @@ impl SinkConfig {
         let (is_stream, deletes) = (self.targets.is_stream, self.on_null == OnNull::Delete);
         let strategy = self.settings.string("key.ignore.id.strategy");
         Some(match &self.routing {
-            _ if is_stream && self.upserts => "Data streams accept only new documents: upsert cannot be used",
+            _ if is_stream && self.upserts => {
+                "Data streams accept only new documents: upsert cannot be used"
+            }
             _ if is_stream && deletes => {
                 "Data streams accept only new documents: behavior.on.null.values can't be delete"
             }

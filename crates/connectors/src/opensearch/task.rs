@@ -167,8 +167,9 @@ impl SearchTask {
     ) -> Result<(), ConnectError> {
         let (mut failure, mut dropped, mut is_suspect) = (None, Vec::new(), false);
         for (Pending { place, operation, .. }, outcome) in request.iter().zip(outcomes) {
-            let about =
-                |reason: String| format!("'{}' did not accept a record: {reason}", operation.target);
+            let about = |reason: String| {
+                format!("'{}' did not accept a record: {reason}", operation.target)
+            };
             match outcome {
                 Outcome::Written => self.progress.written(place),
                 Outcome::Conflict(reason) => {

@@ -7,7 +7,10 @@ use ottla_tls::ClientTls;
 
 /// The setting names without the `ssl.` prefix, each with its documentation.
 const KEYS: [(&str, &str); 14] = [
-    ("truststore.location", "File with trusted certificates. Defaults to the system's certificates."),
+    (
+        "truststore.location",
+        "File with trusted certificates. Defaults to the system's certificates.",
+    ),
     ("truststore.password", "Password of the trust store."),
     ("truststore.type", "Format of the trust store: JKS, PKCS12 or PEM."),
     ("truststore.certificates", "Trusted certificates in PEM format, as an alternative to a file."),
@@ -15,12 +18,18 @@ const KEYS: [(&str, &str); 14] = [
     ("keystore.password", "Password of the key store."),
     ("keystore.type", "Format of the key store: JKS, PKCS12 or PEM."),
     ("keystore.key", "The client's private key in PEM format, as an alternative to a file."),
-    ("keystore.certificate.chain", "The client's certificate chain in PEM format, as an alternative to a file."),
+    (
+        "keystore.certificate.chain",
+        "The client's certificate chain in PEM format, as an alternative to a file.",
+    ),
     ("key.password", "Password of the client's key."),
     ("protocol", "Java name of the TLS context. The newest enabled version is always used."),
     ("enabled.protocols", "Versions of TLS that may be used: TLSv1.2, TLSv1.3."),
     ("cipher.suites", "Java names of the allowed cipher suites."),
-    ("endpoint.identification.algorithm", "Set to an empty string to disable host name verification."),
+    (
+        "endpoint.identification.algorithm",
+        "Set to an empty string to disable host name verification.",
+    ),
 ];
 
 /// The TLS settings with this prefix instead of `ssl.`, as in `TlsKeys("https.ssl.")`.

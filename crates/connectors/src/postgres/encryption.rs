@@ -155,7 +155,9 @@ impl Encryption {
             false => ClientTls::load_unverified(&value_of),
         };
         loaded.map_err(|error| {
-            ConnectError::config(format!("invalid TLS settings for the connection to PostgreSQL: {error}"))
+            ConnectError::config(format!(
+                "invalid TLS settings for the connection to PostgreSQL: {error}"
+            ))
         })
     }
 

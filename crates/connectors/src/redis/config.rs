@@ -67,24 +67,52 @@ fn flag(name: &'static str, documentation: &'static str) -> ConfigKey {
 
 fn server_keys() -> Vec<ConfigKey> {
     vec![
-        text("redis.host", "Host of the server. Ignored if redis.uri is set, which has the form \
-             redis[s]://[[USER:]PASSWORD@]HOST[:PORT][/DATABASE].").or("localhost").check(checks::non_empty),
-        ConfigKey::new("redis.port", ConfigType::Int, "Port of the server. Ignored if redis.uri is set.")
-            .or("6379")
-            .check(checks::at_least_one),
-        ConfigKey::new("redis.database", ConfigType::Int, "Database number. Defaults to the database in redis.uri, or 0.")
-            .or_null(),
+        text(
+            "redis.host",
+            "Host of the server. Ignored if redis.uri is set, which has the form \
+             redis[s]://[[USER:]PASSWORD@]HOST[:PORT][/DATABASE].",
+        )
+        .or("localhost")
+        .check(checks::non_empty),
+        ConfigKey::new(
+            "redis.port",
+            ConfigType::Int,
+            "Port of the server. Ignored if redis.uri is set.",
+        )
+        .or("6379")
+        .check(checks::at_least_one),
+        ConfigKey::new(
+            "redis.database",
+            ConfigType::Int,
+            "Database number. Defaults to the database in redis.uri, or 0.",
+        )
+        .or_null(),
         text("redis.username", "Username. Overrides the username in redis.uri.").or(""),
         text("redis.password", "Password. Overrides the password in redis.uri.").or(""),
-        ConfigKey::new("redis.timeout", ConfigType::Long, "How long to wait for the server, in seconds.")
-            .or("60")
-            .check(checks::at_least_one),
-        flag("redis.cluster", "Write to a Redis Cluster, which is found through the nodes in redis.uri, or redis.host."),
-        text("redis.sentinel.username", "Username for the sentinels, if redis.uri uses redis-sentinel://.").or(""),
+        ConfigKey::new(
+            "redis.timeout",
+            ConfigType::Long,
+            "How long to wait for the server, in seconds.",
+        )
+        .or("60")
+        .check(checks::at_least_one),
+        flag(
+            "redis.cluster",
+            "Write to a Redis Cluster, which is found through the nodes in redis.uri, or redis.host.",
+        ),
+        text(
+            "redis.sentinel.username",
+            "Username for the sentinels, if redis.uri uses redis-sentinel://.",
+        )
+        .or(""),
         text("redis.sentinel.password", "Password for the sentinels, if they require one.").or(""),
         flag("redis.tls", "Encrypt the connection, as rediss:// does."),
         flag("redis.insecure", "Accept any server certificate."),
-        text("redis.cacert", "PEM file with trusted certificates. Defaults to the system's certificates.").or(""),
+        text(
+            "redis.cacert",
+            "PEM file with trusted certificates. Defaults to the system's certificates.",
+        )
+        .or(""),
         text("redis.key.file", "PEM file with the client's private key.").or(""),
         text("redis.key.cert", "PEM file with the client's certificate chain.").or(""),
         text("redis.key.password", "Password of the client's key.").or(""),

@@ -27,9 +27,8 @@ fn fields(schema: &Schema) -> Result<Vec<Field>, ConnectError> {
 }
 
 fn field(name: &str, schema: Option<&Schema>) -> Result<Field, ConnectError> {
-    let refused = |reason| {
-        ConnectError::data(format!("field {name} cannot be a Parquet column: {reason}"))
-    };
+    let refused =
+        |reason| ConnectError::data(format!("field {name} cannot be a Parquet column: {reason}"));
     let schema = schema.ok_or_else(|| refused("it has no schema"))?;
     let (unit, is_utc) = (TimeUnit::Milliseconds, true);
     let kind = match (schema.kind, schema.name.as_deref()) {

@@ -145,23 +145,20 @@ pub fn store_settings(
     };
     let customer_key =
         properties.get(CUSTOMER_KEY).map(|key| key.trim()).filter(|key| !key.is_empty());
-    store.encryption = match (
-        given("s3.ssea.name").as_deref(),
-        given("s3.sse.kms.key.id"),
-        customer_key,
-    ) {
-        (None, None, None) => None,
-        (Some("AES256"), None, None) => Some(Encryption::Managed),
-        (None | Some("aws:kms"), key_id, None) => Some(Encryption::Kms(key_id)),
-        (None | Some("AES256"), None, Some(key)) => {
-            Some(Encryption::Customer(Secret(key.to_owned())))
-        }
-        _ => {
-            return Err(ConnectError::config(format!(
-                "s3.sse.kms.key.id requires s3.ssea.name=aws:kms, and {CUSTOMER_KEY} requires \
+    store.encryption =
+        match (given("s3.ssea.name").as_deref(), given("s3.sse.kms.key.id"), customer_key) {
+            (None, None, None) => None,
+            (Some("AES256"), None, None) => Some(Encryption::Managed),
+            (None | Some("aws:kms"), key_id, None) => Some(Encryption::Kms(key_id)),
+            (None | Some("AES256"), None, Some(key)) => {
+                Some(Encryption::Customer(Secret(key.to_owned())))
+            }
+            _ => {
+                return Err(ConnectError::config(format!(
+                    "s3.sse.kms.key.id requires s3.ssea.name=aws:kms, and {CUSTOMER_KEY} requires \
                  AES256"
-            )));
-        }
-    };
+                )));
+            }
+        };
     Ok(store)
 }

@@ -59,30 +59,57 @@ fn long(name: &'static str, documentation: &'static str) -> ConfigKey {
 
 fn bucket_keys() -> Vec<ConfigKey> {
     vec![
-        text("s3.bucket.name", "Name of the bucket.").importance(Importance::High).check(checks::non_empty),
+        text("s3.bucket.name", "Name of the bucket.")
+            .importance(Importance::High)
+            .check(checks::non_empty),
         text("s3.region", "Region of the bucket.").or("us-west-2"),
-        text("store.url", "Address of a server that is compatible with S3, such as http://localhost:9000.").or_null(),
-        flag("s3.path.style.access.enabled", "Put the bucket name in the path of store.url instead of in the host name.").or("true"),
-        text("aws.access.key.id", "Access key ID. By default, the worker's environment variables, profile file or role \
-             are used.").or(""),
+        text(
+            "store.url",
+            "Address of a server that is compatible with S3, such as http://localhost:9000.",
+        )
+        .or_null(),
+        flag(
+            "s3.path.style.access.enabled",
+            "Put the bucket name in the path of store.url instead of in the host name.",
+        )
+        .or("true"),
+        text(
+            "aws.access.key.id",
+            "Access key ID. By default, the worker's environment variables, profile file or role \
+             are used.",
+        )
+        .or(""),
         text("aws.secret.access.key", "Secret access key.").or(""),
-        text("s3.ssea.name", "Server-side encryption: AES256 (optionally with s3.sse.customer.key) or aws:kms.")
-            .or("")
-            .check(|name, value| checks::one_of(name, value, &["", "AES256", "aws:kms"])),
+        text(
+            "s3.ssea.name",
+            "Server-side encryption: AES256 (optionally with s3.sse.customer.key) or aws:kms.",
+        )
+        .or("")
+        .check(|name, value| checks::one_of(name, value, &["", "AES256", "aws:kms"])),
         text("s3.sse.kms.key.id", "ID of the KMS key for server-side encryption.").or(""),
         int("s3.part.size", "Part size for multipart uploads, in bytes. At least 5 MiB.")
             .or("26214400")
             .check(|name, value| within(name, value, PART_BYTES_MIN as i64..=i32::MAX.into())),
-        long("s3.buffer.memory", "Maximum bytes buffered in a task's open files. Above this, the files of the largest \
-             partition are rotated.")
-            .or("268435456")
-            .check(checks::at_least_one),
-        long("s3.retry.backoff.ms", "Initial backoff after a failed request. The backoff doubles, and requests are retried \
-             indefinitely.")
-            .or("200")
-            .check(checks::at_least_zero),
-        flag("enable.conditional.writes", "Fail instead of overwriting a larger object that another task has written in the \
-             meantime.").or("true"),
+        long(
+            "s3.buffer.memory",
+            "Maximum bytes buffered in a task's open files. Above this, the files of the largest \
+             partition are rotated.",
+        )
+        .or("268435456")
+        .check(checks::at_least_one),
+        long(
+            "s3.retry.backoff.ms",
+            "Initial backoff after a failed request. The backoff doubles, and requests are retried \
+             indefinitely.",
+        )
+        .or("200")
+        .check(checks::at_least_zero),
+        flag(
+            "enable.conditional.writes",
+            "Fail instead of overwriting a larger object that another task has written in the \
+             meantime.",
+        )
+        .or("true"),
         text("storage.class", "Storage implementation. Only Confluent's S3 class is supported.")
             .or(STORAGE)
             .check(|name, value| checks::one_of(name, value, &[STORAGE])),
@@ -111,11 +138,8 @@ fn format_keys() -> Vec<ConfigKey> {
             .check(|name, value| {
                 checks::one_of(name, value, &["null", "deflate", "snappy", "zstandard"])
             }),
-        flag(
-            "enhanced.avro.schema.support",
-            "Preserve enums and package names in Avro schemas.",
-        )
-        .or("true"),
+        flag("enhanced.avro.schema.support", "Preserve enums and package names in Avro schemas.")
+            .or("true"),
         flag(
             "connect.meta.data",
             "Include Connect schema names, versions and parameters in Avro schemas.",
@@ -141,24 +165,41 @@ fn format_keys() -> Vec<ConfigKey> {
 
 fn record_keys() -> Vec<ConfigKey> {
     vec![
-        flag("store.kafka.keys", "Write record keys to a separate object alongside the values.").or("false"),
+        flag("store.kafka.keys", "Write record keys to a separate object alongside the values.")
+            .or("false"),
         text("keys.format.class", "Format of keys.")
             .or(AVRO)
             .check(|name, value| checks::one_of(name, value, &[JSON, AVRO, PARQUET, BYTES])),
-        flag("store.kafka.headers", "Write record headers to a separate object alongside the values.").or("false"),
+        flag(
+            "store.kafka.headers",
+            "Write record headers to a separate object alongside the values.",
+        )
+        .or("false"),
         text("headers.format.class", "Format of headers. ByteArrayFormat is not supported.")
             .or(AVRO)
             .check(|name, value| checks::one_of(name, value, &[JSON, AVRO, PARQUET])),
-        text("behavior.on.null.values", "How to handle a record with a null value: fail, ignore, or write (which stores its \
-             key in the tombstone directory).")
-            .or("fail")
-            .check(|name, value| checks::one_of_any_case(name, value, &["fail", "ignore", "write"])),
-        flag("report.null.values.to.dlq", "Send ignored records to the dead-letter queue, if one is configured and errors are \
-             tolerated.").or("true"),
-        text("schema.compatibility", "Which schema versions are projected onto an open file's schema: none with NONE, older \
-             versions with BACKWARD or FULL, newer versions with FORWARD.")
-            .or("NONE")
-            .check(|name, value| checks::one_of_any_case(name, value, &["NONE", "BACKWARD", "FORWARD", "FULL"])),
+        text(
+            "behavior.on.null.values",
+            "How to handle a record with a null value: fail, ignore, or write (which stores its \
+             key in the tombstone directory).",
+        )
+        .or("fail")
+        .check(|name, value| checks::one_of_any_case(name, value, &["fail", "ignore", "write"])),
+        flag(
+            "report.null.values.to.dlq",
+            "Send ignored records to the dead-letter queue, if one is configured and errors are \
+             tolerated.",
+        )
+        .or("true"),
+        text(
+            "schema.compatibility",
+            "Which schema versions are projected onto an open file's schema: none with NONE, older \
+             versions with BACKWARD or FULL, newer versions with FORWARD.",
+        )
+        .or("NONE")
+        .check(|name, value| {
+            checks::one_of_any_case(name, value, &["NONE", "BACKWARD", "FORWARD", "FULL"])
+        }),
     ]
 }
 

@@ -31,7 +31,8 @@ pub(crate) async fn show(
     entries.sort_by_key(|entry| {
         (!is_own(entry.source), entry.source == ConfigSource::Default, entry.name.clone())
     });
-    let head = html! { th { "Setting" } th { "Value" } th.wide { "Source" } th.wide { "Overrides" } };
+    let head =
+        html! { th { "Setting" } th { "Value" } th.wide { "Source" } th.wide { "Overrides" } };
     let rows = html! { @for entry in &entries { (row(visit, entry, is_editable)) } };
     let entries = html! { div.settings { (table("Configuration", head, rows)) } };
     if !is_editable {

@@ -150,10 +150,7 @@ impl ConsumerGroup {
                     "it did not revoke partitions within its rebalance timeout",
                 )
             } else if has_passed(timers.join) {
-                (
-                    CauseKind::RebalanceTimedOut,
-                    "it did not rejoin within its rebalance timeout",
-                )
+                (CauseKind::RebalanceTimedOut, "it did not rejoin within its rebalance timeout")
             } else if has_passed(timers.sync) {
                 let reason = "it did not sync within its rebalance timeout";
                 (CauseKind::SyncTimedOut, reason)

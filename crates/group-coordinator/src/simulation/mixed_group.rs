@@ -538,7 +538,11 @@ impl MixedGroup {
         for client in self.clients.iter().filter(|client| !sleeps(client)) {
             if let Some(owned) = owners.get(client.id.as_str()) {
                 let foreign: Vec<&i32> = client.owned.difference(owned).collect();
-                assert!(foreign.is_empty(), "{} wrongly believes that it owns {foreign:?}", client.id);
+                assert!(
+                    foreign.is_empty(),
+                    "{} wrongly believes that it owns {foreign:?}",
+                    client.id
+                );
             }
         }
     }

@@ -251,7 +251,11 @@ impl StreamsGroupRun {
         for client in &self.clients {
             if let Some(holding) = holdings.get(client.id.as_str()) {
                 let foreign: Vec<_> = client.owned.active.difference(&holding.active).collect();
-                assert!(foreign.is_empty(), "{} wrongly believes that it owns {foreign:?}", client.id);
+                assert!(
+                    foreign.is_empty(),
+                    "{} wrongly believes that it owns {foreign:?}",
+                    client.id
+                );
             }
         }
     }

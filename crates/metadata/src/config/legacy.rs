@@ -64,7 +64,8 @@ fn endpoint(
         .collect();
     let old = old.join(" and ");
     if given.contains_key(today) {
-        notices.push(Notice::Warn(format!("{old} is ignored: {today} is set and takes precedence")));
+        notices
+            .push(Notice::Warn(format!("{old} is ignored: {today} is set and takes precedence")));
         return;
     }
     let host = host.unwrap_or_default();

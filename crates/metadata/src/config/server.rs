@@ -138,7 +138,9 @@ impl ServerConfig {
             let is_list = broker::find(name)?.key.kind == Kind::List;
             let is_repeated = list_items(value).count() > list_items(kept).count();
             (is_list && is_repeated).then(|| {
-                Notice::Warn(format!("{name} contains duplicate items, which are ignored: {name}={kept}"))
+                Notice::Warn(format!(
+                    "{name} contains duplicate items, which are ignored: {name}={kept}"
+                ))
             })
         })
     }
@@ -222,8 +224,7 @@ pub fn ignored_keys(given: &Values) -> impl Iterator<Item = &str> {
 fn unknown(name: &str) -> Notice {
     let known = broker::all().map(|entry| entry.key.name).chain(absent::all());
     if listener::has_prefix(name) {
-        let hint =
-            "only TLS, SASL and connection settings can be set per listener";
+        let hint = "only TLS, SASL and connection settings can be set per listener";
         return Notice::Warn(format!("{name} is ignored; hint: {hint}"));
     }
     let hint = match nearest(name, known) {

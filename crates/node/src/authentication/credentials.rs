@@ -46,7 +46,8 @@ impl PeerListener<'_> {
         }
         let Self { name, protocol, mechanism_key } = self;
         let failed = |error: &dyn std::error::Error| {
-            let primary = format!("cannot connect to listener {name} of other nodes using {protocol}");
+            let primary =
+                format!("cannot connect to listener {name} of other nodes using {protocol}");
             StartError::caused(primary, error)
         };
         let mechanism = values.text(mechanism_key).unwrap_or_default();
@@ -58,9 +59,10 @@ impl PeerListener<'_> {
             let is_enabled = list_items(&enabled).any(|enabled| enabled == mechanism);
             if *mechanism_key == BROKERS && !is_enabled {
                 let detail = format!("{mechanism} is not among sasl.enabled.mechanisms of {name}");
-                return Err(StartError::config(mechanism_key, detail)
-                    .hint("all nodes share this configuration: enable the mechanism, or choose one \
-                         that is enabled"));
+                return Err(StartError::config(mechanism_key, detail).hint(
+                    "all nodes share this configuration: enable the mechanism, or choose one \
+                         that is enabled",
+                ));
             }
             let found = own_module(name, known, values, file).map_err(|error| failed(&error))?;
             module = Some(text(&found));
@@ -133,7 +135,10 @@ pub fn node_login(
     disk: &dyn Disk,
 ) -> Result<String, StartError> {
     let failed = |error: &dyn std::error::Error| {
-        StartError::caused(format!("cannot authenticate to listener {listener} using {mechanism}"), error)
+        StartError::caused(
+            format!("cannot authenticate to listener {listener} using {mechanism}"),
+            error,
+        )
     };
     let known = Mechanism::from_name(mechanism).map_err(|error| failed(&error))?;
     let file = login_file::read(disk)?;

@@ -22,14 +22,18 @@ pub(crate) enum LoginOutcome {
 
 /// Kafka's metric names, without their common prefix.
 const ALL: [(LoginOutcome, &str, &str); 5] = [
-    (LoginOutcome::Successful, "successful_authentication", "Connections that authenticated successfully"),
-    (LoginOutcome::Failed, "failed_authentication", "Connections that failed to authenticate"),
-    (LoginOutcome::Renewed, "successful_reauthentication", "Successful reauthentications on open connections"),
     (
-        LoginOutcome::RenewalFailed,
-        "failed_reauthentication",
-        "Failed reauthentications",
+        LoginOutcome::Successful,
+        "successful_authentication",
+        "Connections that authenticated successfully",
     ),
+    (LoginOutcome::Failed, "failed_authentication", "Connections that failed to authenticate"),
+    (
+        LoginOutcome::Renewed,
+        "successful_reauthentication",
+        "Successful reauthentications on open connections",
+    ),
+    (LoginOutcome::RenewalFailed, "failed_reauthentication", "Failed reauthentications"),
     (
         LoginOutcome::Expired,
         "expired_connections_killed",

@@ -82,8 +82,11 @@ impl ProtocolMap {
         let mut mapped = Vec::new();
         for entry in list_items(config.text(MAP).unwrap_or_default()) {
             let Some((name, protocol)) = entry.split_once(':') else {
-                return Err(StartError::config(MAP, format!("{entry} is not in the form NAME:PROTOCOL"))
-                    .hint("specify pairs, for example EXTERNAL:SSL,INTERNAL:SASL_PLAINTEXT"));
+                return Err(StartError::config(
+                    MAP,
+                    format!("{entry} is not in the form NAME:PROTOCOL"),
+                )
+                .hint("specify pairs, for example EXTERNAL:SSL,INTERNAL:SASL_PLAINTEXT"));
             };
             let Some(known) = SecurityProtocol::of_name(protocol) else {
                 let detail = format!("Invalid security protocol `{}`", protocol.trim());

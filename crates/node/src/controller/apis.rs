@@ -233,7 +233,9 @@ pub(crate) async fn ask_broker(
             for piece in pieces {
                 match piece {
                     Piece::Bytes(bytes) => framed.extend_from_slice(&bytes),
-                    Piece::File(_) => return Err(format!("{api} cannot return records on a controller listener")),
+                    Piece::File(_) => {
+                        return Err(format!("{api} cannot return records on a controller listener"));
+                    }
                 }
             }
             Ok(framed.freeze())

@@ -56,9 +56,10 @@ pub(super) fn check_listeners(
                 "listener {listener} of broker {} uses a security protocol other than {}",
                 broker.id, own.protocol
             );
-            return Err(StartError::new(REFUSED, detail)
-                .hint("map the listener to the same protocol in listener.security.protocol.map on \
-                     every broker"));
+            return Err(StartError::new(REFUSED, detail).hint(
+                "map the listener to the same protocol in listener.security.protocol.map on \
+                     every broker",
+            ));
         }
     }
     Ok(())

@@ -274,7 +274,9 @@ impl BrokerRegistration {
             }
         };
         if tokio::time::timeout(wait_max, shutting_down).await.is_err() {
-            tracing::warn!("controlled shutdown failed: timed out waiting for the controller's approval");
+            tracing::warn!(
+                "controlled shutdown failed: timed out waiting for the controller's approval"
+            );
         }
     }
 

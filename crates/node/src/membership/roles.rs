@@ -85,8 +85,10 @@ impl Membership {
                 .hint(format!("add {LISTENERS}=CONTROLLER, and CONTROLLER://:9093 to listeners")));
         }
         if !voters.is_empty() && !voters.iter().any(|voter| voter.starts_with(&own)) {
-            let detail =
-                format!("{} does not include node {node_id}, which is a controller", voters.join(","));
+            let detail = format!(
+                "{} does not include node {node_id}, which is a controller",
+                voters.join(",")
+            );
             return Err(StartError::config(VOTERS, detail).hint(format!(
                 "add {node_id}@HOST:PORT on every node, or set process.roles=broker"
             )));
@@ -126,8 +128,11 @@ pub(crate) fn require_controllers(config: &ServerConfig) -> Result<(), StartErro
         return Ok(());
     }
     if config.list(SERVERS).is_empty() && config.list(VOTERS).is_empty() {
-        return Err(StartError::config(SERVERS, "a broker needs controllers, but none are configured")
-            .hint("specify the addresses of the controllers, for example controller-1:9093"));
+        return Err(StartError::config(
+            SERVERS,
+            "a broker needs controllers, but none are configured",
+        )
+        .hint("specify the addresses of the controllers, for example controller-1:9093"));
     }
     let names = config.list(LISTENERS);
     let Some(name) = names.first() else {

@@ -66,11 +66,10 @@ impl Endpoints {
         let advertised_controller = advertised_controller(config, &controller, &protocols)?;
         if !has_role(config, "broker") {
             if controller.is_empty() {
-                return Err(StartError::config(
-                    "listeners",
-                    "has no listener for the controller",
-                )
-                .hint("add controller.listener.names=CONTROLLER, and CONTROLLER://:9093 here"));
+                return Err(StartError::config("listeners", "has no listener for the controller")
+                    .hint(
+                        "add controller.listener.names=CONTROLLER, and CONTROLLER://:9093 here",
+                    ));
             }
             let (advertised, inter_broker) = (Vec::new(), String::new());
             return Ok(Self {

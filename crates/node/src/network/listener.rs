@@ -75,8 +75,10 @@ impl Bound {
             StartError::new(format!("cannot listen on {endpoint}"), error)
         };
         let address = resolve(&endpoint).map_err(|error| {
-            failed(&error).hint("specify a host name or address of this machine, or leave the host empty for all \
-                 interfaces")
+            failed(&error).hint(
+                "specify a host name or address of this machine, or leave the host empty for all \
+                 interfaces",
+            )
         })?;
         let bound = listen(address, options).and_then(|socket| {
             let listener = TcpListener::from_std(socket.into())?;

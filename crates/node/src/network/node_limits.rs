@@ -63,7 +63,9 @@ impl NodeLimits {
         }
         let kinds: [(&str, &str, fn(&HeldBack) -> i64); 2] = [
             ("connection_accept", "due to its connection rate limit", |time| time.served_ms),
-            ("ip_connection_accept", "due to per-IP connection rate limits", |time| time.refused_ms),
+            ("ip_connection_accept", "due to per-IP connection rate limits", |time| {
+                time.refused_ms
+            }),
         ];
         for (kind, reason, milliseconds) in kinds {
             let name = format!("kafka_server_socket_server_metrics_{kind}_throttle_time_seconds");

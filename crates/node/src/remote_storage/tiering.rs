@@ -125,7 +125,8 @@ impl RunningTiering {
 pub(crate) fn refuse_tiered_topics(image: &MetadataImage) -> Result<(), StartError> {
     let hint = format!("start with {SYSTEM_ENABLE}=true and {STORE_URL}");
     if let Some(topic) = image.diskless_topics().next() {
-        let detail = format!("it has {DISKLESS_ENABLE}=true, but this broker has no object storage");
+        let detail =
+            format!("it has {DISKLESS_ENABLE}=true, but this broker has no object storage");
         let primary = format!("cannot serve the diskless topic {}", topic.name);
         return Err(StartError::new(primary, detail).hint(hint));
     }

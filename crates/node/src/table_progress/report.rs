@@ -99,7 +99,8 @@ impl TableReports {
         metrics.gauges("ottla_iceberg_lag_offsets", help, series(|report| report.lag_offsets))?;
         let help = "How long records have been waiting to be written to the topic's Iceberg table";
         metrics.gauges("ottla_iceberg_lag_seconds", help, series(|report| report.lag_seconds))?;
-        let help = "Records that could not be converted to complete rows, over the lifetime of the table";
+        let help =
+            "Records that could not be converted to complete rows, over the lifetime of the table";
         metrics.gauges("ottla_iceberg_bad_records", help, series(|report| report.bad_records))?;
         let help = "Gaps where the log lost records, over the lifetime of the table";
         metrics.gauges("ottla_iceberg_gaps", help, series(|report| report.gaps))

@@ -23,7 +23,8 @@ impl Container {
         if !(3..=24).contains(&account.len()) || !account.chars().all(is_plain) {
             return Err(
                 "the name of a storage account must consist of 3 to 24 lowercase letters and \
-                 digits".into()
+                 digits"
+                    .into(),
             );
         }
         let is_word = |word: &str| !word.is_empty() && word.chars().all(is_plain);

@@ -69,7 +69,8 @@ impl<'a> Access<'a> {
                 let pairs = split_sas(token.trim()).ok().filter(|pairs| {
                     pairs.iter().any(|(name, _)| name == "sig") && !token.contains("://")
                 });
-                let form = "a SAS token must be the query string of a SAS URL, such as sv=…&sp=…&sig=…";
+                let form =
+                    "a SAS token must be the query string of a SAS URL, such as sv=…&sp=…&sig=…";
                 AzureCredential::SASToken(pairs.ok_or(form)?)
             }
             None => return self.add_identity(builder),

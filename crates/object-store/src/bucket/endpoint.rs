@@ -29,8 +29,10 @@ pub(crate) fn parse(service: &str, text: &str) -> Result<String, String> {
 pub(crate) fn check_name(what: &str, name: &str) -> Result<(), String> {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-._".contains(letter);
     if !name.starts_with(char::is_alphanumeric) || !name.chars().all(is_plain) {
-        return Err(format!("the name of a {what} must start with a letter or digit and contain only letters, \
-             digits, - . and _"));
+        return Err(format!(
+            "the name of a {what} must start with a letter or digit and contain only letters, \
+             digits, - . and _"
+        ));
     }
     Ok(())
 }

@@ -76,9 +76,9 @@ impl Format for Avro {
             Some(schema) => describe::text(self, schema)?,
         };
         let parsed = AvroSchema::parse(&text, &[], false);
-        parsed
-            .map(|parsed| parsed.canonical_text())
-            .map_err(|error| ConnectError::data(format!("cannot derive an Avro schema for this data: {error}")))
+        parsed.map(|parsed| parsed.canonical_text()).map_err(|error| {
+            ConnectError::data(format!("cannot derive an Avro schema for this data: {error}"))
+        })
     }
 
     fn write(

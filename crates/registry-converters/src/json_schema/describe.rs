@@ -110,7 +110,8 @@ impl Describer<'_> {
     }
 
     fn shape(&mut self, schema: &Schema) -> Result<Shape, ConnectError> {
-        let missing = || ConnectError::data("the array or map schema is missing its key or value schema");
+        let missing =
+            || ConnectError::data("the array or map schema is missing its key or value schema");
         let element = || schema.element.as_deref().ok_or_else(missing);
         let typed = |name: &str| vec![member("type", name)];
         let own = TYPES.iter().find(|(kind, ..)| *kind == schema.kind);

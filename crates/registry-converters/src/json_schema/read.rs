@@ -56,7 +56,8 @@ impl Reader<'_> {
         around: Option<&Around<'_>>,
     ) -> Result<Value, ConnectError> {
         let model = self.model;
-        let unknown = || ConnectError::data("the schema refers to a struct that does not enclose it");
+        let unknown =
+            || ConnectError::data("the schema refers to a struct that does not enclose it");
         let (schema, around) = Around::resolve(schema, around).ok_or_else(unknown)?;
         let inside = Around::fields_of(schema, around);
         match (model.kind(id), json, &schema.element) {

@@ -174,7 +174,9 @@ fn annotate(schema: &mut Schema, declared: &Type) {
     let text = matches!(declared.kind, Kind::Any).then(|| Json::String(format!("{default:#}")));
     match value_of_json(Some(&Arc::new(schema.clone())), text.as_ref().unwrap_or(default)) {
         Ok(default) => schema.default = Some(default),
-        Err(error) => tracing::warn!(%error, %default, "ignoring an invalid default in a JSON Schema"),
+        Err(error) => {
+            tracing::warn!(%error, %default, "ignoring an invalid default in a JSON Schema")
+        }
     }
 }
 

@@ -109,8 +109,12 @@ impl File<'_> {
                 for branch in &field.schema.fields {
                     let (kind, options) =
                         self.kind(&branch.name, &branch.schema, &mut inner, true)?;
-                    let missing =
-                        || ConnectError::data(format!("{} of {union} has no field number", branch.name));
+                    let missing = || {
+                        ConnectError::data(format!(
+                            "{} of {union} has no field number",
+                            branch.name
+                        ))
+                    };
                     let tag = self::tag(&branch.schema).ok_or_else(missing)?;
                     // Writing to a string never fails.
                     let _ = writeln!(branches, "{kind} {} = {tag}{options};", branch.name);

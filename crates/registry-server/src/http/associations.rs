@@ -341,8 +341,7 @@ fn find(
     let resource_id = given(request.resource_id);
     let (name, namespace) = (given(request.resource_name), given(request.resource_namespace));
     if resource_id.is_none() && (name.is_none() || namespace.is_none()) {
-        let message =
-            "Error while getting associations: specify a resource ID, or a resource name and \
+        let message = "Error while getting associations: specify a resource ID, or a resource name and \
              namespace";
         return Err(Refusal::plain(500, message));
     }

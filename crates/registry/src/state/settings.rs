@@ -110,8 +110,7 @@ pub enum PolicyName {
 }
 
 /// The error message for [`PolicyName::Logical`].
-pub(super) const NO_LOGICAL: &str =
-    "The compatibility policy LOGICAL is not supported. Set compatibilityPolicy to STRICT or \
+pub(super) const NO_LOGICAL: &str = "The compatibility policy LOGICAL is not supported. Set compatibilityPolicy to STRICT or \
      LENIENT.";
 
 impl From<PolicyName> for Policy {

@@ -128,7 +128,10 @@ impl Event {
     fn from_added(record: RemoteLogSegmentMetadataRecord) -> Result<Event, String> {
         let (start_offset, end_offset) = (record.start_offset, record.end_offset);
         if record.remote_log_segment_state != SegmentState::CopyStarted as i8 {
-            return Err(format!("invalid initial segment state {}", record.remote_log_segment_state));
+            return Err(format!(
+                "invalid initial segment state {}",
+                record.remote_log_segment_state
+            ));
         }
         if start_offset < 0 || end_offset < start_offset {
             return Err(format!("invalid segment offsets {start_offset} to {end_offset}"));
@@ -164,8 +167,8 @@ impl Event {
 
     fn from_updated(record: RemoteLogSegmentMetadataUpdateRecord) -> Result<Event, String> {
         let id = record.remote_log_segment_state;
-        let state =
-            SegmentState::from_id(id).ok_or_else(|| format!("{id} is not a valid segment state"))?;
+        let state = SegmentState::from_id(id)
+            .ok_or_else(|| format!("{id} is not a valid segment state"))?;
         let topic = record.remote_log_segment_id.topic_id_partition;
         Ok(Event {
             partition: PartitionId {

@@ -125,7 +125,10 @@ impl SaslSession {
                 error_code: ErrorCode::IllegalSaslState.code(),
                 ..SaslHandshakeResponse::default()
             };
-            return Answer::RespondAndClose(response, "SaslHandshake during authentication".to_owned());
+            return Answer::RespondAndClose(
+                response,
+                "SaslHandshake during authentication".to_owned(),
+            );
         }
         if !matches!(self.state, State::Idle) {
             return Answer::Close("SaslHandshake after failed authentication".to_owned());

@@ -69,7 +69,9 @@ impl ScramServer {
         match std::mem::replace(&mut self.state, State::Ended) {
             State::New => self.challenge(message, find),
             State::Challenged(challenge) => self.verify(message, *challenge),
-            State::Ended => Err(LoginError::invalid("Unexpected message after the end of authentication")),
+            State::Ended => {
+                Err(LoginError::invalid("Unexpected message after the end of authentication"))
+            }
         }
     }
 

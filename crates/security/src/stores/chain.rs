@@ -32,9 +32,7 @@ fn is_ordered(certificates: &[Certificate]) -> bool {
 }
 
 fn broken() -> StoreError {
-    StoreError::format(
-        "Certificate chain is not valid: it contains an unrelated certificate",
-    )
+    StoreError::format("Certificate chain is not valid: it contains an unrelated certificate")
 }
 
 /// Builds a certificate's chain from the other certificates in a store.

@@ -116,7 +116,10 @@ impl<'a> Encoder<'a> {
             }
             _ => {
                 let word = Kind::Primitive(primitive).word();
-                return Err(Error::data(format!("{}: {value} is not a valid {word}", self.place())));
+                return Err(Error::data(format!(
+                    "{}: {value} is not a valid {word}",
+                    self.place()
+                )));
             }
         }
         Ok(())

@@ -105,7 +105,9 @@ async fn headers_and_body(request: Request) -> Result<(HeaderMap, Json), Refusal
 /// Returns a string field of the request body.
 fn statement<'b>(body: &'b Json, member: &str) -> Result<&'b str, Refusal> {
     let text = body.get(member).and_then(Json::as_str);
-    text.ok_or_else(|| Refusal::new(BAD_REQUEST, format!("The request body has no '{member}' field")))
+    text.ok_or_else(|| {
+        Refusal::new(BAD_REQUEST, format!("The request body has no '{member}' field"))
+    })
 }
 
 /// Returns true if the request has the parameter `warnings=true`.

@@ -104,8 +104,9 @@ impl ForwardedRows {
         loop {
             let mut found = FoundRows::default();
             while let Some(line) = self.lines.next() {
-                decode(line.trim_ascii(), &mut found, problems)
-                    .ok_or_else(|| format!("cannot decode the response from server {}", self.host))?;
+                decode(line.trim_ascii(), &mut found, problems).ok_or_else(|| {
+                    format!("cannot decode the response from server {}", self.host)
+                })?;
             }
             if !found.rows.is_empty() || !found.keys.is_empty() {
                 return Ok(Some(found));

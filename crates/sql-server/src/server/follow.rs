@@ -280,9 +280,7 @@ fn decide(
 /// cannot read.
 fn hindrance(history: &History, entry: &Entry) -> Option<String> {
     let (first, _) = history.unread.as_ref().filter(|(first, _)| *first < entry.offset)?;
-    Some(format!(
-        "the preceding statement at offset {first} was written by a later release"
-    ))
+    Some(format!("the preceding statement at offset {first} was written by a later release"))
 }
 
 /// Decodes a record, or returns `None` if it is not a command.

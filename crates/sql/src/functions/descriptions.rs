@@ -26,7 +26,10 @@ const DESCRIPTIONS: [(&str, &str); 149] = [
     ("ATAN2", "Polar angle of the point with coordinates y and x, in radians."),
     ("ATTR", "The value that all rows in the group share, or null if they differ."),
     ("AVG", "Mean of the numbers that are not null."),
-    ("BIGINT_FROM_BYTES", "Converts 8 bytes to a BIGINT. The byte order is 'BIG_ENDIAN' or 'LITTLE_ENDIAN'."),
+    (
+        "BIGINT_FROM_BYTES",
+        "Converts 8 bytes to a BIGINT. The byte order is 'BIG_ENDIAN' or 'LITTLE_ENDIAN'.",
+    ),
     ("CBRT", "Cube root."),
     ("CEIL", "The smallest integer greater than or equal to the argument."),
     ("CHR", "The character for a code point or an escape sequence such as '\\u0041'."),
@@ -45,12 +48,18 @@ const DESCRIPTIONS: [(&str, &str); 149] = [
     ("COT", "Cotangent of an angle in radians."),
     ("COUNT", "Number of rows, or number of non-null values if a column is given."),
     ("COUNT_DISTINCT", "Number of distinct values. Large counts are approximate."),
-    ("CUBE_EXPLODE", "A row for each combination of the elements, with nulls for the omitted elements."),
+    (
+        "CUBE_EXPLODE",
+        "A row for each combination of the elements, with nulls for the omitted elements.",
+    ),
     ("DATEADD", "Adds a number of units, such as DAYS, to a date."),
     ("DATESUB", "Subtracts a number of units, such as DAYS, from a date."),
     ("DATETOSTRING", "Formats days since the Unix epoch as a string. Superseded by FORMAT_DATE."),
     ("DEGREES", "Converts radians to degrees."),
-    ("DOUBLE_FROM_BYTES", "Converts 8 bytes to a DOUBLE. The byte order is 'BIG_ENDIAN' or 'LITTLE_ENDIAN'."),
+    (
+        "DOUBLE_FROM_BYTES",
+        "Converts 8 bytes to a DOUBLE. The byte order is 'BIG_ENDIAN' or 'LITTLE_ENDIAN'.",
+    ),
     (
         "EARLIEST_BY_OFFSET",
         "The first value in the group, or the first N values. Nulls are included if the last \
@@ -76,7 +85,10 @@ const DESCRIPTIONS: [(&str, &str); 149] = [
         "Formats a timestamp with a Java DateTimeFormatter pattern. The time zone defaults to \
          UTC.",
     ),
-    ("FROM_BYTES", "Converts bytes to a string in the encoding 'hex', 'utf8', 'ascii' or 'base64'."),
+    (
+        "FROM_BYTES",
+        "Converts bytes to a string in the encoding 'hex', 'utf8', 'ascii' or 'base64'.",
+    ),
     ("FROM_DAYS", "Converts days since the Unix epoch to a date."),
     ("FROM_UNIXTIME", "Converts milliseconds since the Unix epoch to a timestamp."),
     ("GENERATE_SERIES", "The integers from a start value to an end value, with an optional step."),
@@ -94,7 +106,10 @@ const DESCRIPTIONS: [(&str, &str); 149] = [
         "Position of a substring, or 0 if not found. Optionally takes a start position and an \
          occurrence number.",
     ),
-    ("INT_FROM_BYTES", "Converts 4 bytes to an INTEGER. The byte order is 'BIG_ENDIAN' or 'LITTLE_ENDIAN'."),
+    (
+        "INT_FROM_BYTES",
+        "Converts 4 bytes to an INTEGER. The byte order is 'BIG_ENDIAN' or 'LITTLE_ENDIAN'.",
+    ),
     ("IS_JSON_STRING", "True if the string is valid JSON."),
     ("JSON_ARRAY_CONTAINS", "True if a JSON array contains the value."),
     ("JSON_ARRAY_LENGTH", "Number of elements in a JSON array."),
@@ -135,7 +150,10 @@ const DESCRIPTIONS: [(&str, &str); 149] = [
     ("POWER", "The first argument raised to the power of the second."),
     ("RADIANS", "Converts degrees to radians."),
     ("RANDOM", "A random number from 0 to 1."),
-    ("REDUCE", "Reduces an array or map to one value with a lambda, starting from an initial state."),
+    (
+        "REDUCE",
+        "Reduces an array or map to one value with a lambda, starting from an initial state.",
+    ),
     ("REGEXP_EXTRACT", "The first match of a pattern, or a capture group of that match."),
     ("REGEXP_EXTRACT_ALL", "All matches of a pattern, or a capture group of each match."),
     ("REGEXP_REPLACE", "Replaces all matches of a pattern in a string."),
@@ -181,16 +199,25 @@ const DESCRIPTIONS: [(&str, &str); 149] = [
         "Formats milliseconds since the Unix epoch as a string. Superseded by FORMAT_TIMESTAMP.",
     ),
     ("TIMESUB", "Subtracts a number of units, such as MINUTES, from a time."),
-    ("TOPK", "The N greatest values in the group, together with any additional columns from their rows."),
+    (
+        "TOPK",
+        "The N greatest values in the group, together with any additional columns from their rows.",
+    ),
     ("TOPKDISTINCT", "The N greatest distinct values of the group."),
     ("TO_BYTES", "Converts a string in the encoding 'hex', 'utf8', 'ascii' or 'base64' to bytes."),
     ("TO_JSON_STRING", "The value as JSON."),
-    ("TRANSFORM", "Applies a lambda to each element of an array, or to each key and value of a map."),
+    (
+        "TRANSFORM",
+        "Applies a lambda to each element of an array, or to each key and value of a map.",
+    ),
     ("TRIM", "Removes leading and trailing whitespace."),
     ("TRUNC", "Truncates to a number of decimal places, which defaults to 0."),
     ("UCASE", "Converts a string to uppercase."),
     ("UNIX_DATE", "Days since the Unix epoch for a date, or for today."),
-    ("UNIX_TIMESTAMP", "Milliseconds since the Unix epoch for a timestamp, or for the current time."),
+    (
+        "UNIX_TIMESTAMP",
+        "Milliseconds since the Unix epoch for a timestamp, or for the current time.",
+    ),
     ("URL_DECODE_PARAM", "Decodes a URL-encoded string."),
     ("URL_ENCODE_PARAM", "Encodes a string for use as a URL parameter."),
     ("URL_EXTRACT_FRAGMENT", "Part of the URL after #."),

@@ -31,10 +31,7 @@ impl Functions {
                 Expr::Call(name, arguments) => {
                     let first = CHOOSING.iter().find(|(choosing, _)| choosing == name);
                     let first = first.map_or(usize::MAX, |(_, first)| *first);
-                    (
-                        "used in conditional arguments",
-                        arguments.iter().skip(first).any(makes_rows),
-                    )
+                    ("used in conditional arguments", arguments.iter().skip(first).any(makes_rows))
                 }
                 _ => return,
             };

@@ -40,7 +40,9 @@ fn arithmetic(functions: &mut Functions) {
     for (suffix, sign) in [("ADD", 1), ("SUB", -1)] {
         let span = move |a: &[Datum]| -> Result<i64, String> {
             let unit = unit_milliseconds(text_of(a, 0)).ok_or("Unknown unit of time")?;
-            whole_of(a, 1).checked_mul(unit * sign).ok_or_else(|| "The interval is too long".to_owned())
+            whole_of(a, 1)
+                .checked_mul(unit * sign)
+                .ok_or_else(|| "The interval is too long".to_owned())
         };
         functions.strict(&format!("DATE{suffix}"), "UNIT, INTEGER, DATE", "DATE", move |a| {
             Ok(Datum::Date(day_of(whole_of(a, 2) * DAY + span(a)?)))

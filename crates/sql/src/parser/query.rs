@@ -155,7 +155,9 @@ impl Parser<'_> {
         let milliseconds = unit_milliseconds(&unit).ok_or_else(|| {
             self.error_at(at, &format!("Syntax Error\nUnknown unit of time '{unit}'"))
         })?;
-        number.checked_mul(milliseconds).ok_or_else(|| self.error_at(at, "The duration is too long"))
+        number
+            .checked_mul(milliseconds)
+            .ok_or_else(|| self.error_at(at, "The duration is too long"))
     }
 
     fn window(&mut self) -> Result<WindowClause> {

@@ -257,7 +257,9 @@ impl Planner<'_> {
         input: &Relation,
         call: &Expr,
     ) -> Result<(AggregateCall, SqlType, bool, bool)> {
-        let Expr::Call(name, arguments) = call else { refuse!("{call} is not an aggregate function") };
+        let Expr::Call(name, arguments) = call else {
+            refuse!("{call} is not an aggregate function")
+        };
         let is_count_star = is_count_star(names, call);
         let inside: Vec<_> = arguments.iter().map(|argument| names.inside(argument)).collect();
         let typed = inside

@@ -338,9 +338,9 @@ impl Clock {
                 let pattern = pattern.as_ref().map_err(Clone::clone);
                 pattern.and_then(|pattern| time::parse(pattern, text, &self.zone))
             }
-            (value, _) => {
-                value.and_then(Datum::as_i64).ok_or_else(|| "the column has no timestamp".to_owned())
-            }
+            (value, _) => value
+                .and_then(Datum::as_i64)
+                .ok_or_else(|| "the column has no timestamp".to_owned()),
         }?;
         if time < 0 { Err(format!("the timestamp {time} is negative")) } else { Ok(time) }
     }

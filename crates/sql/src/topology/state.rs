@@ -76,7 +76,8 @@ impl Serde for StateSerde {
     }
 
     fn deserialize(&self, _topic: &str, bytes: &Bytes) -> Result<Value> {
-        let broken = || Error::new(ErrorKind::Serialization, "the data is not a valid aggregate state");
+        let broken =
+            || Error::new(ErrorKind::Serialization, "the data is not a valid aggregate state");
         self.read(bytes).map(Value::new).ok_or_else(broken)
     }
 }

@@ -100,7 +100,10 @@ pub(super) fn assign(
 }
 
 fn refused(why: String) -> Error {
-    Error::new(ErrorKind::TaskAssignment, format!("the task assignor returned an invalid assignment: {why}"))
+    Error::new(
+        ErrorKind::TaskAssignment,
+        format!("the task assignor returned an invalid assignment: {why}"),
+    )
 }
 
 #[cfg(test)]

@@ -61,7 +61,11 @@ impl<T: Data> Serde for ListSerde<T> {
                 }
             }
             VARIABLE_SIZE => {}
-            other => return Err(Error::serialization(format!("{other} is not a valid list format marker"))),
+            other => {
+                return Err(Error::serialization(format!(
+                    "{other} is not a valid list format marker"
+                )));
+            }
         }
         let is_constant = bytes[0] == CONSTANT_SIZE;
         let mut entries = Vec::new();

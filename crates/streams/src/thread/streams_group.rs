@@ -86,7 +86,10 @@ pub(super) async fn heartbeat(
     let refusal = match group.member.poll().await {
         Ok(StreamsEvent::Heartbeat(view)) => return Ok(view),
         Ok(_) => {
-            return Err(Error::new(ErrorKind::TaskMigrated, "the thread was removed from the group"));
+            return Err(Error::new(
+                ErrorKind::TaskMigrated,
+                "the thread was removed from the group",
+            ));
         }
         Err(refusal) => refusal,
     };

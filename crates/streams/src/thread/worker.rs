@@ -626,9 +626,7 @@ fn beginnings(
 /// stopped.
 fn members_in_the_way(error: &Error) -> Option<&'static str> {
     match error.message() {
-        JVM_MEMBERS => {
-            Some("incompatible members, such as instances of Kafka Streams for the JVM")
-        }
+        JVM_MEMBERS => Some("incompatible members, such as instances of Kafka Streams for the JVM"),
         streams_group::OTHER_PROTOCOL => Some("members with another group.protocol"),
         streams_group::SAME_INSTANCE_ID => Some("a member with the same group.instance.id"),
         _ => None,

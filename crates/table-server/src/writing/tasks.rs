@@ -80,7 +80,10 @@ impl Tasks {
         self.running.values().for_each(|running| running.task.abort());
         for (topic, task) in std::mem::take(&mut self.ending) {
             if timeout(time_max, task).await.is_err() {
-                tracing::warn!(topic, "the node is shutting down before the last commit to the Iceberg table");
+                tracing::warn!(
+                    topic,
+                    "the node is shutting down before the last commit to the Iceberg table"
+                );
                 return;
             }
         }

@@ -100,7 +100,10 @@ async fn merge(
             if is_deleted { Ok(()) } else { merged.push(&row) }
         })?;
         if position != file.rows {
-            return Err(Error::invalid(&file.location, "its row count differs from its manifest entry"));
+            return Err(Error::invalid(
+                &file.location,
+                "its row count differs from its manifest entry",
+            ));
         }
     }
     merged.write(files).await

@@ -73,7 +73,11 @@ impl ExportQueue {
             outcomes,
         )?;
         let bytes = self.waiting.lock().bytes;
-        metrics.gauge("ottla_client_metrics_otlp_queue_bytes", "Bytes of pushes queued for the collector", bytes)
+        metrics.gauge(
+            "ottla_client_metrics_otlp_queue_bytes",
+            "Bytes of pushes queued for the collector",
+            bytes,
+        )
     }
 }
 

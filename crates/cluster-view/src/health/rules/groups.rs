@@ -175,8 +175,12 @@ pub(super) fn expiring(facts: &Facts) -> Vec<Finding> {
             rule: "offsets-expire",
             subject: Subject::Group(group.id.clone()),
             summary,
-            cause: "the offsets of an empty group expire after offsets.retention.minutes".to_owned(),
-            stake: format!("{}; the group would start over according to auto.offset.reset", waiting(group)),
+            cause: "the offsets of an empty group expire after offsets.retention.minutes"
+                .to_owned(),
+            stake: format!(
+                "{}; the group would start over according to auto.offset.reset",
+                waiting(group)
+            ),
             next_step: "start a consumer, or delete the group if it is not needed".to_owned(),
             record: None,
         })

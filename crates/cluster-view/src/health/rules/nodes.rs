@@ -16,10 +16,9 @@ pub(super) fn controllers(facts: &Facts) -> Vec<Finding> {
         subject: Subject::Quorum,
         summary: "has no majority available".to_owned(),
         cause,
-        stake:
-            "topics and settings cannot be changed, and partitions cannot fail over if a \
+        stake: "topics and settings cannot be changed, and partitions cannot fail over if a \
              broker fails"
-                .to_owned(),
+            .to_owned(),
         next_step: "start the controllers that are down".to_owned(),
         record: None,
     };
@@ -127,8 +126,9 @@ pub(super) fn disks(facts: &Facts) -> Vec<Finding> {
             summary,
             cause: format!("{} of {} are free", bytes(free), bytes(total)),
             stake: "its partitions reject writes once the disk is full".to_owned(),
-            next_step: "lower retention.ms or retention.bytes of the largest topics, or add disk space"
-                .to_owned(),
+            next_step:
+                "lower retention.ms or retention.bytes of the largest topics, or add disk space"
+                    .to_owned(),
             record: None,
         });
     }
@@ -189,18 +189,19 @@ pub(super) fn idle_keys(facts: &Facts) -> Vec<Finding> {
     for (id, node) in &facts.nodes {
         let keys =
             node.report.as_ref().map(|report| &report.idle_keys).filter(|keys| !keys.is_empty());
-        findings.extend(keys.map(|keys| Finding {
-            urgency: Urgency::Look,
-            rule: "idle-keys",
-            subject: Subject::Broker(*id),
-            summary: format!(
-                "ignores {} in its configuration",
-                counted(keys.len(), "key")
-            ),
-            cause: listed(keys),
-            stake: "the node may not do what the file suggests".to_owned(),
-            next_step: "correct or remove them; the startup log explains why they have no effect".to_owned(),
-            record: None,
+        findings.extend(keys.map(|keys| {
+            Finding {
+                urgency: Urgency::Look,
+                rule: "idle-keys",
+                subject: Subject::Broker(*id),
+                summary: format!("ignores {} in its configuration", counted(keys.len(), "key")),
+                cause: listed(keys),
+                stake: "the node may not do what the file suggests".to_owned(),
+                next_step:
+                    "correct or remove them; the startup log explains why they have no effect"
+                        .to_owned(),
+                record: None,
+            }
         }));
     }
     findings

@@ -19,9 +19,13 @@ pub(super) fn without_leader(facts: &Facts) -> Vec<Finding> {
             true => (
                 "no replica that was in sync is online".to_owned(),
                 "restore the disk of the last in-sync replica; an unclean election loses the \
-                 records that only that replica has".to_owned(),
+                 records that only that replica has"
+                    .to_owned(),
             ),
-            false => (format!("broker {} is unavailable", listed(&down)), format!("start broker {}", listed(&down))),
+            false => (
+                format!("broker {} is unavailable", listed(&down)),
+                format!("start broker {}", listed(&down)),
+            ),
         };
         Finding {
             urgency: Urgency::Now,
@@ -31,7 +35,8 @@ pub(super) fn without_leader(facts: &Facts) -> Vec<Finding> {
             cause,
             stake: match topic {
                 "__consumer_offsets" => {
-                    "the groups stored in those partitions cannot consume and are not listed".to_owned()
+                    "the groups stored in those partitions cannot consume and are not listed"
+                        .to_owned()
                 }
                 _ => format!(
                     "partition {} can be neither written nor read",
@@ -89,10 +94,11 @@ pub(super) fn out_of_sync(facts: &Facts) -> Vec<Finding> {
         rule: "out-of-sync",
         subject: Subject::Broker(id),
         summary: format!("has {} out of sync", counted(replicas, "replica")),
-        cause: "it is catching up after a restart, or replicates more slowly than the leaders write".to_owned(),
+        cause:
+            "it is catching up after a restart, or replicates more slowly than the leaders write"
+                .to_owned(),
         stake: "those partitions can tolerate one fewer failure".to_owned(),
-        next_step: "if the number does not decrease, check its disk, network and log"
-            .to_owned(),
+        next_step: "if the number does not decrease, check its disk, network and log".to_owned(),
         record: None,
     };
     lagging.map(finding).collect()
@@ -106,7 +112,9 @@ pub(super) fn single_replicas(facts: &Facts) -> Vec<Finding> {
         subject: Subject::Topic(topic.to_owned()),
         summary: "has one replica".to_owned(),
         cause: format!("its replication factor is 1 in a cluster of {brokers} brokers"),
-        stake: "it is unavailable while its broker is down, and is lost if that broker's disk fails".to_owned(),
+        stake:
+            "it is unavailable while its broker is down, and is lost if that broker's disk fails"
+                .to_owned(),
         next_step: "add replicas with ottla reassign-partitions".to_owned(),
         record: None,
     };

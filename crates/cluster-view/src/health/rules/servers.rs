@@ -73,10 +73,7 @@ pub(super) fn passed_records(facts: &Facts) -> Vec<Finding> {
         urgency: Urgency::Look,
         rule: "records-passed-over",
         subject: Subject::Query(query.clone()),
-        summary: format!(
-            "has skipped {} within the last hour",
-            counted(passed.count, "record")
-        ),
+        summary: format!("has skipped {} within the last hour", counted(passed.count, "record")),
         cause: passed.reason.clone(),
         stake: "the skipped records are missing from its results".to_owned(),
         next_step: "correct the producer, or the columns of the stream".to_owned(),

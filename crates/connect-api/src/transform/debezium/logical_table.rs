@@ -28,7 +28,8 @@ fn config_with(field: &'static str) -> ConfigDef {
         key("topic.regex", "Regular expression that must match the entire topic name.")
             .importance(Importance::High)
             .check(checks::regex),
-        key("topic.replacement", "New topic name; $1 is the first capture group.").importance(Importance::High),
+        key("topic.replacement", "New topic name; $1 is the first capture group.")
+            .importance(Importance::High),
         ConfigKey::new(
             "key.enforce.uniqueness",
             ConfigType::Boolean,
@@ -37,9 +38,12 @@ fn config_with(field: &'static str) -> ConfigDef {
         )
         .or("true"),
         key("key.field.name", "Name of the field that is added to the key.").or(field),
-        key("key.field.regex", "Regular expression applied to the original topic to derive the added key field.")
-            .or("")
-            .check(checks::regex),
+        key(
+            "key.field.regex",
+            "Regular expression applied to the original topic to derive the added key field.",
+        )
+        .or("")
+        .check(checks::regex),
         key("key.field.replacement", "Replacement string for key.field.regex.").or(""),
     ])
 }

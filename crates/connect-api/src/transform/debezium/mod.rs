@@ -50,14 +50,14 @@ fn field<'a>(row: &'a Struct, name: &str) -> Option<(&'a Schema, &'a Value)> {
 /// Defines an unsupported Debezium setting that is rejected, because ignoring it would change the
 /// records.
 fn unserved(name: &'static str) -> ConfigKey {
-    ConfigKey::new(name, ConfigType::String, "Not supported.").or("").check(
-        |name, value| match value {
+    ConfigKey::new(name, ConfigType::String, "Not supported.").or("").check(|name, value| {
+        match value {
             ConfigValue::Text(text) if !text.is_empty() => {
                 Err(invalid(name, text, "it is not supported"))
             }
             _ => Ok(()),
-        },
-    )
+        }
+    })
 }
 
 #[cfg(test)]

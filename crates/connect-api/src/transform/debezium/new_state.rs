@@ -21,7 +21,10 @@ pub fn config() -> ConfigDef {
         key("delete.tombstone.handling.mode", "How to handle delete events and their tombstones.")
             .or("tombstone")
             .check(|name, value| checks::one_of(name, value, &DELETIONS)),
-        list("add.fields", "Event fields to add to the row, such as op, table, source.ts_ms or lsn:position."),
+        list(
+            "add.fields",
+            "Event fields to add to the row, such as op, table, source.ts_ms or lsn:position.",
+        ),
         key("add.fields.prefix", "Prefix for the names of added fields.").or("__"),
         list("add.headers", "Event fields to add as headers."),
         key("add.headers.prefix", "Prefix for the names of added headers.").or("__"),
@@ -33,11 +36,16 @@ pub fn config() -> ConfigDef {
         )
         .or("true"),
         unserved("drop.fields.header.name"),
-        key("delete.handling.mode", "Superseded by delete.tombstone.handling.mode: drop, rewrite or none.")
+        key(
+            "delete.handling.mode",
+            "Superseded by delete.tombstone.handling.mode: drop, rewrite or none.",
+        )
+        .or("")
+        .importance(Importance::Low)
+        .check(|name, value| checks::one_of(name, value, &["", "drop", "rewrite", "none"])),
+        key("drop.tombstones", "Superseded by delete.tombstone.handling.mode.")
             .or("")
-            .importance(Importance::Low)
-            .check(|name, value| checks::one_of(name, value, &["", "drop", "rewrite", "none"])),
-        key("drop.tombstones", "Superseded by delete.tombstone.handling.mode.").or("").importance(Importance::Low),
+            .importance(Importance::Low),
     ])
 }
 

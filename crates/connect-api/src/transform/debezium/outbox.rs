@@ -19,12 +19,19 @@ pub fn config() -> ConfigDef {
     let key = |name, text| ConfigKey::new(name, ConfigType::String, text);
     let flag = |name, text| ConfigKey::new(name, ConfigType::Boolean, text).or("false");
     ConfigDef::new([
-        key("table.field.event.id", "Column that contains the event ID, which is written as a header.").or("id"),
+        key(
+            "table.field.event.id",
+            "Column that contains the event ID, which is written as a header.",
+        )
+        .or("id"),
         key("table.field.event.key", "Column that contains the record key.").or("aggregateid"),
         key("table.field.event.payload", "Column that contains the record value.").or("payload"),
-        key("table.field.event.timestamp", "Column that contains the timestamp in milliseconds. Defaults to the time of the \
-             change event.")
-            .or(""),
+        key(
+            "table.field.event.timestamp",
+            "Column that contains the timestamp in milliseconds. Defaults to the time of the \
+             change event.",
+        )
+        .or(""),
         key("route.by.field", "Column whose value determines the topic.").or("aggregatetype"),
         key("route.topic.regex", "Regular expression applied to the value of route.by.field.")
             .or("(?<routedByValue>.*)")
@@ -37,10 +44,17 @@ pub fn config() -> ConfigDef {
         )
         .or("")
         .check(placements),
-        key("table.field.additional.missing", "How to handle a missing additional column: error or ignore.")
-            .or("error")
-            .check(|name, value| checks::one_of(name, value, &["error", "ignore"])),
-        key("table.fields.additional.error.on.missing", "Superseded by table.field.additional.missing: true or false.").or("true"),
+        key(
+            "table.field.additional.missing",
+            "How to handle a missing additional column: error or ignore.",
+        )
+        .or("error")
+        .check(|name, value| checks::one_of(name, value, &["error", "ignore"])),
+        key(
+            "table.fields.additional.error.on.missing",
+            "Superseded by table.field.additional.missing: true or false.",
+        )
+        .or("true"),
         flag("table.expand.json.payload", "Whether to parse the payload as JSON."),
         key(
             "table.json.payload.null.behavior",
@@ -48,13 +62,19 @@ pub fn config() -> ConfigDef {
         )
         .or("ignore")
         .check(|name, value| checks::one_of(name, value, &["ignore", "optional_bytes"])),
-        key("table.json.payload.empty.array.behavior", "How to handle empty arrays in a JSON payload: ignore or optional_string.")
-            .or("ignore")
-            .check(|name, value| checks::one_of(name, value, &["ignore", "optional_string"])),
+        key(
+            "table.json.payload.empty.array.behavior",
+            "How to handle empty arrays in a JSON payload: ignore or optional_string.",
+        )
+        .or("ignore")
+        .check(|name, value| checks::one_of(name, value, &["ignore", "optional_string"])),
         flag("route.tombstone.on.empty.payload", "Write a tombstone for an empty payload."),
-        key("table.op.invalid.behavior", "How to handle an update to the outbox table: warn, error or fatal.")
-            .or("warn")
-            .check(|name, value| checks::one_of(name, value, &["warn", "error", "fatal"])),
+        key(
+            "table.op.invalid.behavior",
+            "How to handle an update to the outbox table: warn, error or fatal.",
+        )
+        .or("warn")
+        .check(|name, value| checks::one_of(name, value, &["warn", "error", "fatal"])),
         unserved("table.field.event.schema.version"),
     ])
 }
@@ -175,7 +195,8 @@ impl Outbox {
         let column = |name: &str| field(row, name).ok_or_else(|| missing(name));
         let route = match column(&self.route)?.1 {
             Value::Null => {
-                let message = format!("column {} is null, so the topic cannot be determined", self.route);
+                let message =
+                    format!("column {} is null, so the topic cannot be determined", self.route);
                 return Err(ConnectError::data(message));
             }
             route => route.to_string(),

@@ -83,12 +83,7 @@ impl<C: Cell, E> Snapshots<C, E> {
         match failure {
             None => tracing::info!(connector, signal, table, "incremental snapshot is complete"),
             Some(reason) => {
-                tracing::error!(
-                    connector,
-                    signal,
-                    table,
-                    "incremental snapshot aborted: {reason}"
-                );
+                tracing::error!(connector, signal, table, "incremental snapshot aborted: {reason}");
             }
         }
     }

@@ -20,8 +20,12 @@ const MARKS: &str = "incremental.snapshot.watermarking.strategy";
 pub fn keys() -> Vec<ConfigKey> {
     vec![
         text(TABLE, "Signaling table, as SCHEMA.TABLE. Each inserted row is a signal.").or(""),
-        low(CHANNELS, ConfigType::List, "Enabled signal channels: source for the signaling table, kafka for a topic.")
-            .or("source"),
+        low(
+            CHANNELS,
+            ConfigType::List,
+            "Enabled signal channels: source for the signaling table, kafka for a topic.",
+        )
+        .or("source"),
         low(TOPIC, ConfigType::String, "Signal topic; empty for PREFIX-signal.").or(""),
         low(
             SERVERS,
@@ -47,7 +51,9 @@ pub fn keys() -> Vec<ConfigKey> {
              insert_delete, it leaves none.",
         )
         .or("insert_insert")
-        .check(|name, value| checks::one_of_any_case(name, value, &["insert_insert", "insert_delete"])),
+        .check(|name, value| {
+            checks::one_of_any_case(name, value, &["insert_insert", "insert_delete"])
+        }),
         low(
             "incremental.snapshot.allow.schema.changes",
             ConfigType::Boolean,
@@ -65,7 +71,9 @@ pub fn is_consumer_key(name: &str) -> bool {
 fn unserved_channels(settings: &Settings) -> Vec<String> {
     let channels = settings.list(CHANNELS);
     let others = channels.iter().filter(|item| !["source", "kafka", ""].contains(&item.as_str()));
-    others.map(|other| format!("the signal channel {other} is not supported: use source or kafka")).collect()
+    others
+        .map(|other| format!("the signal channel {other} is not supported: use source or kafka"))
+        .collect()
 }
 
 /// Splits a qualified table name into schema and name.
@@ -106,7 +114,9 @@ impl SignalConfig {
             unused.push(format!("the signal channel kafka is disabled: {SERVERS} is missing"));
         }
         if table.is_none() && !settings.string(TABLE).is_empty() {
-            unused.push(format!("the signaling table is ignored: {TABLE} must name a single table, as SCHEMA.TABLE"));
+            unused.push(format!(
+                "the signaling table is ignored: {TABLE} must name a single table, as SCHEMA.TABLE"
+            ));
         }
         SignalConfig {
             unused,

@@ -127,7 +127,9 @@ impl Execute {
         }
         for (pattern, _) in &self.conditions {
             if !names.iter().any(|(_, name)| pattern.has(name)) {
-                return Err(format!("the condition for {pattern} matches none of the requested tables"));
+                return Err(format!(
+                    "the condition for {pattern} matches none of the requested tables"
+                ));
             }
         }
         let request = |(_, table): (usize, &String)| {
@@ -146,7 +148,8 @@ impl Execute {
 impl Pattern {
     fn new(text: &str) -> Result<Pattern, String> {
         let regex = Regex::new(&format!("(?i)\\A(?:{text})\\z"));
-        let regex = regex.map_err(|error| format!("{text} is not a valid regular expression: {error}"))?;
+        let regex =
+            regex.map_err(|error| format!("{text} is not a valid regular expression: {error}"))?;
         Ok(Pattern { text: text.to_owned(), regex })
     }
 

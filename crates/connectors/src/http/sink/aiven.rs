@@ -77,7 +77,10 @@ fn own_keys() -> Vec<ConfigKey> {
         required("http.authorization.type", "Authentication type: none, static or oauth2.").check(
             |name, value| checks::one_of_any_case(name, value, &["none", "static", "oauth2"]),
         ),
-        text("http.headers.authorization", "Value of the Authorization header, for static authentication."),
+        text(
+            "http.headers.authorization",
+            "Value of the Authorization header, for static authentication.",
+        ),
         text("http.headers.content.type", "Value of the Content-Type header."),
         list("http.headers.additional", "Additional headers, each as NAME:VALUE.").or(""),
         number("http.timeout", "Response timeout, in seconds.")
@@ -96,11 +99,18 @@ fn own_keys() -> Vec<ConfigKey> {
         text("oauth2.grant.type", "Grant type to request.").or("client_credentials"),
         text("oauth2.request.grant.type.property", "Name of the form field for the grant type.")
             .or("grant_type"),
-        text("oauth2.request.client.id.property", "Name of the form field for the client ID.").or("client_id"),
-        text("oauth2.request.client.secret.property", "Name of the form field for the client secret.")
-            .or("client_secret"),
-        text("oauth2.response.token.property", "Field of the token response that contains the access token.")
-            .or("access_token"),
+        text("oauth2.request.client.id.property", "Name of the form field for the client ID.")
+            .or("client_id"),
+        text(
+            "oauth2.request.client.secret.property",
+            "Name of the form field for the client secret.",
+        )
+        .or("client_secret"),
+        text(
+            "oauth2.response.token.property",
+            "Field of the token response that contains the access token.",
+        )
+        .or("access_token"),
         list(RENEW_ON, "HTTP status codes that trigger a token refresh.").or("401"),
         flag("batching.enabled", "Send several records in one request."),
         number("batch.max.size", "Maximum number of records per request.")

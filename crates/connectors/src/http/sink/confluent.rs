@@ -82,9 +82,12 @@ impl SinkConnector for ConfluentHttpSink {
 
 fn request_keys() -> Vec<ConfigKey> {
     vec![
-        required("http.api.url", "URL to send records to. ${topic}, ${key} and ${FIELD} are replaced with values from \
-             the record.")
-            .check(url_rule),
+        required(
+            "http.api.url",
+            "URL to send records to. ${topic}, ${key} and ${FIELD} are replaced with values from \
+             the record.",
+        )
+        .check(url_rule),
         text("request.method", "Method: POST, PUT or PATCH.")
             .or("POST")
             .check(|name, value| checks::one_of_any_case(name, value, &["POST", "PUT", "PATCH"])),
@@ -93,26 +96,44 @@ fn request_keys() -> Vec<ConfigKey> {
             .check(|name, value| checks::one_of_any_case(name, value, &["string", "json"])),
         text("headers", "Headers to add to every request, each as NAME:VALUE."),
         text("sensitive.headers", "Additional headers with sensitive values, each as NAME:VALUE."),
-        text("header.separator", "Separator between the entries in headers and sensitive.headers.").or("|").check(checks::non_empty),
-        text("behavior.on.null.values", "How to handle a record with a null value: ignore, log, delete or fail.")
-            .or("ignore")
-            .check(|name, value| {
-                checks::one_of_any_case(name, value, &["ignore", "log", "delete", "fail"])
-            }),
-        text("behavior.on.error", "How to handle a record that the server rejects: fail, log or ignore.")
-            .or("fail")
-            .check(|name, value| checks::one_of_any_case(name, value, &["fail", "log", "ignore"])),
-        text(RETRY_ON, "HTTP status codes to retry, such as 404,500-. Defaults to 408, 429 and 5xx."),
-        number("http.connect.timeout.ms", "Connection timeout, which is added to the request timeout.")
-            .or("30000"),
+        text("header.separator", "Separator between the entries in headers and sensitive.headers.")
+            .or("|")
+            .check(checks::non_empty),
+        text(
+            "behavior.on.null.values",
+            "How to handle a record with a null value: ignore, log, delete or fail.",
+        )
+        .or("ignore")
+        .check(|name, value| {
+            checks::one_of_any_case(name, value, &["ignore", "log", "delete", "fail"])
+        }),
+        text(
+            "behavior.on.error",
+            "How to handle a record that the server rejects: fail, log or ignore.",
+        )
+        .or("fail")
+        .check(|name, value| checks::one_of_any_case(name, value, &["fail", "log", "ignore"])),
+        text(
+            RETRY_ON,
+            "HTTP status codes to retry, such as 404,500-. Defaults to 408, 429 and 5xx.",
+        ),
+        number(
+            "http.connect.timeout.ms",
+            "Connection timeout, which is added to the request timeout.",
+        )
+        .or("30000"),
         number("http.request.timeout.ms", "Time to wait for a response.")
             .or("30000")
             .check(checks::at_least_one),
         number("batch.max.size", "Maximum number of records per request.").or("1"),
-        text("batch.key.pattern", "Pattern for the key by which records are batched. It supports the same variables as \
-             the URL."),
+        text(
+            "batch.key.pattern",
+            "Pattern for the key by which records are batched. It supports the same variables as \
+             the URL.",
+        ),
         text("batch.separator", "Text between the records of a batch; by default a comma."),
-        flag("batch.json.as.array", "Send a batch as an array if the body format is json.").or("true"),
+        flag("batch.json.as.array", "Send a batch as an array if the body format is json.")
+            .or("true"),
         refused!(
             "regex.patterns",
             "use transforms, batch.prefix and batch.suffix to change request bodies"
@@ -122,26 +143,38 @@ fn request_keys() -> Vec<ConfigKey> {
 
 fn login_keys() -> Vec<ConfigKey> {
     vec![
-        text("auth.type", "Authentication type: NONE, BASIC or OAUTH2.").or("NONE").check(|name, value| {
-            checks::one_of_any_case(name, value, &["NONE", "BASIC", "OAUTH2"])
-        }),
+        text("auth.type", "Authentication type: NONE, BASIC or OAUTH2.").or("NONE").check(
+            |name, value| checks::one_of_any_case(name, value, &["NONE", "BASIC", "OAUTH2"]),
+        ),
         text("connection.user", "Username for BASIC authentication."),
         text("connection.password", "Password of the user."),
         text("oauth2.token.url", "URL of the token endpoint.").check(url_rule),
-        text("oauth2.token.property", "Field of the token response that contains the access token.")
-            .or("access_token"),
-        text("oauth2.client.auth.mode", "How to send the client ID and secret: header, or url to send them in the form body.")
-            .or("header")
-            .check(|name, value| checks::one_of_any_case(name, value, &["header", "url"])),
+        text(
+            "oauth2.token.property",
+            "Field of the token response that contains the access token.",
+        )
+        .or("access_token"),
+        text(
+            "oauth2.client.auth.mode",
+            "How to send the client ID and secret: header, or url to send them in the form body.",
+        )
+        .or("header")
+        .check(|name, value| checks::one_of_any_case(name, value, &["header", "url"])),
         text("oauth2.client.scope", "Scope to request, or empty for none.").or("any"),
         text("oauth2.client.headers", "Headers to add to token requests, each as NAME:VALUE."),
-        text("oauth2.client.header.separator", "Separator between the entries in oauth2.client.headers.")
-            .or("|")
-            .check(checks::non_empty),
+        text(
+            "oauth2.client.header.separator",
+            "Separator between the entries in oauth2.client.headers.",
+        )
+        .or("|")
+        .check(checks::non_empty),
         refused!("oauth2.jwt.enabled", "tokens can be requested only with a client ID and secret"),
         refused!("http.proxy.host", "proxies are not supported"),
-        flag("https.host.verifier.enabled", "Whether to verify the host name in the server's certificate.")
-            .or("true"),
+        flag(
+            "https.host.verifier.enabled",
+            "Whether to verify the host name in the server's certificate.",
+        )
+        .or("true"),
     ]
 }
 

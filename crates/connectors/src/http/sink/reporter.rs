@@ -35,16 +35,36 @@ pub fn keys() -> Vec<ConfigKey> {
             "Topic for responses to accepted records. Leave empty to disable.",
         )
         .or("${connector}-success"),
-        replicas("reporter.result.topic.replication.factor", "Replication factor of the result topic."),
-        count("reporter.result.topic.partitions", "Number of partitions in the result topic.").or("1"),
-        format("reporter.result.topic.key.format", "Key format of the result topic: json or string."),
-        format("reporter.result.topic.value.format", "Value format of the result topic: json or string."),
-        text("reporter.error.topic.name", "Topic for responses to rejected records. Leave empty to disable.")
-            .or("${connector}-error"),
-        replicas("reporter.error.topic.replication.factor", "Replication factor of the error topic."),
-        count("reporter.error.topic.partitions", "Number of partitions in the error topic.").or("1"),
+        replicas(
+            "reporter.result.topic.replication.factor",
+            "Replication factor of the result topic.",
+        ),
+        count("reporter.result.topic.partitions", "Number of partitions in the result topic.")
+            .or("1"),
+        format(
+            "reporter.result.topic.key.format",
+            "Key format of the result topic: json or string.",
+        ),
+        format(
+            "reporter.result.topic.value.format",
+            "Value format of the result topic: json or string.",
+        ),
+        text(
+            "reporter.error.topic.name",
+            "Topic for responses to rejected records. Leave empty to disable.",
+        )
+        .or("${connector}-error"),
+        replicas(
+            "reporter.error.topic.replication.factor",
+            "Replication factor of the error topic.",
+        ),
+        count("reporter.error.topic.partitions", "Number of partitions in the error topic.")
+            .or("1"),
         format("reporter.error.topic.key.format", "Key format of the error topic: json or string."),
-        format("reporter.error.topic.value.format", "Value format of the error topic: json or string."),
+        format(
+            "reporter.error.topic.value.format",
+            "Value format of the error topic: json or string.",
+        ),
         text(
             "report.errors.as",
             "Content of an error report: error_string, or http_response for the response body.",

@@ -86,13 +86,11 @@ impl Format {
         };
         let in_url = |name: &str| match variable(record, name) {
             // These segments would address a different resource, even if percent-encoded.
-            Some(text) if ["", ".", ".."].contains(&text.as_str()) => {
-                Err(ConnectError::data(format!("${{{name}}} is \"{text}\", which is not a valid path segment")))
-            }
+            Some(text) if ["", ".", ".."].contains(&text.as_str()) => Err(ConnectError::data(
+                format!("${{{name}}} is \"{text}\", which is not a valid path segment"),
+            )),
             Some(text) => Ok(encoded(&text)),
-            None => {
-                Err(ConnectError::data(format!("the record has no ${{{name}}} for the URL")))
-            }
+            None => Err(ConnectError::data(format!("the record has no ${{{name}}} for the URL"))),
         };
         let url = if self.has_variables { filled(&self.url, in_url)? } else { self.url.clone() };
         let batch_key =

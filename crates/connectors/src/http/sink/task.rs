@@ -51,7 +51,11 @@ enum Verdict {
 
 impl SinkTask for HttpTask {
     fn put<'a>(&'a mut self, _: &'a [ConnectRecord]) -> BoxFuture<'a, Result<(), ConnectError>> {
-        Box::pin(async { Err(ConnectError::connect("the HTTP sink requires the original position of each record")) })
+        Box::pin(async {
+            Err(ConnectError::connect(
+                "the HTTP sink requires the original position of each record",
+            ))
+        })
     }
 
     fn put_from<'a>(
@@ -115,7 +119,8 @@ impl HttpTask {
         // A rejection that is not tolerated fails the task, so no later record may be sent.
         while !open.is_empty() && (self.config.tolerates || self.refused.is_empty()) {
             if begun.elapsed() > CALL_MAX {
-                let message = format!("the server is slow: {} records are still waiting", open.len());
+                let message =
+                    format!("the server is slow: {} records are still waiting", open.len());
                 return Err(ConnectError::retriable(message));
             }
             let count = self.send_first(open).await?;

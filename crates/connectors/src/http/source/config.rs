@@ -69,8 +69,10 @@ const CLASSES: [(&str, &[&str]); 14] = [
 /// Returns the definitions of all settings.
 pub fn definition() -> ConfigDef {
     let classes = CLASSES.iter().map(|(name, served)| {
-        let documentation =
-            format!("Fully qualified name of a class in castorm's connector: {}.", served.join(", "));
+        let documentation = format!(
+            "Fully qualified name of a class in castorm's connector: {}.",
+            served.join(", ")
+        );
         let key = text(name, "").importance(Importance::Low).check(is_served_class);
         ConfigKey { documentation: documentation.into(), ..key }
     });
@@ -81,12 +83,18 @@ fn request_keys() -> Vec<ConfigKey> {
     const METHODS: [&str; 5] = ["GET", "HEAD", "POST", "PUT", "PATCH"];
     vec![
         required("kafka.topic", "Topic to write the records to."),
-        required("http.request.url", "URL to poll. ${offset.NAME} is replaced with a field of the offset.")
-            .check(url_rule),
+        required(
+            "http.request.url",
+            "URL to poll. ${offset.NAME} is replaced with a field of the offset.",
+        )
+        .check(url_rule),
         text("http.request.method", "Method: GET, HEAD, POST, PUT or PATCH.")
             .or("GET")
             .check(|name, value| checks::one_of(name, value, &METHODS)),
-        text("http.request.params", "Template for the query parameters: NAME=VALUE, separated by &."),
+        text(
+            "http.request.params",
+            "Template for the query parameters: NAME=VALUE, separated by &.",
+        ),
         text("http.request.headers", "Template for the headers: NAME: VALUE, separated by commas."),
         text("http.request.body", "Template for the request body."),
         text(
@@ -115,12 +123,11 @@ fn request_keys() -> Vec<ConfigKey> {
             "Connection timeout, which is added to the timeout for the first read.",
         )
         .or("2000"),
-        number(
-            "http.client.read.timeout.millis",
-            "Read timeout, or 0 for no timeout.",
-        )
-        .or("2000"),
-        text("http.client.keystore", "PKCS 12 file that contains the client's private key and certificate."),
+        number("http.client.read.timeout.millis", "Read timeout, or 0 for no timeout.").or("2000"),
+        text(
+            "http.client.keystore",
+            "PKCS 12 file that contains the client's private key and certificate.",
+        ),
         text("http.client.keystore.password", "Password of the key store."),
         refused!("http.client.proxy.host", "proxies are not supported"),
     ]
@@ -129,7 +136,11 @@ fn request_keys() -> Vec<ConfigKey> {
 fn answer_keys() -> Vec<ConfigKey> {
     let pointer = |name, documentation| text(name, documentation).check(is_pointer);
     vec![
-        pointer("http.response.list.pointer", "JSON pointer to the array of records in a response.").or("/"),
+        pointer(
+            "http.response.list.pointer",
+            "JSON pointer to the array of records in a response.",
+        )
+        .or("/"),
         pointer("http.response.record.pointer", "JSON pointer to the value in an element.").or("/"),
         text(
             OFFSET_POINTER,
@@ -138,18 +149,26 @@ fn answer_keys() -> Vec<ConfigKey> {
         ),
         pointer("http.response.record.key.pointer", "JSON pointers to the parts of the key."),
         pointer("http.response.record.timestamp.pointer", "JSON pointer to the timestamp."),
-        text(PATTERN, "Java DateTimeFormatter pattern for timestamps. ISO 8601 is always accepted.")
-            .or("yyyy-MM-dd'T'HH:mm:ss[.SSS]X"),
-        text("http.response.record.timestamp.parser.zone", "Time zone for timestamps that do not specify a zone.")
-            .or("UTC")
-            .check(|name, value| checks::one_of(name, value, &["UTC", "Etc/UTC", "GMT", "Z"])),
+        text(
+            PATTERN,
+            "Java DateTimeFormatter pattern for timestamps. ISO 8601 is always accepted.",
+        )
+        .or("yyyy-MM-dd'T'HH:mm:ss[.SSS]X"),
+        text(
+            "http.response.record.timestamp.parser.zone",
+            "Time zone for timestamps that do not specify a zone.",
+        )
+        .or("UTC")
+        .check(|name, value| checks::one_of(name, value, &["UTC", "Etc/UTC", "GMT", "Z"])),
         text("http.response.list.order.direction", "Order of the list: ASC, DESC or IMPLICIT.")
             .or("IMPLICIT")
             .check(|name, value| {
                 checks::one_of_any_case(name, value, &["ASC", "DESC", "IMPLICIT"])
             }),
-        text("http.response.policy.codes.process", "HTTP status codes of responses to process.").or("200..299"),
-        text("http.response.policy.codes.skip", "HTTP status codes of responses to skip.").or("300..399"),
+        text("http.response.policy.codes.process", "HTTP status codes of responses to process.")
+            .or("200..299"),
+        text("http.response.policy.codes.skip", "HTTP status codes of responses to skip.")
+            .or("300..399"),
     ]
 }
 
@@ -160,7 +179,8 @@ fn is_served_class(name: &str, value: &ConfigValue) -> Result<(), String> {
     if class.is_empty() || (class.starts_with(PACKAGE) && served.contains(&simple_name(class))) {
         return Ok(());
     }
-    let reason = format!("Java classes do not run here; the supported classes are {}", served.join(", "));
+    let reason =
+        format!("Java classes do not run here; the supported classes are {}", served.join(", "));
     Err(invalid(name, class, &reason))
 }
 

@@ -81,8 +81,9 @@ impl PageFormat {
         if body.trim_ascii().is_empty() {
             return Ok(Vec::new());
         }
-        let json = Json::parse_exact(body)
-            .map_err(|reason| ConnectError::data(format!("the response is not valid JSON: {reason}")))?;
+        let json = Json::parse_exact(body).map_err(|reason| {
+            ConnectError::data(format!("the response is not valid JSON: {reason}"))
+        })?;
         let list = match at(&json, &self.list_pointer) {
             Some(Json::Array(elements)) => elements.as_slice(),
             Some(Json::Null) => &[],
@@ -132,8 +133,9 @@ impl PageFormat {
         let by_pattern = || self.timestamp_pattern.parse(text).ok()?.utc_ms();
         let ms = number.or_else(by_pattern).or_else(|| read_instant(text));
         // Kafka does not support timestamps before 1970.
-        ms.filter(|ms| (0..=TIMESTAMP_MAX).contains(ms))
-            .ok_or_else(|| format!("has the timestamp {text:.50}, which is invalid or earlier than 1970"))
+        ms.filter(|ms| (0..=TIMESTAMP_MAX).contains(ms)).ok_or_else(|| {
+            format!("has the timestamp {text:.50}, which is invalid or earlier than 1970")
+        })
     }
 
     /// Returns the elements after an offset, oldest first.

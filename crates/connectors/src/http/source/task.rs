@@ -69,8 +69,9 @@ impl HttpTask {
             let mut read = BytesMut::new();
             while let Some(bytes) = timeout(read_timeout, body.next()).await.map_err(silent)?? {
                 if read.len() + bytes.len() > ANSWER_BYTES_MAX {
-                    let message =
-                        format!("the response from {server} has more than {ANSWER_BYTES_MAX} bytes");
+                    let message = format!(
+                        "the response from {server} has more than {ANSWER_BYTES_MAX} bytes"
+                    );
                     return Err(Failure::from(ConnectError::connect(message)));
                 }
                 read.extend_from_slice(&bytes);

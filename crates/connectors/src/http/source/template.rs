@@ -84,7 +84,10 @@ impl Form {
                 ));
             }
         };
-        let ms = || read_instant(value).ok_or_else(|| format!("The offset's {name} is not a valid timestamp"));
+        let ms = || {
+            read_instant(value)
+                .ok_or_else(|| format!("The offset's {name} is not a valid timestamp"))
+        };
         Ok(match self {
             Form::Plain | Form::OrElse(_) => value.clone(),
             Form::Encoded => encoded(value),

@@ -69,7 +69,8 @@ pub fn definition(maker: Maker) -> ConfigDef {
     keys.extend(common_keys());
     if maker == Maker::Aiven {
         keys.extend([
-            ConfigKey::new("sql.quote.identifiers", ConfigType::Boolean, "Quote SQL identifiers.").or("true"),
+            ConfigKey::new("sql.quote.identifiers", ConfigType::Boolean, "Quote SQL identifiers.")
+                .or("true"),
             ConfigKey::new(
                 "table.name.normalize",
                 ConfigType::Boolean,
@@ -77,8 +78,12 @@ pub fn definition(maker: Maker) -> ConfigDef {
                  underscore.",
             )
             .or("false"),
-            ConfigKey::new(MAPPING, ConfigType::List, "Table names for specific topics, as TOPIC:TABLE.")
-                .or(""),
+            ConfigKey::new(
+                MAPPING,
+                ConfigType::List,
+                "Table names for specific topics, as TOPIC:TABLE.",
+            )
+            .or(""),
         ]);
     }
     ConfigDef::new(keys)
@@ -93,15 +98,20 @@ fn common_keys() -> Vec<ConfigKey> {
         key("batch.size", ConfigType::Int, "Maximum number of records per batch.")
             .or("3000")
             .check(checks::at_least_zero),
-        flag(
-            "delete.enabled",
-            "Treat tombstones as deletes; requires pk.mode=record_key.",
-        ),
-        low("replace.null.with.default", ConfigType::Boolean, "Replace null with the field's default value.")
-            .or("true"),
-        key("table.name.format", ConfigType::String, "Table name, in which ${topic} is replaced by the topic name.")
-            .or("${topic}")
-            .check(checks::non_empty),
+        flag("delete.enabled", "Treat tombstones as deletes; requires pk.mode=record_key."),
+        low(
+            "replace.null.with.default",
+            ConfigType::Boolean,
+            "Replace null with the field's default value.",
+        )
+        .or("true"),
+        key(
+            "table.name.format",
+            ConfigType::String,
+            "Table name, in which ${topic} is replaced by the topic name.",
+        )
+        .or("${topic}")
+        .check(checks::non_empty),
         text("pk.mode", "Primary key: none, kafka, record_key or record_value.").or("none").check(
             |name, value| {
                 let modes = ["none", "kafka", "record_key", "record_value"];
@@ -137,16 +147,24 @@ fn common_keys() -> Vec<ConfigKey> {
             "Fields that hold numeric timestamps, as STRING or INT64 without a logical type.",
         )
         .or(""),
-        low("timestamp.precision.mode", ConfigType::String, "Unit of the epoch timestamps in timestamp.fields.list.")
-            .or("microseconds")
-            .check(|name, value| {
-                checks::one_of_any_case(name, value, &["microseconds", "nanoseconds"])
-            }),
+        low(
+            "timestamp.precision.mode",
+            ConfigType::String,
+            "Unit of the epoch timestamps in timestamp.fields.list.",
+        )
+        .or("microseconds")
+        .check(|name, value| {
+            checks::one_of_any_case(name, value, &["microseconds", "nanoseconds"])
+        }),
         flag("auto.create", "Create tables that are missing."),
         flag("auto.evolve", "Add columns that are missing."),
-        key("quote.sql.identifiers", ConfigType::String, "When to quote SQL identifiers: always or never.")
-            .or("ALWAYS")
-            .check(|name, value| checks::one_of_any_case(name, value, &["ALWAYS", "NEVER"])),
+        key(
+            "quote.sql.identifiers",
+            ConfigType::String,
+            "When to quote SQL identifiers: always or never.",
+        )
+        .or("ALWAYS")
+        .check(|name, value| checks::one_of_any_case(name, value, &["ALWAYS", "NEVER"])),
         key(
             "max.retries",
             ConfigType::Int,

@@ -19,7 +19,10 @@ pub fn definition(maker: Maker) -> ConfigDef {
     if maker == Maker::Aiven {
         let number = |name, text| ConfigKey::new(name, ConfigType::Long, text).or_null();
         keys.extend([
-            number("timestamp.initial.ms", "Epoch timestamp in ms after which the first query of a table starts."),
+            number(
+                "timestamp.initial.ms",
+                "Epoch timestamp in ms after which the first query of a table starts.",
+            ),
             number(
                 "incrementing.initial",
                 "Value of the incrementing column after which the first query of a table \
@@ -53,9 +56,13 @@ fn common_keys() -> Vec<ConfigKey> {
              non-null value is used.",
         )
         .or(""),
-        key("timestamp.delay.interval.ms", ConfigType::Long, "Minimum age of a row before it is read.")
-            .or("0")
-            .check(checks::at_least_zero),
+        key(
+            "timestamp.delay.interval.ms",
+            ConfigType::Long,
+            "Minimum age of a row before it is read.",
+        )
+        .or("0")
+        .check(checks::at_least_zero),
         low(
             "validate.non.null",
             ConfigType::Boolean,
@@ -65,9 +72,16 @@ fn common_keys() -> Vec<ConfigKey> {
         .or("true"),
         key("table.whitelist", ConfigType::List, "Tables to read; empty for all.").or(""),
         key("table.blacklist", ConfigType::List, "Tables to exclude.").or(""),
-        text("table.include.list", "Tables to read, as regular expressions that match SCHEMA.TABLE.").or(""),
-        text("table.exclude.list", "Tables to exclude, as regular expressions that match SCHEMA.TABLE.")
-            .or(""),
+        text(
+            "table.include.list",
+            "Tables to read, as regular expressions that match SCHEMA.TABLE.",
+        )
+        .or(""),
+        text(
+            "table.exclude.list",
+            "Tables to exclude, as regular expressions that match SCHEMA.TABLE.",
+        )
+        .or(""),
         key("table.types", ConfigType::List, "Table types to read, such as TABLE and VIEW.")
             .or("TABLE")
             .check(table_types),
@@ -77,7 +91,11 @@ fn common_keys() -> Vec<ConfigKey> {
             "MySQL databases to read instead of the database in the URL, as a LIKE pattern.",
         )
         .or_null(),
-        text("query", "Query to run instead of reading whole tables. The topic name is topic.prefix.").or(""),
+        text(
+            "query",
+            "Query to run instead of reading whole tables. The topic name is topic.prefix.",
+        )
+        .or(""),
         low("query.masked", ConfigType::String, "Alias for query.").or(""),
         text("query.suffix", "SQL to append to each query, such as a LIMIT clause.").or(""),
         key(
@@ -92,12 +110,16 @@ fn common_keys() -> Vec<ConfigKey> {
         key("poll.interval.ms", ConfigType::Int, "Interval between polls.")
             .or("5000")
             .check(checks::at_least_zero),
-        low("numeric.mapping", ConfigType::String, "How PostgreSQL's numeric columns are mapped to Connect types.")
-            .or("none")
-            .check(|name, value| {
-                let all = ["none", "precision_only", "best_fit", "best_fit_eager_double"];
-                checks::one_of_any_case(name, value, &all)
-            }),
+        low(
+            "numeric.mapping",
+            ConfigType::String,
+            "How PostgreSQL's numeric columns are mapped to Connect types.",
+        )
+        .or("none")
+        .check(|name, value| {
+            let all = ["none", "precision_only", "best_fit", "best_fit_eager_double"];
+            checks::one_of_any_case(name, value, &all)
+        }),
         low(
             "numeric.precision.mapping",
             ConfigType::Boolean,

@@ -234,7 +234,9 @@ fn find<'a, Form>(
     let exact = columns.iter().find(|column| column.name == name);
     let similar = || columns.iter().find(|column| column.name.eq_ignore_ascii_case(name));
     exact.or_else(similar).ok_or_else(|| {
-        ConnectError::connect(format!("{table} has no column {name}, which the configured mode requires"))
+        ConnectError::connect(format!(
+            "{table} has no column {name}, which the configured mode requires"
+        ))
     })
 }
 

@@ -53,7 +53,10 @@ pub fn connection_keys() -> Vec<ConfigKey> {
             }
         }),
         text("server.api.version", "Version of the Stable API that each command declares."),
-        flag("server.api.strict", "Whether the server rejects commands that are not in the declared API version."),
+        flag(
+            "server.api.strict",
+            "Whether the server rejects commands that are not in the declared API version.",
+        ),
         flag(
             "server.api.deprecation.errors",
             "Whether the server rejects commands that are deprecated in the declared API version.",

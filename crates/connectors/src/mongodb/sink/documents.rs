@@ -15,7 +15,9 @@ pub fn document(data: &SchemaAndValue) -> Result<Option<Document>, ConnectError>
     let document = match &data.value {
         Value::Null => return Ok(None),
         Value::String(text) => Document::parse(text),
-        Value::Bytes(bytes) => Document::decode(bytes).ok_or("the bytes are not valid BSON".to_owned()),
+        Value::Bytes(bytes) => {
+            Document::decode(bytes).ok_or("the bytes are not valid BSON".to_owned())
+        }
         value => match bson(data.schema.as_deref(), value)? {
             Bson::Document(document) => Ok(document),
             _ => Err("expected a struct, a map, JSON or BSON".to_owned()),

@@ -22,7 +22,10 @@ pub fn writes(mut event: Document) -> Result<Vec<Write>, ConnectError> {
         ("update", Err(_)) => updates(key?, &part("updateDescription")?),
         ("delete", _) => Ok(vec![Write::delete(key?)?]),
         _ => {
-            tracing::warn!(operation, "skipped a MongoDB event that does not change an individual document");
+            tracing::warn!(
+                operation,
+                "skipped a MongoDB event that does not change an individual document"
+            );
             Ok(Vec::new())
         }
     }

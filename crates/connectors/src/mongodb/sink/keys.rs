@@ -120,49 +120,102 @@ fn namespace_keys() -> Vec<ConfigKey> {
 fn document_keys() -> Vec<ConfigKey> {
     let projection = |name, documentation| text(name, documentation).check(projection_type);
     vec![
-        text("document.id.strategy", "Class that generates each document's _id. Defaults to a new ObjectId.")
-            .check(|name, value| ID_STRATEGIES.check(name, value)),
-        flag("document.id.strategy.overwrite.existing", "Whether to overwrite an existing _id in the value."),
-        text("document.id.strategy.uuid.format", "Format of the IDs that UuidStrategy generates: string or binary.")
-            .or("string")
-            .check(|name, value| checks::one_of_any_case(name, value, &["string", "binary"])),
-        projection("document.id.strategy.partial.key.projection.type", "AllowList or BlockList, for PartialKeyStrategy."),
-        text("document.id.strategy.partial.key.projection.list", "Fields that PartialKeyStrategy keeps or drops."),
-        projection("document.id.strategy.partial.value.projection.type", "AllowList or BlockList, for PartialValueStrategy."),
-        text("document.id.strategy.partial.value.projection.list", "Fields that PartialValueStrategy keeps or drops."),
-        ConfigKey::new("post.processor.chain", ConfigType::List, "Classes that process each document, in order. DocumentIdAdder runs first unless it is \
-             listed.")
-            .or("")
-            .check(|name, value| PROCESSORS.check(name, value)),
-        projection("key.projection.type", "AllowList or BlockList, matching the key projector in post.processor.chain."),
+        text(
+            "document.id.strategy",
+            "Class that generates each document's _id. Defaults to a new ObjectId.",
+        )
+        .check(|name, value| ID_STRATEGIES.check(name, value)),
+        flag(
+            "document.id.strategy.overwrite.existing",
+            "Whether to overwrite an existing _id in the value.",
+        ),
+        text(
+            "document.id.strategy.uuid.format",
+            "Format of the IDs that UuidStrategy generates: string or binary.",
+        )
+        .or("string")
+        .check(|name, value| checks::one_of_any_case(name, value, &["string", "binary"])),
+        projection(
+            "document.id.strategy.partial.key.projection.type",
+            "AllowList or BlockList, for PartialKeyStrategy.",
+        ),
+        text(
+            "document.id.strategy.partial.key.projection.list",
+            "Fields that PartialKeyStrategy keeps or drops.",
+        ),
+        projection(
+            "document.id.strategy.partial.value.projection.type",
+            "AllowList or BlockList, for PartialValueStrategy.",
+        ),
+        text(
+            "document.id.strategy.partial.value.projection.list",
+            "Fields that PartialValueStrategy keeps or drops.",
+        ),
+        ConfigKey::new(
+            "post.processor.chain",
+            ConfigType::List,
+            "Classes that process each document, in order. DocumentIdAdder runs first unless it is \
+             listed.",
+        )
+        .or("")
+        .check(|name, value| PROCESSORS.check(name, value)),
+        projection(
+            "key.projection.type",
+            "AllowList or BlockList, matching the key projector in post.processor.chain.",
+        ),
         text("key.projection.list", "Fields that the key's projector keeps or drops."),
-        projection("value.projection.type", "AllowList or BlockList, matching the value projector in post.processor.chain."),
+        projection(
+            "value.projection.type",
+            "AllowList or BlockList, matching the value projector in post.processor.chain.",
+        ),
         text("value.projection.list", "Fields that the value's projector keeps or drops."),
-        text("field.renamer.mapping", "JSON array of objects with oldName, such as value.a, and newName, for RenameByMapping."),
+        text(
+            "field.renamer.mapping",
+            "JSON array of objects with oldName, such as value.a, and newName, for RenameByMapping.",
+        ),
         refused!("field.value.transformer", "transformers are Java classes, which cannot run here"),
     ]
 }
 
 fn writing_keys() -> Vec<ConfigKey> {
     vec![
-        text("writemodel.strategy", "Class that determines how a value is written. By default, the document with the same \
-             _id is replaced or inserted.")
-            .check(|name, value| MODELS.check(name, value)),
-        flag("delete.on.null.values", "Whether a record with a null value deletes the document that its key identifies."),
-        text("delete.writemodel.strategy", "Class that finds the document to delete. By default, it is matched by _id.")
-            .check(|name, value| DELETIONS.check(name, value)),
-        text("change.data.capture.handler", "Class that handles change events. ChangeStreamHandler replays events from the MongoDB \
-             source connector.")
-            .check(|name, value| HANDLERS.check(name, value)),
+        text(
+            "writemodel.strategy",
+            "Class that determines how a value is written. By default, the document with the same \
+             _id is replaced or inserted.",
+        )
+        .check(|name, value| MODELS.check(name, value)),
+        flag(
+            "delete.on.null.values",
+            "Whether a record with a null value deletes the document that its key identifies.",
+        ),
+        text(
+            "delete.writemodel.strategy",
+            "Class that finds the document to delete. By default, it is matched by _id.",
+        )
+        .check(|name, value| DELETIONS.check(name, value)),
+        text(
+            "change.data.capture.handler",
+            "Class that handles change events. ChangeStreamHandler replays events from the MongoDB \
+             source connector.",
+        )
+        .check(|name, value| HANDLERS.check(name, value)),
         refused!("change.data.capture.handler.remove.null.values", "events are applied unchanged"),
-        refused!("timeseries.timefield", "create the time series collection beforehand, and write to it with InsertOneDefaultStrategy"),
-        number("max.batch.size", "Maximum number of writes per command, or 0 for no limit.").or("0"),
-        text("mongo.errors.tolerance", "Overrides errors.tolerance for records that cannot be written: none to fail, or data \
-             or all to continue.")
-            .check(|name, value| match value {
-                ConfigValue::Null => Ok(()),
-                _ => checks::one_of_any_case(name, value, &["none", "data", "all"]),
-            }),
+        refused!(
+            "timeseries.timefield",
+            "create the time series collection beforehand, and write to it with InsertOneDefaultStrategy"
+        ),
+        number("max.batch.size", "Maximum number of writes per command, or 0 for no limit.")
+            .or("0"),
+        text(
+            "mongo.errors.tolerance",
+            "Overrides errors.tolerance for records that cannot be written: none to fail, or data \
+             or all to continue.",
+        )
+        .check(|name, value| match value {
+            ConfigValue::Null => Ok(()),
+            _ => checks::one_of_any_case(name, value, &["none", "data", "all"]),
+        }),
     ]
 }
 

@@ -51,9 +51,9 @@ impl Write {
 
     pub fn replace(filter: Document, new: Document, upserts: bool) -> Result<Write, ConnectError> {
         match new.0.iter().find(|(name, _)| name.starts_with('$')) {
-            Some((name, _)) => {
-                Err(ConnectError::data(format!("the field {name} would be interpreted as an operator")))
-            }
+            Some((name, _)) => Err(ConnectError::data(format!(
+                "the field {name} would be interpreted as an operator"
+            ))),
             None => Write::update(filter, new, upserts),
         }
     }
@@ -113,7 +113,9 @@ fn write(
                 Some(Bson::Document(key)) => key,
                 _ => {
                     let hint = "hint: set document.id.strategy.overwrite.existing=true";
-                    return Err(ConnectError::data(format!("the _id is not a business key; {hint}")));
+                    return Err(ConnectError::data(format!(
+                        "the _id is not a business key; {hint}"
+                    )));
                 }
             }
         }
@@ -155,7 +157,9 @@ fn literal(filter: Document) -> Result<Document, ConnectError> {
         value => matches!(value, Bson::Regex(..)),
     };
     match filter.0.is_empty() || filter.0.iter().any(is_query) {
-        true => Err(ConnectError::data("the id is empty or contains a query, and could match any document")),
+        true => Err(ConnectError::data(
+            "the id is empty or contains a query, and could match any document",
+        )),
         false => Ok(filter),
     }
 }

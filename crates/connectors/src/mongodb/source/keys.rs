@@ -39,34 +39,70 @@ fn choice(name: &str, value: &ConfigValue, choices: &[&str]) -> Result<(), Strin
 
 fn stream_keys() -> Vec<ConfigKey> {
     vec![
-        text("database", "Database to watch. Defaults to all databases in the deployment given by connection.uri."),
+        text(
+            "database",
+            "Database to watch. Defaults to all databases in the deployment given by connection.uri.",
+        ),
         text("collection", "Collection to watch. Defaults to all collections in the database."),
-        text("pipeline", "JSON array of aggregation stages that filter or change the events.").or("[]"),
+        text("pipeline", "JSON array of aggregation stages that filter or change the events.")
+            .or("[]"),
         text("collation", "JSON object with the collation of the pipeline."),
-        text("change.stream.full.document", "Whether update events include the full document: updateLookup, whenAvailable or \
-             required."),
-        text("change.stream.full.document.before.change", "Whether events include the document as it was before the change: whenAvailable or \
-             required."),
+        text(
+            "change.stream.full.document",
+            "Whether update events include the full document: updateLookup, whenAvailable or \
+             required.",
+        ),
+        text(
+            "change.stream.full.document.before.change",
+            "Whether events include the document as it was before the change: whenAvailable or \
+             required.",
+        ),
         flag("change.stream.show.expanded.events", "Include events about collections and indexes."),
-        number("batch.size", "Maximum number of events per server response, or 0 to use poll.max.batch.size.").or("0"),
-        number("poll.max.batch.size", "Maximum number of records per batch.").or("1000").check(checks::at_least_one),
-        number("poll.await.time.ms", "Maximum time that the server waits for new events.").or("5000").check(checks::at_least_one),
-        number("heartbeat.interval.ms", "Interval between heartbeats while there are no events, or 0 to disable heartbeats.").or("0"),
-        text("heartbeat.topic.name", "Topic for heartbeats.").or("__mongodb_heartbeats").check(checks::non_empty),
-        text("offset.partition.name", "Name under which the offset is stored. By default, it is derived from the hosts, \
-             database and collection."),
-        text("mongo.errors.tolerance", "Overrides errors.tolerance for events that do not match the schema. With all, the \
-             task also continues if its offset is no longer in the oplog.")
-            .check(|name, value| choice(name, value, &["none", "all"])),
-        text("mongo.errors.deadletterqueue.topic.name", "Topic for events that do not match the schema. Overrides \
-             errors.deadletterqueue.topic.name."),
+        number(
+            "batch.size",
+            "Maximum number of events per server response, or 0 to use poll.max.batch.size.",
+        )
+        .or("0"),
+        number("poll.max.batch.size", "Maximum number of records per batch.")
+            .or("1000")
+            .check(checks::at_least_one),
+        number("poll.await.time.ms", "Maximum time that the server waits for new events.")
+            .or("5000")
+            .check(checks::at_least_one),
+        number(
+            "heartbeat.interval.ms",
+            "Interval between heartbeats while there are no events, or 0 to disable heartbeats.",
+        )
+        .or("0"),
+        text("heartbeat.topic.name", "Topic for heartbeats.")
+            .or("__mongodb_heartbeats")
+            .check(checks::non_empty),
+        text(
+            "offset.partition.name",
+            "Name under which the offset is stored. By default, it is derived from the hosts, \
+             database and collection.",
+        ),
+        text(
+            "mongo.errors.tolerance",
+            "Overrides errors.tolerance for events that do not match the schema. With all, the \
+             task also continues if its offset is no longer in the oplog.",
+        )
+        .check(|name, value| choice(name, value, &["none", "all"])),
+        text(
+            "mongo.errors.deadletterqueue.topic.name",
+            "Topic for events that do not match the schema. Overrides \
+             errors.deadletterqueue.topic.name.",
+        ),
     ]
 }
 
 fn startup_keys() -> Vec<ConfigKey> {
     vec![
-        text("startup.mode", "Where to start if there is no stored offset: latest, timestamp or copy_existing.")
-            .check(|name, value| choice(name, value, &["latest", "timestamp", "copy_existing"])),
+        text(
+            "startup.mode",
+            "Where to start if there is no stored offset: latest, timestamp or copy_existing.",
+        )
+        .check(|name, value| choice(name, value, &["latest", "timestamp", "copy_existing"])),
         text(
             "startup.mode.timestamp.start.at.operation.time",
             "Start time for startup.mode=timestamp: epoch seconds, ISO 8601, or a timestamp in \

@@ -253,7 +253,9 @@ impl Connection {
                 let (count, _last_id, status) = (cursor.packed()?, cursor.packed()?, cursor.u16()?);
                 (Part::Count(count), behind(status))
             }
-            (_, WANTS_FILE) => return Err(MySqlError::protocol("LOAD DATA LOCAL is not supported")),
+            (_, WANTS_FILE) => {
+                return Err(MySqlError::protocol("LOAD DATA LOCAL is not supported"));
+            }
             _ => {
                 self.column_count = usize::from(Cursor(&packet).packed_as::<u16>()?);
                 (Part::Border, Expected::Column)

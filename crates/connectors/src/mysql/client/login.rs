@@ -91,7 +91,8 @@ pub async fn log_in(
         (SslMode::Disabled, _) | (SslMode::Preferred, false) => false,
         (_, true) => true,
         (_, false) => {
-            let message = "the settings require an encrypted connection, but the server does not support TLS";
+            let message =
+                "the settings require an encrypted connection, but the server does not support TLS";
             return Err(MySqlError::protocol(message));
         }
     };

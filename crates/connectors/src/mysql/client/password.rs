@@ -44,7 +44,9 @@ impl PublicKey {
         let key = STANDARD.decode(base64).ok().and_then(|der| PublicKey::of_der(&der).ok());
         // Limit both numbers, because the cost of modular exponentiation grows with their size.
         key.filter(|key| (1024..=16_384).contains(&key.modulus.bits()) && key.exponent.bits() <= 64)
-            .ok_or_else(|| MySqlError::protocol("the server's public key is not an RSA key in PEM format"))
+            .ok_or_else(|| {
+                MySqlError::protocol("the server's public key is not an RSA key in PEM format")
+            })
     }
 
     fn of_der(der: &[u8]) -> Result<PublicKey, Malformed> {
@@ -66,8 +68,9 @@ impl PublicKey {
             return Err(MySqlError::protocol("the password is too long for the server's RSA key"));
         };
         let mut seed = [0; SHA1_BYTES];
-        getrandom::fill(&mut seed)
-            .map_err(|error| MySqlError::protocol(format!("cannot generate random bytes: {error}")))?;
+        getrandom::fill(&mut seed).map_err(|error| {
+            MySqlError::protocol(format!("cannot generate random bytes: {error}"))
+        })?;
         let block = [hash::<Sha1>(&[], &[]), vec![0; padding], vec![1], masked(password, nonce)];
         let block = masked(&block.concat(), &mask(&seed, size));
         let message = [masked(&seed, &mask(&block, SHA1_BYTES)), block].concat();

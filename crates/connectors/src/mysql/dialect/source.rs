@@ -85,7 +85,11 @@ impl SourceDialect for MySql {
 
     fn value(column: &SourceColumn<ColumnType>, sent: &[u8]) -> Result<Value, String> {
         read(column.form, &column.schema, sent).ok_or_else(|| {
-            format!("{} is not a valid {}", String::from_utf8_lossy(sent), column.schema.kind.name())
+            format!(
+                "{} is not a valid {}",
+                String::from_utf8_lossy(sent),
+                column.schema.kind.name()
+            )
         })
     }
 

@@ -58,7 +58,9 @@ impl Reader {
             return Ok(());
         }
         if !self.replay().await? {
-            return Err(ConnectError::connect("the schema history has no entries from before the interrupted snapshot"));
+            return Err(ConnectError::connect(
+                "the schema history has no entries from before the interrupted snapshot",
+            ));
         }
         let mut stream = self.open(self.connect().await?).await?;
         let mut log = Log::new(self.dialect());

@@ -217,7 +217,9 @@ impl Reader {
                  offset to take a new snapshot, or skip these rows with \
                  inconsistent.schema.handling.mode=warn"
             }
-            false => "snapshot.mode=recovery uses the table's current definition if it matches the rows",
+            false => {
+                "snapshot.mode=recovery uses the table's current definition if it matches the rows"
+            }
         };
         let error = ConnectError::connect(format!(
             "Encountered change event for table {name} whose schema isn't known to this connector: {reason}; hint: {hint}"
@@ -290,9 +292,7 @@ impl Reader {
         let changes = match statement {
             Statement::Truncate(name) => return self.truncate(origin, &name),
             Statement::Rows => {
-                self.warn(
-                    "a session logged row changes as a statement, so they produce no events",
-                );
+                self.warn("a session logged row changes as a statement, so they produce no events");
                 return Ok(());
             }
             statement => self.catalog.apply(statement, sql),

@@ -177,7 +177,10 @@ impl Reader {
             None => {
                 let mut connection = self.connect().await?;
                 for sql in SESSION {
-                    connection.execute(sql).await.map_err(failed("cannot set up the connection for signals"))?;
+                    connection
+                        .execute(sql)
+                        .await
+                        .map_err(failed("cannot set up the connection for signals"))?;
                 }
                 connection
             }

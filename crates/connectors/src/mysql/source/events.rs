@@ -174,7 +174,9 @@ impl Table {
         let mut values = Vec::with_capacity(self.columns.len());
         for (column, text) in self.columns.iter().zip(texts) {
             let value = text.map_or(Some(Value::Null), |text| column.kind.of_text(text));
-            values.push(value.ok_or_else(|| self.unread(column, "the value is not valid for the column's type"))?);
+            values.push(value.ok_or_else(|| {
+                self.unread(column, "the value is not valid for the column's type")
+            })?);
         }
         match self.columns.get(values.len()) {
             Some(column) => Err(self.unread(column, "the row has no value for this column")),

@@ -201,7 +201,9 @@ impl Reader {
         }
         if self.config.snapshot_mode == SnapshotMode::WhenNeeded {
             self.position.is_copying = true;
-            return ConnectError::retriable(format!("{reason}: taking a new snapshot of all tables"));
+            return ConnectError::retriable(format!(
+                "{reason}: taking a new snapshot of all tables"
+            ));
         }
         ConnectError::connect(format!("{reason}; hint: {hint}"))
     }

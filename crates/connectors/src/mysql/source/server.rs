@@ -102,7 +102,9 @@ pub async fn facts(queries: &mut Connection) -> Result<Facts, ConnectError> {
 }
 
 fn copying(file: String, pos: &str, gtids: Option<GtidSet>) -> Result<Position, MySqlError> {
-    let pos = pos.parse().map_err(|_| MySqlError::protocol("the server did not report a binary log position"))?;
+    let pos = pos
+        .parse()
+        .map_err(|_| MySqlError::protocol("the server did not report a binary log position"))?;
     let seconds = now_ns() / 1_000_000_000;
     Ok(Position { file, pos, gtids, seconds, is_copying: true, ..Position::default() })
 }

@@ -26,7 +26,10 @@ pub fn checked(known: Option<&Definition>, map: &TableMap) -> Result<Definition,
         Ok(known) => known.clone(),
         Err(reason) if map.has_names() => {
             let table = format!("{}.{}", map.database, map.table);
-            tracing::warn!(table, "using the table's column metadata from the binary log: {reason}");
+            tracing::warn!(
+                table,
+                "using the table's column metadata from the binary log: {reason}"
+            );
             described(known.ok(), map).ok_or(reason)?
         }
         Err(reason) => return Err(reason),

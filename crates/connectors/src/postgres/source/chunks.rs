@@ -93,7 +93,11 @@ impl Reader {
                 Err(error) => tracing::warn!(connector, %error, "cannot change the publication"),
             }
         }
-        tracing::warn!(connector, hint = sql, "the publication does not include the signaling table");
+        tracing::warn!(
+            connector,
+            hint = sql,
+            "the publication does not include the signaling table"
+        );
         Ok(())
     }
 

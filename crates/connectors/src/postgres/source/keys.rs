@@ -37,7 +37,9 @@ pub fn definition() -> ConfigDef {
         text("database.user", "Database user, which needs the REPLICATION privilege.")
             .importance(Importance::High)
             .check(checks::non_empty),
-        text("database.password", "Password of the database user.").or("").importance(Importance::High),
+        text("database.password", "Password of the database user.")
+            .or("")
+            .importance(Importance::High),
         text("database.dbname", "Database to capture.")
             .importance(Importance::High)
             .check(checks::non_empty),
@@ -51,16 +53,16 @@ pub fn definition() -> ConfigDef {
             let checked = SslMode::named(&value.to_string());
             checked.map(drop).map_err(|error| invalid(name, &value.to_string(), &error.message))
         }),
-        low(
-            "database.sslrootcert",
-            ConfigType::String,
-            "PEM file with the CA certificates.",
-        )
-        .or_null(),
+        low("database.sslrootcert", ConfigType::String, "PEM file with the CA certificates.")
+            .or_null(),
         low("database.sslcert", ConfigType::String, "PEM file with the client certificate.")
             .or_null(),
-        low("database.sslkey", ConfigType::String, "File with the client's private key, in PEM, DER or PKCS 12 format.")
-            .or_null(),
+        low(
+            "database.sslkey",
+            ConfigType::String,
+            "File with the client's private key, in PEM, DER or PKCS 12 format.",
+        )
+        .or_null(),
         low("database.sslpassword", ConfigType::String, "Password of the private key.").or_null(),
         low(
             "database.sslfactory",
@@ -75,22 +77,34 @@ pub fn definition() -> ConfigDef {
         text("slot.name", "Name of the replication slot, which is created on the first start.")
             .or("debezium")
             .check(slot_name),
-        low("slot.max.retries", ConfigType::Int, "Number of retries while the slot is in use by another client.")
-            .or("6")
-            .check(checks::at_least_zero),
-        low("slot.retry.delay.ms", ConfigType::Long, "Time allowed for each retry while the slot is in use.")
-            .or("10000")
-            .check(checks::at_least_zero),
-        low("slot.drop.on.stop", ConfigType::Boolean, "Drop the slot when the task stops. Not supported.")
-            .or("false")
-            .check(|name, value| match value {
-                ConfigValue::Boolean(true) => Err(invalid(
-                    name,
-                    "true",
-                    "not supported: dropping the slot on every stop loses changes",
-                )),
-                _ => Ok(()),
-            }),
+        low(
+            "slot.max.retries",
+            ConfigType::Int,
+            "Number of retries while the slot is in use by another client.",
+        )
+        .or("6")
+        .check(checks::at_least_zero),
+        low(
+            "slot.retry.delay.ms",
+            ConfigType::Long,
+            "Time allowed for each retry while the slot is in use.",
+        )
+        .or("10000")
+        .check(checks::at_least_zero),
+        low(
+            "slot.drop.on.stop",
+            ConfigType::Boolean,
+            "Drop the slot when the task stops. Not supported.",
+        )
+        .or("false")
+        .check(|name, value| match value {
+            ConfigValue::Boolean(true) => Err(invalid(
+                name,
+                "true",
+                "not supported: dropping the slot on every stop loses changes",
+            )),
+            _ => Ok(()),
+        }),
         text("publication.name", "Name of the publication.").or("dbz_publication"),
         text("publication.autocreate.mode", "Kind of publication to create if it does not exist.")
             .or("all_tables")
@@ -105,7 +119,10 @@ pub fn definition() -> ConfigDef {
             .check(checks::at_least_one),
         list("schema.include.list", "Schemas to capture, as regular expressions."),
         list("schema.exclude.list", "Schemas to exclude, as regular expressions."),
-        list("message.prefix.include.list", "Logical decoding message prefixes to capture, as regular expressions."),
+        list(
+            "message.prefix.include.list",
+            "Logical decoding message prefixes to capture, as regular expressions.",
+        ),
         list(
             "message.prefix.exclude.list",
             "Logical decoding message prefixes to exclude, as regular expressions.",
@@ -153,19 +170,31 @@ pub fn definition() -> ConfigDef {
         .check(|name, value| {
             checks::one_of(name, value, &["manual", "connector", "connector_and_driver"])
         }),
-        low("flush.lsn.source", ConfigType::Boolean, "Legacy setting: false is equivalent to lsn.flush.mode=manual.")
-            .or("true"),
-        low("slot.failover", ConfigType::Boolean, "Create a failover slot, which is synchronized to standbys (PostgreSQL 17 and later).")
-            .or("false"),
+        low(
+            "flush.lsn.source",
+            ConfigType::Boolean,
+            "Legacy setting: false is equivalent to lsn.flush.mode=manual.",
+        )
+        .or("true"),
+        low(
+            "slot.failover",
+            ConfigType::Boolean,
+            "Create a failover slot, which is synchronized to standbys (PostgreSQL 17 and later).",
+        )
+        .or("false"),
         low(
             "slot.stream.params",
             ConfigType::String,
             "Options for the logical decoding plugin: NAME=VALUE;NAME=VALUE, such as origin=none.",
         )
         .or(""),
-        low("snapshot.locking.mode", ConfigType::String, "Has no effect: tables are always locked as in shared mode.")
-            .or("none")
-            .check(|name, value| checks::one_of(name, value, &["none", "shared"])),
+        low(
+            "snapshot.locking.mode",
+            ConfigType::String,
+            "Has no effect: tables are always locked as in shared mode.",
+        )
+        .or("none")
+        .check(|name, value| checks::one_of(name, value, &["none", "shared"])),
         low(
             "replica.identity.autoset.values",
             ConfigType::String,
@@ -175,23 +204,35 @@ pub fn definition() -> ConfigDef {
         low("hstore.handling.mode", ConfigType::String, "How hstore values are represented.")
             .or("json")
             .check(|name, value| checks::one_of(name, value, &["json", "map"])),
-        low("money.fraction.digits", ConfigType::Int, "Number of fractional digits in money values.")
-            .or("2")
-            .check(|name, value| match value {
-                ConfigValue::Number(digits @ (..2 | 19..)) => {
-                    Err(invalid(name, &digits.to_string(), "expected 2 to 18 digits"))
-                }
-                _ => Ok(()),
-            }),
-        low("topic.naming.strategy", ConfigType::String, "Topic naming strategy. Only PREFIX.SCHEMA.TABLE is supported.")
-            .or("io.debezium.schema.SchemaTopicNamingStrategy")
-            .check(|name, value| {
-                let known = "io.debezium.schema.SchemaTopicNamingStrategy";
-                checks::one_of(name, value, &[known])
-            }),
-        low("database.connection.factory.class", ConfigType::String, "Java class that creates connections.")
-            .or("")
-            .check(no_classes),
+        low(
+            "money.fraction.digits",
+            ConfigType::Int,
+            "Number of fractional digits in money values.",
+        )
+        .or("2")
+        .check(|name, value| match value {
+            ConfigValue::Number(digits @ (..2 | 19..)) => {
+                Err(invalid(name, &digits.to_string(), "expected 2 to 18 digits"))
+            }
+            _ => Ok(()),
+        }),
+        low(
+            "topic.naming.strategy",
+            ConfigType::String,
+            "Topic naming strategy. Only PREFIX.SCHEMA.TABLE is supported.",
+        )
+        .or("io.debezium.schema.SchemaTopicNamingStrategy")
+        .check(|name, value| {
+            let known = "io.debezium.schema.SchemaTopicNamingStrategy";
+            checks::one_of(name, value, &[known])
+        }),
+        low(
+            "database.connection.factory.class",
+            ConfigType::String,
+            "Java class that creates connections.",
+        )
+        .or("")
+        .check(no_classes),
         low(
             "read.only",
             ConfigType::Boolean,
@@ -199,8 +240,12 @@ pub fn definition() -> ConfigDef {
              the signaling table.",
         )
         .or("false"),
-        low("include.unknown.datatypes", ConfigType::Boolean, "Include columns of unknown types as bytes.")
-            .or("false"),
+        low(
+            "include.unknown.datatypes",
+            ConfigType::Boolean,
+            "Include columns of unknown types as bytes.",
+        )
+        .or("false"),
         low(
             "unavailable.value.placeholder",
             ConfigType::String,

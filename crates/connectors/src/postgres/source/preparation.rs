@@ -291,7 +291,10 @@ impl Reader {
             },
         };
         if mode == SnapshotMode::WhenNeeded {
-            tracing::warn!(slot = name, "the replication slot {loss}; taking a new snapshot of all tables");
+            tracing::warn!(
+                slot = name,
+                "the replication slot {loss}; taking a new snapshot of all tables"
+            );
             return Ok(true);
         }
         Err(ConnectError::connect(format!(

@@ -152,7 +152,8 @@ impl Reader {
                          AND oid IN (SELECT relation FROM pg_locks WHERE pid = pg_backend_pid())";
         let rewritten = catalog::value(queries, rewritten).await.map_err(failed(action))?;
         if !rewritten.is_empty() {
-            let message = format!("tables were rewritten while the snapshot was starting: {rewritten}");
+            let message =
+                format!("tables were rewritten while the snapshot was starting: {rewritten}");
             return Err(ConnectError::retriable(message));
         }
         let replaced = self.replaced_tables(queries).await.map_err(failed(action))?;

@@ -186,7 +186,9 @@ fn directory_cells(directory: &LogDirDescription) -> Markup {
 
 fn cordon_form(visit: &Visit, broker: &Broker, rights: Rights) -> Markup {
     let (action, button, effect) = match broker.online().any(|directory| directory.is_cordoned) {
-        true => (UNCORDON, "Uncordon", "Allows new replicas in all of this broker's directories again."),
+        true => {
+            (UNCORDON, "Uncordon", "Allows new replicas in all of this broker's directories again.")
+        }
         false => (CORDON, "Cordon", "Keeps new replicas off this broker. Nothing moves."),
     };
     let fields = html! { button { (button) } span.soft { (effect) } };

@@ -59,7 +59,9 @@ pub(super) async fn drain(visit: &Visit, id: i32) -> Answer {
             .await
         {
             Ok(()) => format!(" Broker {id} is cordoned."),
-            Err(error) => format!(" Broker {id} is not cordoned and may receive new replicas: {error}"),
+            Err(error) => {
+                format!(" Broker {id} is not cordoned and may receive new replicas: {error}")
+            }
         };
     }
     let (id, rate) = (id.to_string(), rate.map(|rate| rate.to_string()));
@@ -179,7 +181,10 @@ async fn start(
 fn preview(visit: &Visit, plan: &Plan, rights: Rights, action: &str, button: &str) -> Markup {
     let closer = plan.moves.iter().filter(|one| one.loses_rack).map(|one| &one.partition);
     let warnings = [
-        ("These partitions will span fewer racks, because no broker is available in another rack", some_of(closer)),
+        (
+            "These partitions will span fewer racks, because no broker is available in another rack",
+            some_of(closer),
+        ),
         ("These partitions have no leader and cannot move", some_of(&plan.leaderless)),
         (
             "These partitions are moving to this broker, and their moves will be canceled",
@@ -238,7 +243,8 @@ fn partitions_of(placement: &Placement, topic: &str) -> Result<BTreeSet<TopicPar
 
 fn rate(visit: &Visit) -> Result<Option<i64>, Refusal> {
     let text = visit.text("throttle").trim();
-    let mistake = || Refusal::mistake(format!("Throttle: {text} is not a valid rate, such as 50MB."));
+    let mistake =
+        || Refusal::mistake(format!("Throttle: {text} is not a valid rate, such as 50MB."));
     (!text.is_empty()).then(|| throttle::rate(text).ok_or_else(mistake)).transpose()
 }
 
@@ -266,7 +272,8 @@ fn numbers(text: &str, label: &str) -> Result<BTreeSet<i32>, Refusal> {
 impl From<Obstacle> for Refusal {
     fn from(obstacle: Obstacle) -> Self {
         let hint = obstacle.hint().replace('`', "");
-        Self::mistake(format!("Cannot move replicas: {obstacle}.")).hint(format!("Next step: {hint}."))
+        Self::mistake(format!("Cannot move replicas: {obstacle}."))
+            .hint(format!("Next step: {hint}."))
     }
 }
 

@@ -120,7 +120,9 @@ pub(super) fn remove_throttle_at_end(visit: &Visit) {
                 match throttle::remove_if_idle(&session.admin).await {
                     Ok(true) => return,
                     Err(Error::Api(refusal)) if !refusal.code.is_retriable() => {
-                        return tracing::warn!("cannot remove the reassignment throttle: {refusal}");
+                        return tracing::warn!(
+                            "cannot remove the reassignment throttle: {refusal}"
+                        );
                     }
                     Ok(false) | Err(_) => {}
                 }

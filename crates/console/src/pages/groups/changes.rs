@@ -147,7 +147,9 @@ async fn planned(visit: &Visit, group: &Group) -> Result<(Place, Plan), Refusal>
             .ok_or_else(|| Refusal::mistake("Enter a time such as 2026-03-01 14:30."))?,
         "offset" => {
             let offset = visit.number("offset", "Offset")?.filter(|offset| *offset >= 0);
-            Place::Offset(offset.ok_or_else(|| Refusal::mistake("Enter an offset of 0 or greater."))?)
+            Place::Offset(
+                offset.ok_or_else(|| Refusal::mistake("Enter an offset of 0 or greater."))?,
+            )
         }
         _ => return Err(Refusal::mistake("Choose what to reset the offsets to.")),
     };

@@ -106,8 +106,10 @@ async fn log_in(
     let session = bearer::log_in(console, &grant.access_token, grant.lifetime).await?;
     let session = settle(console, asked, session).ok_or_else(|| {
         let host = &provider.issuer.host;
-        Refusal::forbidden(format!("The token from {host} has expired or was rejected by the cluster."))
-            .hint("Check the broker's log for the reason, such as an unexpected audience.")
+        Refusal::forbidden(format!(
+            "The token from {host} has expired or was rejected by the cluster."
+        ))
+        .hint("Check the broker's log for the reason, such as an unexpected audience.")
     })?;
     let endpoints = attempt.endpoints;
     Ok((session, grant.refresh_token.map(|refresh_token| Renewal { endpoints, refresh_token })))

@@ -124,7 +124,8 @@ async fn topics(visit: &Visit, service: &Service, subject: &str) -> Result<Marku
 fn choice(visit: &Visit, subject: &str, numbers: &[i64]) -> Markup {
     let latest = numbers.iter().rev().take(VERSIONS_MAX);
     let versions: Vec<_> = latest.map(|number| (number.to_string(), number.to_string())).collect();
-    let others = [&[(String::new(), "the previous version".to_owned())][..], &versions[..]].concat();
+    let others =
+        [&[(String::new(), "the previous version".to_owned())][..], &versions[..]].concat();
     html! {
         form {
             input type="hidden" name=(SUBJECT) value=(subject);
@@ -164,15 +165,19 @@ fn changes(old: &Version, new: &Version) -> Markup {
 fn level_form(visit: &Visit, level: &Level) -> Markup {
     let mut levels = LEVELS.map(|name| (name, name));
     levels.sort_by_key(|(name, _)| *name != level.name);
-    visit.folded_form("Compatibility", LEVEL, html! {
-        p.full {
-            "BACKWARD: the new version can read records of the previous version. FORWARD: the \
-             previous version can read records of the "
-            "new version. FULL: both. TRANSITIVE: checked against all earlier versions."
-        }
-        (visit.select("Level", "compatibility", &levels))
-        button.primary { "Save" }
-    })
+    visit.folded_form(
+        "Compatibility",
+        LEVEL,
+        html! {
+            p.full {
+                "BACKWARD: the new version can read records of the previous version. FORWARD: the \
+                 previous version can read records of the "
+                "new version. FULL: both. TRANSITIVE: checked against all earlier versions."
+            }
+            (visit.select("Level", "compatibility", &levels))
+            button.primary { "Save" }
+        },
+    )
 }
 
 fn deletion(visit: &Visit, subject: &str, number: i64, versions: usize) -> Markup {

@@ -59,8 +59,9 @@ fn question(visit: &Visit, topic: Option<&str>) -> Result<Option<Question>, Refu
     check_operation(operation, resource)?;
     let address = visit.text("from").trim();
     let parsed = (!address.is_empty()).then(|| address.parse()).transpose();
-    let address = parsed
-        .map_err(|_| Refusal::mistake(format!("From the address: {address} is not a valid IP address.")))?;
+    let address = parsed.map_err(|_| {
+        Refusal::mistake(format!("From the address: {address} is not a valid IP address."))
+    })?;
     Ok(Some(Question {
         principal: principal(user),
         address,

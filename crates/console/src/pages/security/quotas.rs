@@ -89,8 +89,8 @@ pub(super) async fn set(visit: &Visit) -> Answer {
         true => throttle::rate(typed).map(|rate| rate as f64),
         false => typed.parse().ok().filter(|value: &f64| value.is_finite()),
     };
-    let value = value
-        .ok_or_else(|| Refusal::mistake(format!("Limit: {typed} is not a valid number.")))?;
+    let value =
+        value.ok_or_else(|| Refusal::mistake(format!("Limit: {typed} is not a valid number.")))?;
     alter(visit, entity, key, Some(value)).await
 }
 

@@ -95,9 +95,7 @@ pub(super) async fn delete(visit: &Visit) -> Answer {
     visit.confirmed(user)?;
     let known = credentials(visit, user).await?;
     if known.is_empty() {
-        return Err(Refusal::not_found(format!(
-            "There is no user {user} with SCRAM credentials."
-        )));
+        return Err(Refusal::not_found(format!("There is no user {user} with SCRAM credentials.")));
     }
     // A request may name a user only once.
     for credential in &known {

@@ -261,7 +261,8 @@ async fn elect(visit: &Visit, topic: &Topic) -> Answer {
     let partition = first.partition.to_string();
     let arguments: [&str; 6] =
         ["--election-type", "preferred", "--topic", &topic.name, "--partition", &partition];
-    let others = if waiting.len() > 1 { " The command below covers only the first partition." } else { "" };
+    let others =
+        if waiting.len() > 1 { " The command below covers only the first partition." } else { "" };
     let result =
         format!("Elected the preferred leader of {}.{others}", counted(waiting.len(), "partition"));
     visit.done(&visit.here(), result, Some(visit.command("leader-election", &arguments)))

@@ -70,7 +70,8 @@ pub(super) async fn preview(visit: &Visit) -> Result<Markup, Refusal> {
 }
 
 pub(super) async fn abort(visit: &Visit) -> Answer {
-    let ended = || Refusal::mistake("Nothing was aborted: no transaction is hanging at this offset.");
+    let ended =
+        || Refusal::mistake("Nothing was aborted: no transaction is hanging at this offset.");
     let part = named(visit).await?.ok_or_else(ended)?.part;
     within("WriteTxnMarkers", visit.admin().abort_transaction(&part.to_abort())).await?;
     settle(|| async { matches!(named(visit).await, Ok(None)) }).await;

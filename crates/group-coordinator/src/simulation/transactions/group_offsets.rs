@@ -191,7 +191,9 @@ fn judge(judge: &mut PartitionLog, record: &Record) {
             judge.append_for_coordinator(&Sent { is_transactional: false, ..none })
         }
     };
-    judged.unwrap_or_else(|code| panic!("the log rejected coordinator record {record:?} with {code:?}"));
+    judged.unwrap_or_else(|code| {
+        panic!("the log rejected coordinator record {record:?} with {code:?}")
+    });
 }
 
 /// Describes a batch that the coordinator writes on behalf of a producer.

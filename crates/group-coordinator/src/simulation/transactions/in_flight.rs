@@ -98,7 +98,11 @@ impl Cluster {
                 let message = &mut self.messages[batch.sent.message as usize];
                 if taken.is_duplicate {
                     self.duplicates += 1;
-                    assert_eq!(message.offset, Some(taken.offset), "duplicate {batch:?} has a different offset");
+                    assert_eq!(
+                        message.offset,
+                        Some(taken.offset),
+                        "duplicate {batch:?} has a different offset"
+                    );
                 }
                 message.offset = Some(taken.offset);
                 let is_fenced = self.superseded.contains(&batch.life);

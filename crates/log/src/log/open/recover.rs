@@ -81,7 +81,10 @@ impl Recovery<'_> {
     ) -> Result<()> {
         let header = &located.header;
         if !segment.can_hold(header.last_offset()) {
-            let detail = format!("offset {} is too far from the segment's base offset", header.last_offset());
+            let detail = format!(
+                "offset {} is too far from the segment's base offset",
+                header.last_offset()
+            );
             return Err(segment.corrupt(detail));
         }
         let appended = AppendedBatch {

@@ -6,7 +6,8 @@ use super::{BrokerKey, Update, key};
 
 const MAX: &str = "9223372036854775807";
 const IN_MEMORY: &str = "followers look up that offset in memory";
-const NO_PLUG_IN: &str = "the node accesses the object storage at ottla.remote.storage.url directly";
+const NO_PLUG_IN: &str =
+    "the node accesses the object storage at ottla.remote.storage.url directly";
 const ONE_TOPIC: &str = "remote segment metadata is always stored in __remote_log_metadata";
 
 pub(super) static KEYS: &[BrokerKey] = &[

@@ -62,7 +62,12 @@ pub(super) static KEYS: &[BrokerKey] = &[
         1,
         "The maximum session timeout that can be set for a streams group.",
     ),
-    number("group.streams.max.size", "2147483647", 1, "The maximum number of members in a streams group."),
+    number(
+        "group.streams.max.size",
+        "2147483647",
+        1,
+        "The maximum number of members in a streams group.",
+    ),
     number(
         "group.streams.max.standby.replicas",
         "2",

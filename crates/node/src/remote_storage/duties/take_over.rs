@@ -43,7 +43,8 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Backoff for a partition without a valid claim. Its fenced leader may still be writing a claim.
 const CLAIM_PAUSE: Duration = Duration::from_secs(20);
 
-const NO_BROKER: &str = "no broker can take over; hint: start or uncordon a broker that has object storage configured";
+const NO_BROKER: &str =
+    "no broker can take over; hint: start or uncordon a broker that has object storage configured";
 
 const FAILOVER: JobKind = JobKind {
     name: "diskless-failover",
@@ -261,7 +262,9 @@ impl Waiting {
         self.due = Instant::now() + pause;
         let reason = match obstacle {
             Obstacle::NoBroker => NO_BROKER,
-            Obstacle::Store => "its claim in object storage cannot be read; hint: check access to the bucket",
+            Obstacle::Store => {
+                "its claim in object storage cannot be read; hint: check access to the bucket"
+            }
             Obstacle::NoClaim => {
                 "its last leader may have acknowledged records that are not in object storage; \
                  hint: start that broker; if it is permanently lost, reassign the partition \

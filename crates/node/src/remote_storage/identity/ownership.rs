@@ -181,7 +181,10 @@ impl Claimant {
 
     fn superseded(&self) -> Ownership {
         Ownership::Rejected(Rejection {
-            detail: format!("another cluster was restored from {} to replace this cluster", self.url()),
+            detail: format!(
+                "another cluster was restored from {} to replace this cluster",
+                self.url()
+            ),
             hint: format!(
                 "keep this node down: the two clusters would delete each other's objects. If \
                  the restored cluster has been abandoned, delete {}",

@@ -118,7 +118,10 @@ impl Task {
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("no response within {} s", STOP_TIME_MAX.as_secs()),
         };
-        tracing::warn!(error = failure, "object storage may be missing the latest metadata changes");
+        tracing::warn!(
+            error = failure,
+            "object storage may be missing the latest metadata changes"
+        );
     }
 
     async fn keep_images(&self, writer: &mut Writer) {

@@ -209,13 +209,14 @@ async fn newest_image(store: &dyn ObjectStore) -> Result<(String, MetadataImage)
         return Err(StartError::new("cannot tell which cluster to restore", detail)
             .hint("move the other cluster's directory out of metadata/"));
     }
-    let image = newest.read(store).await.map_err(unreachable)?.map_err(|reason| {
-        StartError::new(format!("cannot read {url}"), reason).hint(match images.len() {
+    let image =
+        newest.read(store).await.map_err(unreachable)?.map_err(|reason| {
+            StartError::new(format!("cannot read {url}"), reason).hint(match images.len() {
             1 => "restore the object from a copy or an earlier version",
             _ => "move the object away to restore from the previous image, which lacks the latest \
                  changes",
         })
-    })?;
+        })?;
     let levels = image.features.iter().map(|(name, level)| (name.as_str(), *level));
     if let Some(level) = first_unsupported(levels) {
         return Err(StartError::new(format!("cannot use {url}"), level)

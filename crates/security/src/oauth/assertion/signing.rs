@@ -31,9 +31,7 @@ impl AssertionSigner {
         let mut template: Value =
             serde_json::from_str(template.unwrap_or("{}")).map_err(|error| {
                 let path = self.template_file.as_deref().unwrap_or_default();
-                JaasError(format!(
-                    "the assertion template in {path} is not valid JSON: {error}"
-                ))
+                JaasError(format!("the assertion template in {path} is not valid JSON: {error}"))
             })?;
         let mut part = |name: &str| match template.get_mut(name).map(Value::take) {
             Some(Value::Object(part)) => part,

@@ -80,7 +80,9 @@ impl StatementPlan {
             2 => PlanVersion::V2,
             other => {
                 let latest = PlanVersion::LATEST as u32;
-                return Err(format!("its version is {other}, but the highest supported version is {latest}"));
+                return Err(format!(
+                    "its version is {other}, but the highest supported version is {latest}"
+                ));
             }
         };
         Ok(Self {

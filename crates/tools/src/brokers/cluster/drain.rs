@@ -35,7 +35,8 @@ struct Order<'a> {
 /// Adds the `drain` options to the options that all subcommands share.
 pub(super) fn with_options(command: Command) -> Command {
     let id = Argument::new(&["--id", "-i"], "The ID of the broker to drain.");
-    let throttle = "Maximum bytes per second that each broker sends or receives for the moves, such as 50MB.";
+    let throttle =
+        "Maximum bytes per second that each broker sends or receives for the moves, such as 50MB.";
     command
         .description(
             "Cordons a broker and moves its replicas, including those of internal topics, to \
@@ -44,16 +45,25 @@ pub(super) fn with_options(command: Command) -> Command {
         )
         .argument(id.number::<i32>("Integer").required())
         .argument(Argument::new(&["--throttle"], throttle).placeholder("RATE"))
-        .argument(Argument::new(&["--dry-run"], "Print the planned moves without changing anything.").flag())
+        .argument(
+            Argument::new(&["--dry-run"], "Print the planned moves without changing anything.")
+                .flag(),
+        )
 }
 
 /// Runs the command.
 pub(super) async fn drain(admin: &Admin, arguments: &Arguments) -> Result<(), Stop> {
     if admin.cluster().config().asks_controllers() {
-        return Err(refused("drain must connect to a broker, not a controller", "specify a broker with --bootstrap-server"));
+        return Err(refused(
+            "drain must connect to a broker, not a controller",
+            "specify a broker with --bootstrap-server",
+        ));
     }
     let no_rate = |text| {
-        refused(format!("--throttle {text} is not a valid rate"), "specify bytes per second, such as 50MB")
+        refused(
+            format!("--throttle {text} is not a valid rate"),
+            "specify bytes per second, such as 50MB",
+        )
     };
     let rate =
         arguments.text("throttle").map(|text| throttle::rate(text).ok_or_else(|| no_rate(text)));
@@ -179,8 +189,11 @@ impl Order<'_> {
         }
         let closer = plan.moves.iter().filter(|one| one.loses_rack).map(|one| &one.partition);
         let warnings = [
-            ("these partitions will span fewer racks, because no broker in another rack is \
-                 available", some_of(closer)),
+            (
+                "these partitions will span fewer racks, because no broker in another rack is \
+                 available",
+                some_of(closer),
+            ),
             ("these partitions have no leader and cannot be moved", some_of(&plan.leaderless)),
         ];
         for (title, names) in warnings.iter().filter(|(_, names)| !names.is_empty()) {
@@ -210,7 +223,8 @@ impl Order<'_> {
                 Ok(placement) => return Ok(placement),
                 Err(_) if failures < FAILED_LOOKS_MAX => failures += 1,
                 Err(error) => {
-                    let hint = "the moves continue; repeat this command to monitor them until they finish";
+                    let hint =
+                        "the moves continue; repeat this command to monitor them until they finish";
                     return Err(refused(connect::message(&error), hint));
                 }
             }
@@ -226,7 +240,9 @@ impl Order<'_> {
                 "the throttle for earlier moves remains in place while other moves are in \
                  progress; {again}"
             )),
-            Err(error) => output::warn(format_args!("a throttle may still be in place: {error}; {again}")),
+            Err(error) => {
+                output::warn(format_args!("a throttle may still be in place: {error}; {again}"))
+            }
         }
     }
 
@@ -238,7 +254,8 @@ impl Order<'_> {
         match voter_directory {
             Some(Uuid::ZERO) => steps.push(
                 "check the quorum: this node is listed in controller.quorum.voters, and a \
-                 majority of those voters must keep running".to_owned(),
+                 majority of those voters must keep running"
+                    .to_owned(),
             ),
             Some(directory) => steps.push(format!(
                 "remove it from the quorum: ottla metadata-quorum {connection} \
@@ -259,7 +276,10 @@ impl Order<'_> {
             ));
         }
         if !steps.is_empty() {
-            output::line(format_args!("Next, to remove it permanently:\n  {}", steps.join("\n  ")))?;
+            output::line(format_args!(
+                "Next, to remove it permanently:\n  {}",
+                steps.join("\n  ")
+            ))?;
         }
         if placement.brokers.get(id).is_some_and(moves::Broker::is_cordoned) {
             output::line(format_args!(

@@ -204,9 +204,10 @@ async fn encoder(
             return Ok(Encoder::plain(Format::Text));
         }
     }
-    Err(Refusal::mistake(format!("Nothing was written: {error}."))
-        .hint("See the Schemas page for details, or to log in to the registry. To write without a \
-             schema, choose Write as: Text."))
+    Err(Refusal::mistake(format!("Nothing was written: {error}.")).hint(
+        "See the Schemas page for details, or to log in to the registry. To write without a \
+             schema, choose Write as: Text.",
+    ))
 }
 
 /// Encodes the submitted values. All values are validated before any is written.
