@@ -104,7 +104,8 @@ fn certificates_of_callers_are_a_login_at_every_address() {
         setup.change(&format!("listener.name.sql.{key}"), value);
     }
     give_file(&mut setup, "sql", &login("sql", ""));
-    let (secure, open) = (beside(&setup, 8088), beside(&setup, 8089));
+    let secure = beside(&setup, 8088);
+    let open = beside(&setup, 8089);
     setup.change("ottla.sql.listener", format!("https://{secure},http://{open}"));
     let node = setup.start();
     node.says("the node runs without SQL");
@@ -128,7 +129,8 @@ fn certificates_of_callers_are_a_login_at_every_address() {
 #[test]
 fn callers_that_act_by_the_login_of_a_server_are_told_of() {
     let mut setup = secured().set("allow.everyone.if.no.acl.found", true);
-    let (closed, open) = (setup.address(), beside(&setup, 9094));
+    let closed = setup.address();
+    let open = beside(&setup, 9094);
     setup.change("listeners", format!("SASL_PLAINTEXT://{closed},PLAINTEXT://{open}"));
     setup.change("ottla.sql.listener", beside(&setup, 8088));
     let node = setup.start();
@@ -144,7 +146,8 @@ fn callers_that_act_by_the_login_of_a_server_are_told_of() {
 #[test]
 fn sql_beside_a_secured_node_may_do_what_its_own_login_may() {
     let mut setup = secured();
-    let (users, logins) = (setup.folder().join("users"), setup.folder().join("logins"));
+    let users = setup.folder().join("users");
+    let logins = setup.folder().join("logins");
     fs::write(&users, "alice=secret\n").expect("written");
     let class = "org.apache.kafka.connect.rest.basic.auth.extension.PropertyFileLoginModule";
     let context = format!("Users {{ {class} required file=\"{}\"; }};", users.display());

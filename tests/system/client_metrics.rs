@@ -51,7 +51,8 @@ fn clients_are_on_the_page_until_they_close_and_again_after_a_crash() {
     let setup = Setup::new();
     let address = SocketAddr::new((*setup.address().ip()).into(), 9464);
     let setup = setup.set("ottla.http.listener", address);
-    let (node, runtime) = (start(&setup), Runtime::new().expect("threads"));
+    let node = start(&setup);
+    let runtime = Runtime::new().expect("threads");
     let shows = |line: String| until_true(&line, || page(address).contains(&line));
     let producer = producer(&runtime, &node);
     let id = runtime.block_on(producer.client_instance_id(PATIENCE)).expect("an id");
@@ -113,7 +114,8 @@ fn collector_gets_the_pushes_from_before_it_was_there_and_holds_up_no_client() {
     let setup = Setup::new();
     let address = SocketAddr::new((*setup.address().ip()).into(), 4318);
     let setup = setup.set(ENDPOINT, format!("http://{address}"));
-    let (node, runtime) = (start(&setup), Runtime::new().expect("threads"));
+    let node = start(&setup);
+    let runtime = Runtime::new().expect("threads");
     let producer = producer(&runtime, &node);
     let id = runtime.block_on(producer.client_instance_id(PATIENCE)).expect("an id");
     node.says("does not take client metrics");
@@ -140,7 +142,8 @@ fn collector_gets_the_pushes_from_before_it_was_there_and_holds_up_no_client() {
 #[test]
 fn node_without_an_exporter_does_not_serve_the_apis_and_an_invalid_one_is_refused() {
     let setup = Setup::new();
-    let (node, runtime) = (start(&setup), Runtime::new().expect("threads"));
+    let node = start(&setup);
+    let runtime = Runtime::new().expect("threads");
     let refused = runtime.block_on(producer(&runtime, &node).client_instance_id(PATIENCE));
     assert_eq!(refused.expect_err("not listed").kind(), ErrorKind::Unsupported);
     let request = GetTelemetrySubscriptionsRequest::default();

@@ -98,7 +98,8 @@ fn node_that_waits_for_its_controllers_ends_with_the_first_signal() {
 
 #[test]
 fn controller_and_broker_run_apart() {
-    let (controller, broker) = (Setup::new(), Setup::new());
+    let controller = Setup::new();
+    let broker = Setup::new();
     let meeting_point = format!("{}:9093", controller.address().ip());
     let file = |setup: &Setup, id: i32, lines: &str| {
         format!(
@@ -170,11 +171,12 @@ fn offsets_of_a_transaction_are_refused_by_those_who_do_not_coordinate_the_group
         ..TxnOffsetCommitRequest::default()
     };
     until("the coordinator takes the offsets", || {
-        let codes = (1..=3).map(|id| {
-            let answer = cluster.client(id).call(&commit, 5).expect("an answer");
-            answer.topics[0].partitions[0].error_code
-        });
-        let mut codes: Vec<i16> = codes.collect();
+        let mut codes: Vec<i16> = (1..=3)
+            .map(|id| {
+                let answer = cluster.client(id).call(&commit, 5).expect("an answer");
+                answer.topics[0].partitions[0].error_code
+            })
+            .collect();
         codes.sort_unstable();
         let other = ErrorCode::NotCoordinator.code();
         assert!(!codes.contains(&ErrorCode::NotLeaderOrFollower.code()), "{codes:?}");

@@ -71,7 +71,8 @@ impl Drop for Background {
 fn nodes_in_the_background_report_their_start_and_are_named_when_stopped() {
     let setup = Setup::new();
     // The ID is unique, so no other node is stopped.
-    let (id, data) = (1_000_000_000 + std::process::id(), setup.data.display());
+    let id = 1_000_000_000 + std::process::id();
+    let data = setup.data.display();
     let _background = Background(id);
     let start = || {
         let line = format!(

@@ -16,8 +16,10 @@ fn completed(line: &str) -> Vec<String> {
     let script = r#"source <("$1" completion bash); COMP_WORDBREAKS=$' "\'=:'
         COMP_LINE="$1 $2"; COMP_POINT=${#COMP_LINE}; COMP_LINE+=$3
         _ottla; for word in "${COMPREPLY[@]}"; do printf '%s\n' "$word"; done"#;
-    let output = Command::new("bash").args(["-c", script, "bash", OTTLA, before, after]).output();
-    let output = output.expect("bash runs");
+    let output = Command::new("bash")
+        .args(["-c", script, "bash", OTTLA, before, after])
+        .output()
+        .expect("bash runs");
     assert!(output.stderr.is_empty(), "{line}: {output:?}");
     text(&output.stdout).lines().map(str::to_owned).collect()
 }

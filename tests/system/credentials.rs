@@ -50,7 +50,8 @@ fn tokens_that_one_node_makes_are_known_on_all() {
     let cluster = start();
     // Neither is the active controller: requests are forwarded.
     let active = cluster.active_controller();
-    let (first, second) = (1 + active % 3, 1 + (active + 1) % 3);
+    let first = 1 + active % 3;
+    let second = 1 + (active + 1) % 3;
     for user in ["alice", "bob"] {
         let credential = format!("SCRAM-SHA-256=[iterations=4096,password={user}-secret]");
         let entity = ["--alter", "--entity-type", "users", "--entity-name", user, "--add-config"];

@@ -35,9 +35,10 @@ impl Spoiled {
             client.produce("spoiled", &[value]).expect("an answer").expect("written");
         }
         client.produce("whole", &[b"untouched"]).expect("an answer").expect("written");
-        match in_order {
-            true => drop(node.stop()),
-            false => node.kill(),
+        if in_order {
+            drop(node.stop())
+        } else {
+            node.kill()
         }
         let spoiled = Spoiled { setup, values };
         spoiled.files(".log").iter().for_each(|path| cut_to_records(path));
@@ -283,10 +284,7 @@ fn walk(folder: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder).expect("a folder") {
         let path = entry.expect("an entry").path();
-        match path.is_dir() {
-            true => found.extend(walk(&path)),
-            false => found.push(path),
-        }
+        if path.is_dir() { found.extend(walk(&path)) } else { found.push(path) }
     }
     found
 }

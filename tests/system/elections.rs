@@ -52,7 +52,8 @@ fn preferred_leader_leads_again_when_asked() {
 fn partition_waits_for_a_replica_that_has_all_records() {
     // The first two nodes are a majority of the controllers.
     let mut cluster = Cluster::start(3, Voters::InLog, "");
-    let (first, second) = (3, cluster.join());
+    let first = 3;
+    let second = cluster.join();
     let replicas = format!("{first}:{second}");
     let config = ["--config", "min.insync.replicas=2"];
     let created = ["--create", "--topic", TOPIC, "--replica-assignment", &replicas];
@@ -101,7 +102,8 @@ fn partition_waits_for_a_replica_that_has_all_records() {
 #[test]
 fn emptied_replica_leaves_the_lead_to_one_with_records() {
     let mut cluster = Cluster::start(3, Voters::InLog, "");
-    let (first, second) = (3, cluster.join());
+    let first = 3;
+    let second = cluster.join();
     let replicas = format!("{first}:{second}");
     cluster.tool("topics", &["--create", "--topic", TOPIC, "--replica-assignment", &replicas]);
     led_by(&cluster, first);
@@ -128,7 +130,8 @@ fn emptied_replica_leaves_the_lead_to_one_with_records() {
 #[test]
 fn emptied_replicas_lead_if_there_are_no_others() {
     let mut cluster = Cluster::start(3, Voters::InLog, "");
-    let (first, second) = (3, cluster.join());
+    let first = 3;
+    let second = cluster.join();
     let replicas = format!("{first}:{second}");
     cluster.tool("topics", &["--create", "--topic", TOPIC, "--replica-assignment", &replicas]);
     led_by(&cluster, first);
@@ -185,7 +188,8 @@ fn ends_alone(cluster: &mut Cluster, complete: i32, count: usize) {
 #[test]
 fn unregistered_broker_leads_only_after_it_has_copied_all_records() {
     let mut cluster = Cluster::start(3, Voters::InLog, SMALL_FETCHES);
-    let (first, second) = (3, cluster.join());
+    let first = 3;
+    let second = cluster.join();
     let replicas = format!("{first}:{second}");
     let created = ["--create", "--topic", TOPIC, "--replica-assignment", &replicas];
     cluster.tool("topics", &[&created[..], &["--config", "min.insync.replicas=2"]].concat());
@@ -215,7 +219,8 @@ fn add_directory(cluster: &mut Cluster, id: i32) -> (String, String) {
 #[test]
 fn replica_of_a_removed_directory_leads_only_after_it_has_copied_all_records() {
     let mut cluster = Cluster::start(3, Voters::InLog, SMALL_FETCHES);
-    let (first, second) = (3, cluster.join());
+    let first = 3;
+    let second = cluster.join();
     let (kept, _) = add_directory(&mut cluster, second);
     let replicas = format!("{first}:{second}");
     let created = ["--create", "--topic", TOPIC, "--replica-assignment", &replicas];
@@ -231,7 +236,8 @@ fn replica_of_a_removed_directory_leads_only_after_it_has_copied_all_records() {
 #[test]
 fn replica_of_a_directory_that_comes_back_leads_with_all_records() {
     let mut cluster = Cluster::start(3, Voters::InLog, "");
-    let (first, second) = (3, cluster.join());
+    let first = 3;
+    let second = cluster.join();
     let (kept, both) = add_directory(&mut cluster, second);
     let replicas = format!("{second}:{first}");
     cluster.tool("topics", &["--create", "--topic", TOPIC, "--replica-assignment", &replicas]);

@@ -144,7 +144,8 @@ fn unknown_options_of_every_verb_are_one_line_and_a_hint() {
 fn absent_brokers_end_every_tool_with_one_line_and_a_hint() {
     // The address of a node that was never started, and a host name that is rejected without a DNS
     // query.
-    let (address, name) = (Setup::new().address().to_string(), "no..host:9092");
+    let address = Setup::new().address().to_string();
+    let name = "no..host:9092";
     let unknown = spawn("ottla", "topics @ --list", name);
     let tools = COMPLETE.map(|line| (line, spawn("ottla", line, &address)));
     for (line, output) in tools.map(|(line, tool)| (line, ended(tool))) {

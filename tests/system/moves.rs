@@ -152,7 +152,8 @@ fn moves_under_load(disks: &Disks) {
     client.create_topic("moved", 1, &[("segment.bytes", "1048576")]);
     fill(&mut client, "moved", 50);
     let is_over = Arc::new(AtomicBool::new(false));
-    let (address, flag) = (node.address, Arc::clone(&is_over));
+    let address = node.address;
+    let flag = Arc::clone(&is_over);
     let writer = std::thread::spawn(move || {
         let mut client = Client::to(address);
         let mut count = 50;
@@ -239,7 +240,8 @@ fn a_move_ends_with_its_topic_or_with_another_wish() {
     client.create_topic("moved", 1, &[]);
     fill(&mut client, "moved", 30);
     let from = disks.place("moved");
-    let (here, there) = (disks.paths[from].clone(), disks.paths[1 - from].clone());
+    let here = disks.paths[from].clone();
+    let there = disks.paths[1 - from].clone();
     assert_eq!(move_to(&mut client, "moved", &here), 0, "it is there");
     assert_eq!(described(&mut client, "moved").len(), 1);
     assert_eq!(move_to(&mut client, "moved", &there), 0);

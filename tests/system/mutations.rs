@@ -204,9 +204,6 @@ fn spoiled(frame: &Bytes, random: &mut Random) -> Vec<u8> {
             }
         }
     }
-    let length = match random.one_in(50) {
-        true => random.next() as u32,
-        false => bytes.len() as u32,
-    };
+    let length = if random.one_in(50) { random.next() as u32 } else { bytes.len() as u32 };
     [&length.to_be_bytes()[..], &bytes].concat()
 }

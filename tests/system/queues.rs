@@ -90,7 +90,9 @@ async fn order_and_dead_letters_outlast_a_leader_and_letters_go_back_once() {
     let bad: BTreeSet<usize> = (0..JOBS).filter(|job| is_bad(*job)).collect();
     // The last job of each key.
     let mut last: BTreeMap<usize, usize> = BTreeMap::new();
-    let (mut seen, mut is_killed, begun) = (BTreeSet::new(), false, Instant::now());
+    let mut seen = BTreeSet::new();
+    let mut is_killed = false;
+    let begun = Instant::now();
     while seen.len() < JOBS || dead_letters(&cluster).await != bad {
         assert!(begun.elapsed() < 2 * PATIENCE, "only these jobs have come: {seen:?}");
         let records = member.poll(Duration::from_millis(100)).await.expect("records");

@@ -36,8 +36,11 @@ fn set(client: &mut Client, entity: (&str, Option<&str>), key: &str, value: f64)
 /// transferred. A throttled client sends one burst per quota window, so a shorter measurement would
 /// be inaccurate.
 fn rate(mut call: impl FnMut() -> usize) -> f64 {
-    let (begun, settled, total) = (Instant::now(), Duration::from_secs(2), Duration::from_secs(11));
-    let (mut bytes, mut from) = (0, None);
+    let begun = Instant::now();
+    let settled = Duration::from_secs(2);
+    let total = Duration::from_secs(11);
+    let mut bytes = 0;
+    let mut from = None;
     while begun.elapsed() < total {
         let moved = call();
         if begun.elapsed() < settled {
@@ -65,7 +68,8 @@ fn clients_that_ignore_their_delays_keep_to_their_rates() {
     }
     set(&mut client, ("client-id", Some("system")), "producer_byte_rate", QUOTA);
     set(&mut client, ("client-id", Some("system")), "consumer_byte_rate", QUOTA);
-    let (mut producer, mut consumer) = (Client::to(node.address), Client::to(node.address));
+    let mut producer = Client::to(node.address);
+    let mut consumer = Client::to(node.address);
     let writing = thread::spawn(move || {
         let request = produce_request("written", batch(&[&value, &value]));
         rate(|| {

@@ -124,7 +124,8 @@ impl Registries {
 
     /// Writes a record directly to the topic, as another program might.
     fn write(&self, key: &str, value: &str) {
-        let (key, value) = (key.to_owned(), value.to_owned());
+        let key = key.to_owned();
+        let value = value.to_owned();
         let config = self.config(ProducerConfig::new);
         self.runtime.block_on(async {
             let producer = Producer::new(config).expect("valid settings");
@@ -186,8 +187,10 @@ impl Registrations {
             timeout: Duration::from_secs(4),
             ..RegistryClientConfig::new(&urls.join(","))
         };
-        let (count, is_over) = (Arc::<AtomicUsize>::default(), Arc::<AtomicBool>::default());
-        let (counted, ends) = (Arc::clone(&count), Arc::clone(&is_over));
+        let count = Arc::<AtomicUsize>::default();
+        let is_over = Arc::<AtomicBool>::default();
+        let counted = Arc::clone(&count);
+        let ends = Arc::clone(&is_over);
         let client = thread::spawn(move || {
             let runtime = Runtime::new().expect("a runtime");
             let client = RegistryClient::new(config).expect("addresses");

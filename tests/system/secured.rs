@@ -29,8 +29,8 @@ type Listeners<'a> = &'a [(&'a str, &'a str, u16)];
 fn start(listeners: Listeners<'_>, settings: &[(&str, &str)]) -> (Setup, Node) {
     let setup = Setup::new();
     let host = *setup.address().ip();
-    let (mut all, mut protocols) =
-        (format!("PLAINTEXT://{host}:9092"), "PLAINTEXT:PLAINTEXT".to_owned());
+    let mut all = format!("PLAINTEXT://{host}:9092");
+    let mut protocols = "PLAINTEXT:PLAINTEXT".to_owned();
     for (name, protocol, port) in listeners {
         let _ = write!(all, ",{name}://{host}:{port}");
         let _ = write!(protocols, ",{name}:{protocol}");
@@ -70,7 +70,8 @@ fn scram(user: &str, password: &str, further: &str) -> String {
 #[test]
 fn every_protocol_and_kind_of_store_is_served_at_once() {
     let pem = format!("{CERTIFICATES}/server.pem");
-    let (pkcs12, jks) = (format!("{STORES}/keystore.p12"), format!("{STORES}/keystore.jks"));
+    let pkcs12 = format!("{STORES}/keystore.p12");
+    let jks = format!("{STORES}/keystore.jks");
     let users = format!("{MODULES}.plain.PlainLoginModule required user_alice=\"a;b c\";");
     let listeners = [
         ("SSL", "SSL", 9093),
@@ -143,13 +144,14 @@ fn stored_users_and_their_tokens_log_in() {
     Tools::at(&setup, 9092, "").run("configs", &arguments).expect("changed");
     until("alice can log in", || by(&alice).create_topic("of-alice").ok());
 
-    let created =
-        by(&alice).run("delegation-tokens", &["--create", "--max-life-time-period", "-1"]);
-    let created = created.expect("a token");
+    let created = by(&alice)
+        .run("delegation-tokens", &["--create", "--max-life-time-period", "-1"])
+        .expect("a token");
     // TOKENID HMAC OWNER …
     let row = created.lines().find(|line| line.contains("User:alice")).expect("a row");
     let mut words = row.split_whitespace();
-    let (id, hmac) = (words.next().expect("an id"), words.next().expect("a secret"));
+    let id = words.next().expect("an id");
+    let hmac = words.next().expect("a secret");
     let token = scram(id, hmac, " tokenauth=\"true\"");
     until("the token is known", || by(&token).create_topic("of-token").ok());
     let told = by(&scram(id, hmac, "")).create_topic("x").expect_err("it is no user");
@@ -160,7 +162,8 @@ fn stored_users_and_their_tokens_log_in() {
 
 #[test]
 fn certificates_of_clients_name_their_principals() {
-    let (server, root) = (format!("{CERTIFICATES}/server.pem"), format!("{CERTIFICATES}/root.pem"));
+    let server = format!("{CERTIFICATES}/server.pem");
+    let root = format!("{CERTIFICATES}/root.pem");
     let settings = [
         ("ssl.keystore.type", "PEM"),
         ("ssl.keystore.location", server.as_str()),

@@ -165,7 +165,8 @@ fn a_configuration_file_that_is_not_there() {
 #[test]
 fn a_file_of_zookeeper_days_starts_and_each_old_key_is_explained() {
     let setup = Setup::new();
-    let (host, data) = (setup.address().ip().to_string(), setup.data.display().to_string());
+    let host = setup.address().ip().to_string();
+    let data = setup.data.display().to_string();
     let setup = setup.file(&format!(
         "# A copy of a 2.x server.properties\n\
          broker.id=7\nport=9092\nhost.name={host}\nadvertised.host.name={host}\n\
@@ -190,7 +191,8 @@ fn a_file_of_zookeeper_days_starts_and_each_old_key_is_explained() {
 #[test]
 fn a_file_of_kraft_days_starts_as_it_is() {
     let setup = Setup::new();
-    let (host, data) = (setup.address().ip().to_string(), setup.data.display().to_string());
+    let host = setup.address().ip().to_string();
+    let data = setup.data.display().to_string();
     let setup = setup.file(&format!(
         "process.roles=broker,controller\nnode.id=1\n\
          controller.quorum.bootstrap.servers={host}:9093\n\
@@ -212,8 +214,10 @@ fn a_file_of_kraft_days_starts_as_it_is() {
 
 #[test]
 fn two_nodes_on_one_host_need_other_listeners_and_directories_and_nothing_more() {
-    let (first, second) = (Setup::new(), Setup::new());
-    let (one, two) = (first.start(), second.start());
+    let first = Setup::new();
+    let second = Setup::new();
+    let one = first.start();
+    let two = second.start();
     for node in [&one, &two] {
         let mut client = Client::to(node.address);
         client.create_topic("same-name", 1, &[]);

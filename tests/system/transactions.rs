@@ -55,7 +55,8 @@ impl<'a> Producer<'a> {
         let mut client = cluster.client(coordinator);
         until("there is a producer id", || {
             let given = client.call(&init, 5).expect("an answer");
-            let (producer_id, producer_epoch) = (given.producer_id, given.producer_epoch);
+            let producer_id = given.producer_id;
+            let producer_epoch = given.producer_epoch;
             (given.error_code == 0).then_some(Self {
                 cluster,
                 id,

@@ -30,7 +30,8 @@ pub fn add(cluster: &Cluster, id: i32) {
 pub fn remove(cluster: &Cluster, id: i32) {
     let quorum = cluster.quorum();
     let directory = directory(&quorum.current_voters, id).expect("a voter").to_string();
-    let (id, named) = (id.to_string(), "--controller-directory-id");
+    let id = id.to_string();
+    let named = "--controller-directory-id";
     let arguments = ["remove-controller", "--controller-id", &id, named, &directory];
     let said = cluster.tool("metadata-quorum", &arguments);
     assert!(said.contains(&format!("Removed KRaft controller {id}")), "{said}");
@@ -75,8 +76,8 @@ fn node_without_its_disk_takes_its_place_again() {
     cluster.wipe(lost);
     cluster.restart(lost);
     let quorum = cluster.quorum();
-    let (before, now) =
-        (directory(&quorum.current_voters, lost), directory(&quorum.observers, lost));
+    let before = directory(&quorum.current_voters, lost);
+    let now = directory(&quorum.observers, lost);
     assert!(before.is_some() && before != now, "{quorum:?}");
     remove(&cluster, lost);
     add(&cluster, lost);
@@ -106,7 +107,8 @@ fn quorum_is_restored_from_its_last_controller() {
     for id in 1..=2 {
         cluster.wipe(id);
     }
-    let (from, to) = (cluster.data(3).join(LOG), cluster.data(2).join(LOG));
+    let from = cluster.data(3).join(LOG);
+    let to = cluster.data(2).join(LOG);
     fs::create_dir_all(&to).expect("a directory");
     for entry in fs::read_dir(from).expect("a log") {
         let entry = entry.expect("an entry");
@@ -116,9 +118,12 @@ fn quorum_is_restored_from_its_last_controller() {
     }
     let properties = cluster.data(2).join("meta.properties");
     let text = fs::read_to_string(&properties).expect("formatted");
-    let renamed = text.lines().map(|line| match line.starts_with("directory.id=") {
-        true => format!("directory.id={lost}\n"),
-        false => format!("{line}\n"),
+    let renamed = text.lines().map(|line| {
+        if line.starts_with("directory.id=") {
+            format!("directory.id={lost}\n")
+        } else {
+            format!("{line}\n")
+        }
     });
     fs::write(&properties, renamed.collect::<String>()).expect("written");
     cluster.start_together(&[2, 3]);

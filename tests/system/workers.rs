@@ -47,9 +47,9 @@ fn stopped_workers_leave_the_last_status_of_their_tasks() {
     assert!(!output.contains(" WARN ") && !output.contains("not written"), "{output}");
     let tools = Tools::at(&setup, setup.address().port(), "");
     let print = ["--property", "print.key=true", "--from-beginning", "--timeout-ms", "3000"];
-    let statuses =
-        tools.run("console-consumer", &[&["--topic", "connect-status"], &print[..]].concat());
-    let statuses = statuses.expect("read");
+    let statuses = tools
+        .run("console-consumer", &[&["--topic", "connect-status"], &print[..]].concat())
+        .expect("read");
     let last = statuses.lines().rfind(|line| line.starts_with("status-task-views-0"));
     assert!(last.is_some_and(|status| status.contains("UNASSIGNED")), "{statuses}");
 }
@@ -79,9 +79,9 @@ fn workers_whose_group_does_not_answer_stop_their_tasks_and_go_on_with_it() {
     });
     let tools = Tools::at(&setup, setup.address().port(), "");
     let print = ["--property", "print.key=true", "--from-beginning", "--timeout-ms", "3000"];
-    let statuses =
-        tools.run("console-consumer", &[&["--topic", "connect-status"], &print[..]].concat());
-    let statuses = statuses.expect("read");
+    let statuses = tools
+        .run("console-consumer", &[&["--topic", "connect-status"], &print[..]].concat())
+        .expect("read");
     let of_task = statuses.lines().filter(|line| line.starts_with("status-task-views-0"));
     // An UNASSIGNED status precedes each start and follows each stop.
     let rests = of_task.filter(|status| status.contains("UNASSIGNED")).count();

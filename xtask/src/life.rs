@@ -65,7 +65,8 @@ fn release_before(root: &Path) -> Result<PathBuf> {
         return Ok(binary);
     }
     println!("== build of the last release, {RELEASE_BEFORE}");
-    let (source, build) = (folder.join("source"), folder.join("build"));
+    let source = folder.join("source");
+    let build = folder.join("build");
     fs::create_dir_all(&source)?;
     let archive = folder.join("source.tar");
     let mut git = Command::new("git");

@@ -65,13 +65,15 @@ pub fn run(options: &Options) -> Result<Value> {
         consumers.push(consumer);
     }
     let mut ages = Histogram::<u64>::new_with_bounds(1, 600_000_000_000, 3)?;
-    let (mut bytes, mut records) = (0, 0);
+    let mut bytes = 0;
+    let mut records = 0;
     let mut scratch = vec![0; SCRATCH_BYTES];
     let begun = Instant::now();
     let warm_up = Duration::from_secs_f64(options.warm_up);
     while begun.elapsed().as_secs_f64() < options.seconds {
         for place in watch.ready(Duration::from_millis(100))? {
-            let (lane, consumer) = (&mut lanes[place], &mut consumers[place]);
+            let lane = &mut lanes[place];
+            let consumer = &mut consumers[place];
             lane.read(&mut scratch)?;
             let mut frames = Vec::new();
             lane.frames(|frame| {

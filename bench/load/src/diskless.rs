@@ -105,12 +105,13 @@ pub fn await_lost(options: &Lost) -> Result<Value> {
 }
 
 fn create(peer: &mut Peer, name: &str) -> Result<()> {
-    let assignments = (0..).zip(IDS.cycle()).take(PARTITIONS_OF_TOPIC as usize);
-    let assignments = assignments.map(|(partition_index, broker)| CreatableReplicaAssignment {
-        partition_index,
-        broker_ids: vec![broker],
-        ..CreatableReplicaAssignment::default()
-    });
+    let assignments = (0..).zip(IDS.cycle()).take(PARTITIONS_OF_TOPIC as usize).map(
+        |(partition_index, broker)| CreatableReplicaAssignment {
+            partition_index,
+            broker_ids: vec![broker],
+            ..CreatableReplicaAssignment::default()
+        },
+    );
     let topic = CreatableTopic {
         name: name.to_owned(),
         num_partitions: -1,

@@ -92,7 +92,8 @@ impl Frames for Beats {
 
 /// Encodes a heartbeat that reports no changes.
 fn frame(protocol: Protocol, member: &Member) -> Result<Vec<u8>> {
-    let (group_id, member_id) = (member.group.clone(), member.id.clone());
+    let group_id = member.group.clone();
+    let member_id = member.id.clone();
     match protocol {
         Protocol::Classic => {
             let generation_id = member.epoch;
@@ -113,7 +114,8 @@ fn frame(protocol: Protocol, member: &Member) -> Result<Vec<u8>> {
 }
 
 fn check(answer: &[u8]) -> Result<u32> {
-    let (id, code) = (answer.first_chunk::<4>(), answer.get(ERROR_CODE_AT..ERROR_CODE_AT + 2));
+    let id = answer.first_chunk::<4>();
+    let code = answer.get(ERROR_CODE_AT..ERROR_CODE_AT + 2);
     let id = id.context("an answer without an id")?;
     ensure!(code == Some(&[0, 0]), "a heartbeat is refused: {code:?}");
     Ok(u32::from_be_bytes(*id))

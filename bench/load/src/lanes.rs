@@ -73,7 +73,8 @@ impl Lane {
     /// Passes each complete frame to `take`, without its length prefix. Returns the number of
     /// frames.
     pub fn frames(&mut self, mut take: impl FnMut(&[u8]) -> Result<()>) -> Result<usize> {
-        let (mut at, mut count) = (0, 0);
+        let mut at = 0;
+        let mut count = 0;
         while let Some(prefix) = self.received[at..].first_chunk::<4>() {
             let length = usize::try_from(u32::from_be_bytes(*prefix))?;
             let Some(frame) = self.received.get(at + 4..at + 4 + length) else { break };

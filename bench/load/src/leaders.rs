@@ -55,8 +55,11 @@ pub fn ask(
     };
     let response = peer.call(&request, METADATA_VERSION)?;
     let address = |host: &str, port: i32| format!("{host}:{port}");
-    let nodes = response.brokers.iter();
-    let nodes = nodes.map(|node| (node.node_id, address(&node.host, node.port))).collect();
+    let nodes = response
+        .brokers
+        .iter()
+        .map(|node| (node.node_id, address(&node.host, node.port)))
+        .collect();
     let mut partitions = response.topics.into_iter().next().context("a topic")?.partitions;
     partitions.retain(|partition| partition.leader_id >= 0);
     Ok((partitions, nodes))

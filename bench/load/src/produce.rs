@@ -77,7 +77,8 @@ fn partition_of(options: &Options, number: u64) -> Result<i32> {
 
 fn check(options: &Options, frame: &[u8]) -> Result<u32> {
     let at = ERROR_CODE_AFTER_NAME + options.topic.len();
-    let (id, code) = (frame.first_chunk::<4>(), frame.get(at..at + 2));
+    let id = frame.first_chunk::<4>();
+    let code = frame.get(at..at + 2);
     let id = id.context("an answer without an id")?;
     ensure!(code == Some(&[0, 0]), "the server refused records: {code:?}");
     Ok(u32::from_be_bytes(*id))

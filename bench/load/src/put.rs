@@ -27,10 +27,12 @@ pub fn run(options: &Options) -> Result<Value> {
     runtime.block_on(async {
         let settings = StoreSettings::new(&options.url, Environment::new(std::env::vars_os()));
         let store = settings.open().map_err(anyhow::Error::msg)?;
-        let (object, run) = (Bytes::from(vec![b'x'; options.bytes]), now_ns());
+        let object = Bytes::from(vec![b'x'; options.bytes]);
+        let run = now_ns();
         // The first request opens the connection, so it is not measured.
         store.put(&format!("{run}/first"), object.clone()).await?;
-        let (mut latencies, begun) = (histogram()?, Instant::now());
+        let mut latencies = histogram()?;
+        let begun = Instant::now();
         for number in 0..options.objects {
             let sent = Instant::now();
             store.put_if_absent(&format!("{run}/{number:020}"), object.clone()).await?;

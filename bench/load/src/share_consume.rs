@@ -205,7 +205,8 @@ impl Member<'_> {
                 .collect(),
             ..AcknowledgePartition::default()
         });
-        let (topic_id, partitions) = (self.run.topic_id, accepted.collect());
+        let topic_id = self.run.topic_id;
+        let partitions = accepted.collect();
         let topic = AcknowledgeTopic { topic_id, partitions, ..Default::default() };
         let request = ShareAcknowledgeRequest {
             group_id: Some(self.run.options.group.clone()),

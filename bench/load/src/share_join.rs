@@ -46,10 +46,12 @@ pub fn run(options: &Options) -> Result<Value> {
     runtime.block_on(prepare(options))?;
     let mut peer = Peer::connect(&options.bootstrap)?;
     find(&mut peer, Kind::Group, &options.group)?;
-    let (mut epochs, mut topic_id) = (vec![0; options.members], String::new());
+    let mut epochs = vec![0; options.members];
+    let mut topic_id = String::new();
     let begun = Instant::now();
     loop {
-        let (before, mut assigned) = (epochs.clone(), Vec::new());
+        let before = epochs.clone();
+        let mut assigned = Vec::new();
         for (number, epoch) in epochs.iter_mut().enumerate() {
             // Including the subscription makes every response contain the assignment.
             let request = ShareGroupHeartbeatRequest {
@@ -82,7 +84,8 @@ async fn prepare(options: &Options) -> Result<()> {
     let admin = Admin::new(Cluster::new(ClientConfig::new(&options.bootstrap))?);
     let finalized = admin.describe_features(None).await?.finalized;
     if !finalized.iter().any(|(name, levels)| name == FEATURE && levels.max > 0) {
-        let (feature, upgrade) = (FEATURE.to_owned(), FeatureUpgrade::Upgrade);
+        let feature = FEATURE.to_owned();
+        let upgrade = FeatureUpgrade::Upgrade;
         let update = FeatureUpdate { feature, level: 1, upgrade };
         for (_, outcome) in admin.update_features(&[update], false).await? {
             outcome?;

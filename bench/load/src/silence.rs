@@ -54,8 +54,9 @@ impl Leaders {
         let (partitions, nodes) = leaders::ask(peer, topic)?;
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         for partition in partitions {
-            let place = known.get_mut(usize::try_from(partition.partition_index)?);
-            let place = place.context("more partitions than expected")?;
+            let place = known
+                .get_mut(usize::try_from(partition.partition_index)?)
+                .context("more partitions than expected")?;
             let epoch = partition.leader_epoch;
             if let Some(address) = nodes.get(&partition.leader_id)
                 && place.as_ref().is_none_or(|leader| leader.epoch < epoch)
@@ -119,7 +120,9 @@ fn produce(
     let mut template = Template::new(topic, &SHAPE)?;
     let index = i32::try_from(partition)?;
     let mut lane: Option<(Leader, TcpStream)> = None;
-    let (mut last, mut longest, mut records) = (Instant::now(), Duration::ZERO, 0);
+    let mut last = Instant::now();
+    let mut longest = Duration::ZERO;
+    let mut records = 0;
     while Instant::now() < end {
         let leader = leaders.of(partition);
         if lane.as_ref().map(|(leader, _)| leader) != leader.as_ref() {
@@ -133,7 +136,8 @@ fn produce(
         match exchange(stream, template.patched(0, index, now_ns()), is_of_use) {
             Ok(true) => {
                 longest = longest.max(last.elapsed());
-                (last, records) = (Instant::now(), records + 1);
+                last = Instant::now();
+                records = records + 1;
             }
             Ok(false) => {}
             Err(_) => lane = None,

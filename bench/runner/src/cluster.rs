@@ -92,7 +92,8 @@ impl Trio {
         without: Option<usize>,
         more: &[&str],
     ) -> Result<Value> {
-        let (nodes, partitions) = (self.bootstrap(without), partitions.to_string());
+        let nodes = self.bootstrap(without);
+        let partitions = partitions.to_string();
         let arguments = ["await-leaders", "--bootstrap", &nodes, "--topic", topic, "--partitions"];
         tools.load(&[&arguments[..], &[&partitions], more].concat())
     }
@@ -183,7 +184,8 @@ fn silence(suite: &Suite, side: Side, trio: &mut Trio, end: End) -> Result<f64> 
 }
 
 fn silence_load(suite: &Suite, trio: &Trio, seconds: u64) -> Result<Running> {
-    let (nodes, partitions) = (trio.bootstrap(None), PARTITIONS.to_string());
+    let nodes = trio.bootstrap(None);
+    let partitions = PARTITIONS.to_string();
     let topic = ["--topic", "silence", "--partitions", &partitions];
     let seconds = seconds.to_string();
     let arguments = ["silence", "--bootstrap", &nodes, "--seconds", &seconds];
@@ -212,8 +214,8 @@ pub fn replicated(suite: &mut Suite) -> Result<()> {
 fn load_replicated(suite: &Suite, trio: &Trio, topic: &str) -> Result<Figures> {
     trio.create(&suite.tools, topic, 16)?;
     let records = suite.scaled(1_000_000) / PRODUCERS;
-    let (count, servers) =
-        (records.to_string(), format!("bootstrap.servers={}", trio.bootstrap(None)));
+    let count = records.to_string();
+    let servers = format!("bootstrap.servers={}", trio.bootstrap(None));
     let arguments = [
         &["--topic", topic, "--num-records", &count, "--record-size", "1024"][..],
         &["--throughput", "-1", "--producer-props", &servers, "acks=all", "linger.ms=5"],

@@ -45,7 +45,8 @@ pub fn files(suite: &mut Suite) -> Result<()> {
             ("cpu_us_per_line", cpu * 1e6 / lines as f64),
         ])
     })?;
-    let (rate, seconds) = (20_000, suite.seconds(20));
+    let rate = 20_000;
+    let seconds = suite.seconds(20);
     suite.pairs("20,000 lines a second", |suite, side| {
         let place = Place::new(&suite.tools)?;
         let (_, worker) = place.start(&suite.tools, side, node.bootstrap())?;

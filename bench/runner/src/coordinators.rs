@@ -46,7 +46,8 @@ fn beat(suite: &Suite, process: &Process, protocol: &str, seconds: u64) -> Resul
     let members = suite.tools.load(&[&["join"], &common[..], &join].concat())?;
     let path = suite.tools.folder.join("members.json");
     fs::write(&path, members.to_string())?;
-    let (path, seconds) = (path.to_str().context("a path in UTF-8")?, seconds.to_string());
+    let path = path.to_str().context("a path in UTF-8")?;
+    let seconds = seconds.to_string();
     let pace = ["--members", path, "--rate", BEATS_A_SECOND, "--seconds", &seconds];
     let before = process.cpu_seconds()?;
     let report =
@@ -61,7 +62,8 @@ fn beat(suite: &Suite, process: &Process, protocol: &str, seconds: u64) -> Resul
 
 /// Runs benchmark G1.
 pub fn memory(suite: &mut Suite) -> Result<()> {
-    let (groups, ids) = (suite.scaled(5_000), suite.scaled(10_000));
+    let groups = suite.scaled(5_000);
+    let ids = suite.scaled(10_000);
     suite.pairs(&format!("{groups} groups, {ids} open transactions"), |suite, side| {
         let mut home = Home::prepare(&suite.tools, side)?;
         let process = home.start()?;

@@ -112,7 +112,8 @@ fn tail(suite: &Suite, process: &Process, consumers: u64) -> Result<Figures> {
         seconds: seconds + 1,
         ..Own::default()
     };
-    let (count, partitions) = (consumers.to_string(), PARTITIONS.to_string());
+    let count = consumers.to_string();
+    let partitions = PARTITIONS.to_string();
     let lasting = seconds.to_string();
     let before = process.cpu_seconds()?;
     let consuming = suite.tools.spawn_load(&[
@@ -152,7 +153,8 @@ pub fn catch_up(suite: &mut Suite) -> Result<()> {
         [filled(suite, duo.of(Side::Ottla), bytes)?, filled(suite, duo.of(Side::Kafka), bytes)?];
     for (case, is_cold) in [("cold, 50 MB/s produced", true), ("cached, 50 MB/s produced", false)] {
         suite.pairs(case, |suite, side| {
-            let (process, topic) = (duo.of(side), &topics[usize::from(side == Side::Kafka)]);
+            let process = duo.of(side);
+            let topic = &topics[usize::from(side == Side::Kafka)];
             if is_cold {
                 process.evict(topic)?;
             }

@@ -60,7 +60,8 @@ impl Connection {
             body.len()
         );
         self.stream.get_mut().write_all(request.as_bytes())?;
-        let (mut status, mut length) = (String::new(), 0);
+        let mut status = String::new();
+        let mut length = 0;
         self.stream.read_line(&mut status)?;
         loop {
             let mut line = String::new();

@@ -60,7 +60,8 @@ pub fn partitions(suite: &mut Suite) -> Result<()> {
         process.stop()?;
         // Kafka responds before the partitions exist, so creation is only complete once the last
         // record is acknowledged.
-        let (created, produced) = (number(&created, "seconds")?, number(&produced, "seconds")?);
+        let created = number(&created, "seconds")?;
+        let produced = number(&produced, "seconds")?;
         Ok(vec![
             ("create_s", created),
             ("create_and_produce_to_all_s", created + produced),

@@ -200,7 +200,8 @@ pub fn own_load(suite: &Suite, process: &Process, own: &Own) -> Result<Figures> 
         .load(&own.arguments(process, &topic).iter().map(String::as_str).collect::<Vec<_>>())?;
     let cpu = process.cpu_seconds()? - before;
     delete_topic(suite, process, &topic)?;
-    let (requests, bytes) = (number(&report, "requests")?, number(&report, "bytes")?);
+    let requests = number(&report, "requests")?;
+    let bytes = number(&report, "bytes")?;
     let seconds = number(&report, "seconds")?;
     Ok(vec![
         ("cpu_us_per_request", cpu * 1e6 / requests),

@@ -165,7 +165,9 @@ fn whole_table(rows: &[Row], last: Option<&Line>) -> String {
     );
     for row in rows {
         let Row { workload, case, figure, ottla, kafka, ratios } = row;
-        let (ottla, kafka, pairs) = (rounded(*ottla), rounded(*kafka), ratios.0.len());
+        let ottla = rounded(*ottla);
+        let kafka = rounded(*kafka);
+        let pairs = ratios.0.len();
         let shown = ratios.shown();
         let _ = writeln!(
             table,
@@ -185,8 +187,9 @@ fn headlines(rows: &[Row]) -> String {
             .iter()
             .find(|row| row.workload == workload && row.case == case && row.figure == figure);
         if let Some(Row { ottla, kafka, ratios, .. }) = found {
-            let (ottla, kafka, ratio) =
-                (rounded(*ottla), rounded(*kafka), rounded(median(&ratios.0)));
+            let ottla = rounded(*ottla);
+            let kafka = rounded(*kafka);
+            let ratio = rounded(median(&ratios.0));
             let _ = writeln!(table, "| {words} ({workload}) | {ottla} | {kafka} | {ratio} |");
         }
     }
@@ -296,8 +299,10 @@ fn said(command: &mut Command) -> String {
 /// Describes the CPU, cores, memory and kernel, without identifying the machine.
 fn machine() -> Result<String> {
     let processors = fs::read_to_string("/proc/cpuinfo")?;
-    let model = processors.lines().find_map(|line| line.strip_prefix("model name"));
-    let model = model.map_or("unknown processor", |rest| rest.trim_start_matches(['\t', ' ', ':']));
+    let model = processors
+        .lines()
+        .find_map(|line| line.strip_prefix("model name"))
+        .map_or("unknown processor", |rest| rest.trim_start_matches(['\t', ' ', ':']));
     let cores = std::thread::available_parallelism()?;
     let memory = fs::read_to_string("/proc/meminfo")?;
     let kilobytes = memory.split_whitespace().nth(1).unwrap_or("0").parse::<u64>().unwrap_or(0);

@@ -16,7 +16,8 @@ const CERTIFICATE: &str = "certificate.pem";
 /// Runs benchmark F3.
 pub fn encrypted(suite: &mut Suite) -> Result<()> {
     let certificate = certificate(&suite.tools.folder)?;
-    let (ottla, kafka) = (free_port()?, free_port()?);
+    let ottla = free_port()?;
+    let kafka = free_port()?;
     let port = |side: Side| if side == Side::Ottla { ottla } else { kafka };
     let duo = Duo::start_with(&suite.tools, |side, ports| {
         listeners(side, ports, port(side), &certificate)

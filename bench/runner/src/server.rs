@@ -63,7 +63,8 @@ impl Home {
 
     /// Like `prepare`, with extra settings that may depend on the ports.
     pub fn prepare_with(tools: &Tools, side: Side, more: impl Fn(Ports) -> String) -> Result<Home> {
-        let (port, controller_port) = (free_port()?, free_port()?);
+        let port = free_port()?;
+        let controller_port = free_port()?;
         let more = more(Ports { clients: port, controller: controller_port });
         let folder = tools.folder.join(format!("{side}-{port}"));
         fs::create_dir_all(&folder)?;
@@ -225,7 +226,8 @@ impl Process {
     }
 
     fn files(&self, topic: &str) -> Result<Vec<PathBuf>> {
-        let (prefix, mut files) = (format!("{topic}-"), Vec::new());
+        let prefix = format!("{topic}-");
+        let mut files = Vec::new();
         for folder in fs::read_dir(self.log.with_file_name("data"))? {
             let folder = folder?;
             if folder.file_name().to_string_lossy().starts_with(&prefix) {

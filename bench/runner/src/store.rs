@@ -63,7 +63,8 @@ impl Stage {
     /// Writes objects directly, bypassing the node.
     fn put(&self, suite: &Suite, bytes: u64, objects: u64) -> Result<serde_json::Value> {
         let url = format!("s3://{}/alone", minio::BUCKET);
-        let (bytes, objects) = (bytes.to_string(), objects.to_string());
+        let bytes = bytes.to_string();
+        let objects = objects.to_string();
         let arguments = ["put", "--url", &url, "--bytes", &bytes, "--objects", &objects];
         suite.tools.load_with(&arguments, &self.variables)
     }
@@ -81,7 +82,8 @@ fn until(what: &str, is_so: impl Fn() -> Result<bool>) -> Result<()> {
 /// Runs benchmark O1.
 pub fn old_records(suite: &mut Suite) -> Result<()> {
     let stage = Stage::start(suite)?;
-    let (node, bytes) = (&stage.node, suite.scaled(2_000_000_000));
+    let node = &stage.node;
+    let bytes = suite.scaled(2_000_000_000);
     let remote = filled_with(suite, node, bytes, &TIERED)?;
     until("all records have left the disk", || Ok(node.bytes_on_disk(&remote)? == 0))?;
     let local = filled_with(suite, node, bytes, &[SEGMENTS])?;

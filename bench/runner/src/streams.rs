@@ -69,7 +69,8 @@ impl Stage {
         let (instance, classpath) = tools.streams()?;
         let mut home = Home::prepare(tools, Side::Ottla)?;
         let node = home.start()?;
-        let (folder, binary) = (tools.folder.clone(), tools.binary.clone());
+        let folder = tools.folder.clone();
+        let binary = tools.binary.clone();
         let applications = Cell::new(0);
         Ok(Stage { node, _home: home, folder, binary, instance, classpath, applications })
     }
@@ -135,7 +136,8 @@ impl Stage {
         let begun = Instant::now();
         let mut running = Running::start(self, side, "restore", &id)?;
         running.wait(|running| Ok(running.log()?.lines().any(|line| line == "RUNNING")))?;
-        let (seconds, cpu) = (begun.elapsed().as_secs_f64(), cpu_seconds(running.child.id())?);
+        let seconds = begun.elapsed().as_secs_f64();
+        let cpu = cpu_seconds(running.child.id())?;
         let figures = vec![
             ("records_per_cpu_s", keys as f64 / cpu),
             ("records_per_s", keys as f64 / seconds),
@@ -164,7 +166,8 @@ impl Stage {
     fn progress(&self, group: &str) -> Result<(i64, i64)> {
         // The group does not exist until the first instance has joined.
         let described = self.tool(&["consumer-groups", "--describe", "--group", group]);
-        let (mut committed, mut records) = (0, 0);
+        let mut committed = 0;
+        let mut records = 0;
         for line in described.unwrap_or_default().lines() {
             if let [_, "input", _, offset, end, ..] =
                 line.split_whitespace().collect::<Vec<_>>()[..]
@@ -212,8 +215,12 @@ impl Running {
     pub(super) fn spawn(stage: &Stage, mut command: Command, id: &str) -> Result<Running> {
         let log = stage.folder.join("instance.log");
         let file = File::create(&log)?;
-        let child = command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file).spawn();
-        let child = child.with_context(|| format!("cannot start {command:?}"))?;
+        let child = command
+            .stdin(Stdio::null())
+            .stdout(file.try_clone()?)
+            .stderr(file)
+            .spawn()
+            .with_context(|| format!("cannot start {command:?}"))?;
         Ok(Running { id: id.to_owned(), group: id.to_owned(), child, log })
     }
 
@@ -274,7 +281,8 @@ impl Drop for Running {
 
 pub(super) fn output(command: &mut Command) -> Result<String> {
     let done = command.output().with_context(|| format!("cannot run {command:?}"))?;
-    let (out, err) = (String::from_utf8_lossy(&done.stdout), String::from_utf8_lossy(&done.stderr));
+    let out = String::from_utf8_lossy(&done.stdout);
+    let err = String::from_utf8_lossy(&done.stderr);
     ensure!(done.status.success(), "{command:?}: {out}{err}");
     Ok(out.into_owned())
 }

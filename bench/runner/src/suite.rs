@@ -34,7 +34,8 @@ impl Suite {
         let needs_load = workloads.iter().any(|workload| workload.needs_load());
         let tools = Tools::prepare(root, options.binary.as_deref(), options.smoke, needs_load)?;
         let results = Results::new(root)?;
-        let (is_smoke, root) = (options.smoke, root.to_owned());
+        let is_smoke = options.smoke;
+        let root = root.to_owned();
         let pairs = if is_smoke { 1 } else { options.pairs };
         let wanted = options.case.clone().unwrap_or_default();
         let workload = Workload::S1;

@@ -14,7 +14,8 @@ pub fn cpu_seconds(process: u32) -> Result<f64> {
     let (_, behind) = text.rsplit_once(')').context("a stat line")?;
     let mut fields = behind.split_whitespace().skip(11);
     let mut ticks = || fields.next().and_then(|field| field.parse::<f64>().ok());
-    let (user, system) = (ticks().context("utime")?, ticks().context("stime")?);
+    let user = ticks().context("utime")?;
+    let system = ticks().context("stime")?;
     Ok((user + system) / TICKS)
 }
 

@@ -48,13 +48,15 @@ impl Activity {
     /// Records the changes that a client requested, and logs the successful ones.
     pub(crate) fn changed(&self, requester: Requester<'_>, changes: Changes) {
         let is_routine = changes.are_routine();
-        let (principal, address) = (requester.principal, requester.host.trim_start_matches('/'));
+        let principal = requester.principal;
+        let address = requester.host.trim_start_matches('/');
         for event in changes.into_events() {
             if event.kind == EventKind::Change && !is_routine {
                 let kind =
                     ResourceType::from_code(event.resource_type).map_or("", ResourceType::title);
                 let resource = format!("{kind}:{}", event.resource);
-                let (resource, change) = (resource.as_str(), event.detail.as_str());
+                let resource = resource.as_str();
+                let change = event.detail.as_str();
                 tracing::info!(resource, change, principal, address, "a client has made a change");
             }
             self.note(Event { principal: cut(principal), address: cut(address), ..event });

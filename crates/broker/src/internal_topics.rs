@@ -53,7 +53,8 @@ impl TopicCreator {
     /// the image.
     pub(crate) async fn create(&self, names: &[String], requester: Requester<'_>) {
         let topics = {
-            let (settings, image) = (self.settings.load(), self.image.load());
+            let settings = self.settings.load();
+            let image = self.image.load();
             let active = image.brokers.values().filter(|known| known.is_active()).count();
             let most = if self.in_cluster { usize::MAX } else { active };
             let shape = self.remote_metadata.get();

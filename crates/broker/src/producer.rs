@@ -46,8 +46,10 @@ impl Producer {
         let code = match leader {
             ..0 => ErrorCode::LeaderNotAvailable,
             _ if leader == self.node_id => {
-                let partition = self.replicas.get(&parcel.topic, parcel.partition);
-                let partition = partition.ok_or(ErrorCode::NotLeaderOrFollower)?;
+                let partition = self
+                    .replicas
+                    .get(&parcel.topic, parcel.partition)
+                    .ok_or(ErrorCode::NotLeaderOrFollower)?;
                 let append = Append {
                     origin: AppendOrigin::Client,
                     required_acks: -1,
@@ -98,7 +100,8 @@ impl GatheredRequest for Parcels {
             records: Some(Records::Bytes(parcel.batch.clone())),
             ..Default::default()
         });
-        (request.acks, request.timeout_ms) = (-1, TIMEOUT_MS);
+        request.acks = -1;
+        request.timeout_ms = TIMEOUT_MS;
         true
     }
 

@@ -44,8 +44,10 @@ impl StreamsTopics {
         if topics.is_empty() {
             return;
         }
-        let (attempts, clock) = (self.clone(), Arc::clone(&broker.clock));
-        let (controller, context) = (Arc::clone(&broker.controller), context.clone());
+        let attempts = self.clone();
+        let clock = Arc::clone(&broker.clock);
+        let controller = Arc::clone(&broker.controller);
+        let context = context.clone();
         tokio::spawn(async move {
             let names: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
             let request =

@@ -54,7 +54,8 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
 pub(crate) fn print_candidates(words: &[String]) -> ExitCode {
     Mode::Complete.choose();
     let cursor = words.iter().position(|word| word == CURSOR).unwrap_or(words.len());
-    let (before, word) = (&words[..cursor], words.get(cursor + 1));
+    let before = &words[..cursor];
+    let word = words.get(cursor + 1);
     let line = [before, words.get(cursor + 2..).unwrap_or_default()].concat();
     // A query with only a subcommand and no cursor lists that subcommand's options.
     if (word.is_some() || before.len() > 1)

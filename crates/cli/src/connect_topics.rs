@@ -37,9 +37,12 @@ fn create(file: &str) -> Result<String> {
     let properties = read_properties(file)?;
     let runtime = tokio::runtime::Runtime::new().context("cannot start")?;
     let topics = runtime.block_on(ottla_connect::create_internal_topics(&properties))?;
-    let line = |(name, is_new): &(String, bool)| match is_new {
-        true => format!("Created internal topic: {name}\n"),
-        false => format!("Internal topic already exists: {name}\n"),
+    let line = |(name, is_new): &(String, bool)| {
+        if is_new {
+            format!("Created internal topic: {name}\n")
+        } else {
+            format!("Internal topic already exists: {name}\n")
+        }
     };
     Ok(topics.iter().map(line).collect())
 }

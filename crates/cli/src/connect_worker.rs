@@ -129,8 +129,8 @@ fn read(path: &str) -> Result<String> {
 /// Reads a properties file.
 pub(crate) fn read_properties(file: &str) -> Result<Properties> {
     let text = read(file)?;
-    let entries = ottla_text_files::properties::parse(&text);
-    let entries = entries.map_err(|mistake| anyhow::anyhow!("{file}: {mistake}"))?;
+    let entries = ottla_text_files::properties::parse(&text)
+        .map_err(|mistake| anyhow::anyhow!("{file}: {mistake}"))?;
     Ok(entries.into_iter().map(|entry| (entry.key, entry.value)).collect())
 }
 

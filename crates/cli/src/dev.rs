@@ -241,7 +241,8 @@ fn form(directory: &Path, host: &str, count: u16) -> Result<Vec<Node>, Stop> {
     let cluster_id = random_id().to_string();
     let nodes: Vec<Node> = (1..=count).map(|id| Node::new(directory, id)).collect();
     for node in &nodes {
-        let (id, replicas) = (node.id, count.min(3));
+        let id = node.id;
+        let replicas = count.min(3);
         let data = std::path::absolute(node.folder.join("data")).map_err(failed)?;
         fs::create_dir_all(&node.folder).map_err(failed)?;
         let text = format!(
@@ -367,7 +368,8 @@ async fn started(running: &mut [Running]) -> Result<(), Stop> {
     while !running.iter().all(Running::serves) {
         if let Some(ended) = running.iter_mut().find_map(|one| one.has_ended().then_some(&one.node))
         {
-            let (id, output) = (ended.id, ended.output());
+            let id = ended.id;
+            let output = ended.output();
             return Err(Stop::refused(format!(
                 "error: node {id} exited\n  {}\n  hint: see {} for its full output",
                 last_line(&output),

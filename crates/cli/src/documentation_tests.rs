@@ -86,8 +86,9 @@ fn the_pages_of_service_keys_are_current() {
         section("Standalone mode", STANDALONE_KEYS),
         section("Distributed mode", DISTRIBUTED_KEYS),
     ];
-    let connectors = plugins().documented_keys().into_iter();
-    let connectors = connectors
+    let connectors = plugins()
+        .documented_keys()
+        .into_iter()
         .map(|(title, keys)| section(title, &keys.into_iter().map(key).collect::<Vec<Key>>()));
     page::check(
         "configuration-connect.md",

@@ -234,12 +234,10 @@ fn greeting(node: &Node, parts: &Parts, took: Duration) -> String {
     let parts = parts.addresses();
     let address = reachable(node.listening.first().map_or("", String::as_str));
     let login = if node.is_open { "" } else { " --command-config client.properties" };
-    let first_command = match node.serves_clients {
-        true => format!(
-            "try          {} topics --bootstrap-server {address}{login} --list\n  ",
-            program()
-        ),
-        false => String::new(),
+    let first_command = if node.serves_clients {
+        format!("try          {} topics --bootstrap-server {address}{login} --list\n  ", program())
+    } else {
+        String::new()
     };
     let stop = match std::env::var_os(BACKGROUND) {
         Some(_) => format!("kill {}", std::process::id()),

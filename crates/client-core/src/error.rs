@@ -340,7 +340,9 @@ mod tests {
     #[test]
     fn connection_errors_keep_their_messages() {
         use ottla_connection::Error as Source;
-        let (api, address, detail) = ("Fetch", "b:1".to_owned(), "cut".to_owned());
+        let api = "Fetch";
+        let address = "b:1".to_owned();
+        let detail = "cut".to_owned();
         let refused = || Arc::new(io::Error::from_raw_os_error(111));
         let errors = [
             Source::Connect { address: address.clone(), source: refused() },

@@ -33,10 +33,13 @@ pub async fn run(address: &str) -> Outcome<Vec<String>> {
     queue.send(MAILS.map(|to| ("welcome".to_owned(), to.to_owned()))).await?;
 
     let mut consumer = queue.worker().await?;
-    let (started, mut ended, mut failed) = (Instant::now(), 0, 0);
+    let started = Instant::now();
+    let mut ended = 0;
+    let mut failed = 0;
     while ended < MAILS.len() {
         for mail in consumer.poll(POLL).await? {
-            let (to, attempt) = (mail.value_str().unwrap_or_default(), mail.delivery_count);
+            let to = mail.value_str().unwrap_or_default();
+            let attempt = mail.delivery_count;
             let decision = send_mail(to, attempt);
             println!("{:.1?}: {to}, attempt {attempt}: {decision:?}", started.elapsed());
             consumer.acknowledge(&mail, decision)?;

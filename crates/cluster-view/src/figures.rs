@@ -50,12 +50,14 @@ pub fn rate(per_second: f64) -> String {
 /// Formats a size in decimal units: `512 B`, `6.4 GB`, `118 GB`.
 #[must_use]
 pub fn bytes(size: i64) -> String {
-    let (mut scaled, mut unit) = (size as f64, "B");
+    let mut scaled = size as f64;
+    let mut unit = "B";
     for larger in ["KB", "MB", "GB", "TB", "PB"] {
         if scaled.abs() < 999.5 {
             break;
         }
-        (scaled, unit) = (scaled / 1000.0, larger);
+        scaled = scaled / 1000.0;
+        unit = larger;
     }
     let decimals = usize::from(unit != "B" && scaled.abs() < 99.95);
     format!("{scaled:.decimals$} {unit}")

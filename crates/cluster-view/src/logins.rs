@@ -49,7 +49,8 @@ impl Mechanism {
             _ => "scram.ScramLoginModule",
         };
         let token = if is_token { " tokenauth=\"true\"" } else { "" };
-        let (user, password) = (quoted(user), quoted(password));
+        let user = quoted(user);
+        let password = quoted(password);
         let login = format!(
             "org.apache.kafka.common.security.{module} required username={user} password={password}{token};"
         );

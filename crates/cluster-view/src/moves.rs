@@ -78,10 +78,8 @@ pub async fn cancel(admin: &Admin, partitions: &[TopicPartition]) -> Result<(), 
 /// # Errors
 /// Fails if the broker does not respond or rejects the change, as brokers before Kafka 4.3 do.
 pub async fn cordon(admin: &Admin, broker: i32, is_cordoned: bool) -> Result<(), Error> {
-    let change = match is_cordoned {
-        true => AlterConfigOp::Set("*".to_owned()),
-        false => AlterConfigOp::Delete,
-    };
+    let change =
+        if is_cordoned { AlterConfigOp::Set("*".to_owned()) } else { AlterConfigOp::Delete };
     let alteration = throttle::alteration(ConfigResourceKind::Broker, broker, &[CORDONED], &change);
     throttle::alter(admin, &[alteration]).await
 }

@@ -44,9 +44,10 @@ pub fn outage(partition: &PartitionDescription) -> String {
         (false, false) => format!("broker {} is back and is about to become the leader", node.id),
     };
     let steps: Vec<String> = complete.iter().map(step).collect();
-    let mut words = match steps.is_empty() {
-        true => "No replica is known to have all its records.".to_owned(),
-        false => format!("It needs one replica that has all its records; {}.", steps.join("; ")),
+    let mut words = if steps.is_empty() {
+        "No replica is known to have all its records.".to_owned()
+    } else {
+        format!("It needs one replica that has all its records; {}.", steps.join("; "))
     };
     let is_behind = |node: &&Node| {
         !node.host.is_empty() && !is_offline(node) && complete.iter().all(|one| one.id != node.id)

@@ -97,7 +97,8 @@ pub fn series(
 /// 30 minutes.
 #[must_use]
 pub fn full_in_ms(report: &NodeReport) -> Option<i64> {
-    let (first, last) = (report.history.first()?, report.history.last()?);
+    let first = report.history.first()?;
+    let last = report.history.last()?;
     let span_ms = last.at_ms.saturating_sub(first.at_ms);
     // Other programs also use the disk, and logs also grow in other directories, so count only
     // growth that appears in both measurements.
@@ -127,9 +128,9 @@ async fn ask_broker<A: Addition>(admin: &Admin, broker: i32) -> Result<A, Untold
         unknown_tagged_fields: vec![A::question()],
         ..DescribeClusterRequest::default()
     };
-    let answered = timeout(PATIENCE, admin.cluster().call(broker, &request)).await;
-    let answered =
-        answered.map_err(|_| Untold::Away(format!("timed out after {} s", PATIENCE.as_secs())))?;
+    let answered = timeout(PATIENCE, admin.cluster().call(broker, &request))
+        .await
+        .map_err(|_| Untold::Away(format!("timed out after {} s", PATIENCE.as_secs())))?;
     let response = answered.map_err(|error| Untold::Away(error.to_string()))?;
     let rights = Rights(Some(response.cluster_authorized_operations).filter(|bits| *bits >= 0));
     match A::find(&response.unknown_tagged_fields) {

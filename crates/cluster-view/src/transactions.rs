@@ -107,7 +107,8 @@ pub async fn open(admin: &Admin) -> Result<OpenTransactions, Error> {
 }
 
 async fn open_at(admin: &Admin, broker: i32) -> Result<Vec<OpenTransaction>, Error> {
-    let (cluster, target) = (admin.cluster(), Target::Node(broker));
+    let cluster = admin.cluster();
+    let target = Target::Node(broker);
     let state_filters = OPEN.map(str::to_owned).into();
     let request = ListTransactionsRequest { state_filters, ..ListTransactionsRequest::default() };
     let mut retry = cluster.retry("ListTransactions");
@@ -152,7 +153,8 @@ mod tests {
     #[test]
     fn transaction_whose_coordinator_has_moved_is_not_taken_for_ended() {
         let described = |code: ErrorCode, state: &str| {
-            let (error_code, transaction_state) = (code.code(), state.to_owned());
+            let error_code = code.code();
+            let transaction_state = state.to_owned();
             let one = TransactionState { error_code, transaction_state, ..Default::default() };
             still_open(1, vec![one]).map(|open| open.len()).ok()
         };

@@ -22,7 +22,8 @@ fn translated(arguments: &[String]) -> (Vec<String>, Vec<String>) {
         arguments.iter().any(|word| word == option || word.starts_with(&joined))
     };
     let has_bootstrap = named("--bootstrap-server") || named("--broker-list");
-    let (mut kept, mut warnings) = (Vec::new(), Vec::new());
+    let mut kept = Vec::new();
+    let mut warnings = Vec::new();
     let mut rest = arguments.iter();
     while let Some(word) = rest.next() {
         let (option, joined) = match word.split_once('=') {

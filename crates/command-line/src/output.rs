@@ -62,7 +62,8 @@ pub fn error(text: impl Display) {
     if Mode::current() == Mode::Apache {
         return plain_error(text);
     }
-    let (error, mut last) = (reason::error(&text.to_string()), last_error());
+    let error = reason::error(&text.to_string());
+    let mut last = last_error();
     if error != *last {
         plain_error(error.trim_end());
         *last = error;

@@ -50,8 +50,11 @@ impl ConfigProviders {
                 properties.get(&format!("config.providers.{name}.{key}")).map(String::as_str)
             };
             let class = own("class").unwrap_or_default();
-            let paths = own("param.allowed.paths").unwrap_or_default().split(',');
-            let paths = paths.map(str::trim).filter(|path| !path.is_empty());
+            let paths = own("param.allowed.paths")
+                .unwrap_or_default()
+                .split(',')
+                .map(str::trim)
+                .filter(|path| !path.is_empty());
             let allowed = paths.map(PathBuf::from).collect();
             let provider = match class.rsplit('.').next().unwrap_or_default() {
                 "FileConfigProvider" => Provider::File { allowed },

@@ -267,7 +267,9 @@ impl std::fmt::Debug for Secret {
 
 /// Formats Kafka's error message for an invalid value.
 pub fn invalid(name: &str, value: &str, reason: &str) -> String {
-    let (key, value, reason) = (name.to_owned(), Some(value.to_owned()), reason.to_owned());
+    let key = name.to_owned();
+    let value = Some(value.to_owned());
+    let reason = reason.to_owned();
     Invalid { key, value, reason }.to_string()
 }
 
@@ -474,9 +476,10 @@ pub mod checks {
         if items.iter().enumerate().any(is_repeated) {
             return Err(format!("Configuration '{name}' values must not be duplicated."));
         }
-        match items.iter().any(String::is_empty) {
-            true => Err(format!("Configuration '{name}' values must not be empty.")),
-            false => Ok(()),
+        if items.iter().any(String::is_empty) {
+            Err(format!("Configuration '{name}' values must not be empty."))
+        } else {
+            Ok(())
         }
     }
 

@@ -281,8 +281,8 @@ impl Division {
     /// Fails if the line is not a valid request.
     pub fn parse(line: &str) -> Result<Division, ConnectError> {
         let json = Json::parse(line.as_bytes()).map_err(|error| invalid(&error))?;
-        let tasks_max = json.get("tasks_max").and_then(Json::as_i64);
-        let tasks_max = tasks_max.and_then(|max| usize::try_from(max).ok());
+        let tasks_max =
+            json.get("tasks_max").and_then(Json::as_i64).and_then(|max| usize::try_from(max).ok());
         Ok(Division {
             config: parse_settings(json.get("config"))?,
             tasks_max: tasks_max.ok_or_else(|| invalid("tasks_max"))?,
@@ -465,8 +465,8 @@ impl Codec {
             let (partition, offset) = pair(source)?;
             Ok(SourceRecord { record: self.parse_record(json)?, partition, offset })
         };
-        let records = items(&json, "records").iter().map(record);
-        let records = records.collect::<Result<_, ConnectError>>()?;
+        let records =
+            items(&json, "records").iter().map(record).collect::<Result<_, ConnectError>>()?;
         Ok(Answer::Records { records, ended: items(&json, "ended").to_vec() })
     }
 
@@ -571,7 +571,8 @@ mod tests {
             assert!(!line.contains('\n'), "{line}");
             assert_eq!(codec.parse_request(&line), Ok(request));
         }
-        let (partition, offset) = (Json::from("p"), Json::Integer(4));
+        let partition = Json::from("p");
+        let offset = Json::Integer(4);
         let records = vec![SourceRecord { record: record.clone(), partition, offset }];
         let line = codec.answer(&Answer::Records { records, ended: vec![Json::from("q")] });
         let answer = codec.parse_answer(&line.expect("a line")).expect("an answer");

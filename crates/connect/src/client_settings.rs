@@ -230,8 +230,10 @@ mod tests {
                 ("sasl.jaas.config", &jaas),
                 (TOKEN_URL, "http://own.invalid/token"),
             ];
-            let pairs = common.iter().chain(more);
-            let pairs = pairs.map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+            let pairs = common
+                .iter()
+                .chain(more)
+                .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
             WorkerConfig::read(Mode::Standalone, &pairs.collect()).expect("valid").0
         };
         let with = |worker: &WorkerConfig, url: Option<&str>| {
@@ -239,7 +241,8 @@ mod tests {
             producer(worker, "id", Some(&url.into_iter().collect())).map(|_| ())
         };
         let other = Some("http://other.invalid/token");
-        let (strict, open) = (worker(&[]), worker(&[(TOKEN_URLS, "http://other.invalid/token")]));
+        let strict = worker(&[]);
+        let open = worker(&[(TOKEN_URLS, "http://other.invalid/token")]);
         with(&strict, None).expect("the worker's own");
         let error = with(&strict, other).expect_err("another one").to_string();
         assert!(
@@ -266,8 +269,10 @@ mod tests {
                 (LOGIN_FILE, "/jaas"),
                 ("connector.client.config.override.policy", policy),
             ];
-            let pairs = pairs.iter().chain(more);
-            let pairs = pairs.map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+            let pairs = pairs
+                .iter()
+                .chain(more)
+                .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
             let (worker, _) =
                 WorkerConfig::read(Mode::Standalone, &pairs.collect()).expect("valid");
             let connector = Properties::new();

@@ -46,9 +46,8 @@ impl ConnectorFile {
                 return Err(ConnectError::config(message));
             }
             Err(_) => {
-                let entries = ottla_text_files::properties::parse(text);
-                let entries =
-                    entries.map_err(|mistake| ConnectError::config(mistake.to_string()))?;
+                let entries = ottla_text_files::properties::parse(text)
+                    .map_err(|mistake| ConnectError::config(mistake.to_string()))?;
                 // If a setting appears twice, the last value wins.
                 let entries: std::collections::BTreeMap<String, String> =
                     entries.into_iter().map(|entry| (entry.key, entry.value)).collect();

@@ -155,7 +155,8 @@ mod tests {
             }
             refusal.is_some()
         };
-        let (strict, own) = (worker(&[]), worker(&[(TOKEN_URL, "https://own.invalid/")]));
+        let strict = worker(&[]);
+        let own = worker(&[(TOKEN_URL, "https://own.invalid/")]);
         let open = worker(&[(TOKEN_URLS, "https://a.invalid/, file:/run/token,file:/run/key")]);
         let with_token = worker(&[(TOKEN_URL, "file:/run/token")]);
         for (worker, key, value, expected) in [

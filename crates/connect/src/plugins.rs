@@ -128,8 +128,9 @@ impl Plugins {
     /// Returns Kafka's error message for an unknown or ambiguous connector name.
     pub fn unknown(&self, name: &str) -> String {
         let describe = |plugin: &&ConnectorPlugin| {
-            let (class, version, kind) =
-                (plugin.connector().class(), plugin.connector().version(), plugin.kind());
+            let class = plugin.connector().class();
+            let version = plugin.connector().version();
+            let kind = plugin.kind();
             format!(
                 "PluginDesc{{klass=class {class}, name='{class}', version='{version}', encodedVersion={version}, \
                  type={kind}, typeName='{kind}', location='classpath'}}"
@@ -173,8 +174,10 @@ impl Plugins {
                 transform::all().map(|found| plugin(&found.class(), "transformation", VERSION)),
             );
             all.extend(PREDICATES.iter().map(|found| plugin(found.class, "predicate", VERSION)));
-            let converters = CONVERTERS.iter().chain(self.converters.iter().copied());
-            let converters = converters.filter(|found| found.is_for_records);
+            let converters = CONVERTERS
+                .iter()
+                .chain(self.converters.iter().copied())
+                .filter(|found| found.is_for_records);
             all.extend(converters.map(|found| plugin(found.class, "converter", VERSION)));
             all.extend(
                 CONVERTERS.iter().map(|found| plugin(found.class, "header_converter", VERSION)),

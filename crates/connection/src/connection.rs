@@ -138,7 +138,8 @@ impl Connection {
             ranges: Arc::default(),
             is_for_login: false,
         };
-        let (timeout, expected) = (options.request_timeout, options.expected_peer.as_ref());
+        let timeout = options.request_timeout;
+        let expected = options.expected_peer.as_ref();
         let Some(login) = &options.security.login else {
             connection.negotiate(expected, timeout).await?;
             return Ok(connection);
@@ -150,7 +151,8 @@ impl Connection {
             connection.negotiate(expected, timeout).await?;
         }
         if let Some(lifetime) = lifetime {
-            let (security, login) = (options.security.clone(), Arc::clone(login));
+            let security = options.security.clone();
+            let login = Arc::clone(login);
             let renewal = Renewal::new(security, login, timeout, lifetime);
             let _ = connection.shared.renewal.set(renewal);
         }

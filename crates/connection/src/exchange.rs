@@ -76,7 +76,8 @@ impl Exchange {
         shared: Arc<Shared>,
         options: &ConnectionOptions,
     ) -> Self {
-        let (idle_timeout, response_bytes_max) = (options.idle_timeout, options.response_bytes_max);
+        let idle_timeout = options.idle_timeout;
+        let response_bytes_max = options.response_bytes_max;
         let has_tls = options.security.tls.is_some();
         let has_login = options.security.login.is_some();
         Self { stream, queued, shared, idle_timeout, response_bytes_max, has_tls, has_login }

@@ -95,7 +95,8 @@ impl Received {
     }
 
     fn malformed(&self, detail: &dyn fmt::Display) -> Error {
-        let (api, address) = (self.api.name(), self.connection.address().to_owned());
+        let api = self.api.name();
+        let address = self.connection.address().to_owned();
         let error = Error::Malformed { api, address, detail: detail.to_string() };
         self.connection.end(error.clone());
         error

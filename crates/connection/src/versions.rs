@@ -49,7 +49,8 @@ fn newest_common(
     let newest = (*most).min(*ours.end()).min(*wanted.end());
     let oldest = (*least).max(*ours.start()).max(*wanted.start());
     if newest < oldest {
-        let (first, last) = (wanted.start().max(ours.start()), wanted.end().min(ours.end()));
+        let first = wanted.start().max(ours.start());
+        let last = wanted.end().min(ours.end());
         return Err(unsupported(format!(" in versions {first} to {last}, only {least} to {most}")));
     }
     Ok(newest)

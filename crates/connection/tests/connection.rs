@@ -60,7 +60,8 @@ async fn serve(mut stream: DuplexStream) {
         let bytes = bytes.into();
         let mut reader = Reader::new(&bytes);
         let header = decode_request_header(&mut reader).expect("a header").header;
-        let (version, id) = (header.request_api_version, header.correlation_id);
+        let version = header.request_api_version;
+        let id = header.correlation_id;
         let response = if header.request_api_key == ApiKey::Heartbeat.number() {
             let request = HeartbeatRequest::decode(&mut reader, version).expect("a request");
             if request.group_id == STALL {

@@ -108,7 +108,8 @@ impl Broker {
         let bytes = bytes.into();
         let mut reader = Reader::new(&bytes);
         let header = decode_request_header(&mut reader).expect("a header").header;
-        let (version, id) = (header.request_api_version, header.correlation_id);
+        let version = header.request_api_version;
+        let id = header.correlation_id;
         let now_ms = self.now_ms();
         let settings = self.sessions.as_deref();
         match ApiKey::try_from(header.request_api_key).expect("a known API") {
@@ -243,7 +244,8 @@ async fn every_mechanism_logs_in_and_tells_why_it_can_not() {
 
 #[tokio::test]
 async fn tls_and_a_login_go_together_and_refusals_are_told() {
-    let (server, client) = (format!("{FIXTURES}/server.pem"), format!("{FIXTURES}/client.pem"));
+    let server = format!("{FIXTURES}/server.pem");
+    let client = format!("{FIXTURES}/client.pem");
     let root = format!("{FIXTURES}/root.pem");
     let of_server = [
         ("ssl.keystore.type", "PEM"),

@@ -254,10 +254,10 @@ fn serve(
         let text = match other(&line) {
             Some(text) => text,
             None => {
-                let answered = codec.parse_request(&line).and_then(&mut answer);
-                let answered = answered.unwrap_or_else(Answer::Failed);
-                let text = codec.answer(&answered);
-                let text = text.or_else(|error| codec.answer(&Answer::Failed(error)));
+                let answered =
+                    codec.parse_request(&line).and_then(&mut answer).unwrap_or_else(Answer::Failed);
+                let text =
+                    codec.answer(&answered).or_else(|error| codec.answer(&Answer::Failed(error)));
                 text.map_err(std::io::Error::other)?
             }
         };

@@ -87,9 +87,11 @@ impl SourceConnector for Datagen {
             let settings = self.config().parse(config)?;
             let id = config.get("task.id").and_then(|id| id.parse().ok()).unwrap_or(0);
             let partition = Json::object([("task.id", Json::Integer(id))]);
-            let next =
-                offsets.offset(&partition).and_then(|offset| offset.get("iteration")?.as_i64());
-            let next = next.unwrap_or(0).max(0) as u64;
+            let next = offsets
+                .offset(&partition)
+                .and_then(|offset| offset.get("iteration")?.as_i64())
+                .unwrap_or(0)
+                .max(0) as u64;
             let kind = settings.string(QUICKSTART);
             Ok(Box::new(DatagenTask {
                 schema: Arc::new(schema(&kind)),
@@ -228,9 +230,9 @@ impl SourceTask for DatagenTask {
             let reached = self.first + (elapsed * self.rate as f64) as u64 + 1;
             let end = reached.min(self.next + BATCH_MAX).min(self.end.unwrap_or(u64::MAX));
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-            let records =
-                (self.next..end).map(|number| self.record(number, now.as_millis() as i64));
-            let records = records.collect();
+            let records = (self.next..end)
+                .map(|number| self.record(number, now.as_millis() as i64))
+                .collect();
             self.next = end.max(self.next);
             Ok(records)
         })

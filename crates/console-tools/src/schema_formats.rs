@@ -92,9 +92,10 @@ fn consume(format: SchemaType, arguments: &[String]) -> ExitCode {
 /// Prepends an option to the arguments, unless they already contain it.
 fn with(option: &str, value: &str, arguments: &[String]) -> Vec<String> {
     let is_given = |word: &String| word == option || word.starts_with(&format!("{option}="));
-    let own = match arguments.iter().any(is_given) {
-        true => Vec::new(),
-        false => vec![option.to_owned(), value.to_owned()],
+    let own = if arguments.iter().any(is_given) {
+        Vec::new()
+    } else {
+        vec![option.to_owned(), value.to_owned()]
     };
     own.into_iter().chain(arguments.iter().cloned()).collect()
 }

@@ -56,7 +56,8 @@ impl ConsoleConfig {
     /// Fails if a setting is unknown or invalid, or if the clients would authenticate as someone
     /// other than the user.
     pub fn from_properties(values: &Properties) -> Result<(Self, Vec<String>), StartError> {
-        let (mut own, mut of_listener) = (Properties::new(), Properties::new());
+        let mut own = Properties::new();
+        let mut of_listener = Properties::new();
         let mut client =
             Properties::from(CLIENT_DEFAULTS.map(|(key, value)| (key.into(), value.into())));
         for (key, value) in values {
@@ -87,18 +88,20 @@ impl ConsoleConfig {
             Some(first) => Some(first.settings(&client, "user", "password", false)),
             None => takes_tokens.then(|| bearer_settings(&client, "token")),
         };
-        let checked = ClientConfig::from_properties(trial.as_ref().unwrap_or(&client));
-        let checked = checked.map_err(|error| StartError::new("invalid client settings", error))?;
+        let checked = ClientConfig::from_properties(trial.as_ref().unwrap_or(&client))
+            .map_err(|error| StartError::new("invalid client settings", error))?;
         warnings.extend(checked.warnings.iter().map(ToString::to_string));
 
-        let listener = own.read("listener", |text| {
-            Address::parse(text).ok_or("expected host:port or https://host:port")
-        })?;
-        let listener =
-            listener.ok_or_else(|| StartError::config("ottla.console.listener", "missing"))?;
-        let https = listener.is_secure.then(|| Https::load(tls_settings(of_listener))).transpose();
-        let https =
-            https.map_err(|error| StartError::config(&format!("{OF_LISTENER}ssl.…"), error))?;
+        let listener = own
+            .read("listener", |text| {
+                Address::parse(text).ok_or("expected host:port or https://host:port")
+            })?
+            .ok_or_else(|| StartError::config("ottla.console.listener", "missing"))?;
+        let https = listener
+            .is_secure
+            .then(|| Https::load(tls_settings(of_listener)))
+            .transpose()
+            .map_err(|error| StartError::config(&format!("{OF_LISTENER}ssl.…"), error))?;
         let config = Self {
             listener,
             https,
@@ -170,7 +173,9 @@ impl OwnKeys {
 fn provider(own: &mut OwnKeys) -> Result<Option<Provider>, StartError> {
     let issuer = own.read("openid.url", Issuer::parse)?;
     let mut text = |name: &str| own.read(&format!("openid.{name}"), str::parse::<String>);
-    let (id, client_secret, scope) = (text("client.id")?, text("client.secret")?, text("scope")?);
+    let id = text("client.id")?;
+    let client_secret = text("client.secret")?;
+    let scope = text("scope")?;
     let missing = |name: &str| StartError::config(&format!("{OWN}openid.{name}"), "missing");
     match (issuer, id) {
         (Some(issuer), Some(client_id)) => {

@@ -100,7 +100,8 @@ impl Issuer {
     fn endpoints(&self, document: &Value) -> Result<Endpoints, ProviderError> {
         let named = document["issuer"].as_str().unwrap_or_default();
         if named.trim_end_matches('/') != self.url {
-            let (named, url) = (cut(named), &self.url);
+            let named = cut(named);
+            let url = &self.url;
             return Err(ProviderError::Failed(format!(
                 "it reports its issuer as \"{named}\", not {url}"
             )));

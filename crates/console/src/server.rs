@@ -218,17 +218,19 @@ async fn answer(console: &Arc<Console>, request: Request) -> Result<Response, Re
     let text =
         |name| head.headers.get(name).map(|value: &HeaderValue| value.to_str().unwrap_or("?"));
     // In HTTP/2, the host is part of the URI.
-    let host = text(header::HOST).or(head.uri.authority().map(|authority| authority.as_str()));
-    let (host, origin) = (host.unwrap_or_default(), text(header::ORIGIN));
+    let host = text(header::HOST)
+        .or(head.uri.authority().map(|authority| authority.as_str()))
+        .unwrap_or_default();
+    let origin = text(header::ORIGIN);
     console.sites.check(host, origin, is_change).map_err(Refusal::forbidden)?;
 
-    let path = console
+    let path: Vec<String> = console
         .addresses
         .without_prefix(head.uri.path())
         .split('/')
-        .filter(|step| !step.is_empty());
-    let path: Vec<String> =
-        path.map(|step| percent_decode_str(step).decode_utf8_lossy().into()).collect();
+        .filter(|step| !step.is_empty())
+        .map(|step| percent_decode_str(step).decode_utf8_lossy().into())
+        .collect();
     if let Some(asset) = assets::find(&path) {
         return Ok(asset);
     }

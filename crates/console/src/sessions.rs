@@ -139,8 +139,9 @@ impl Sessions {
 
     /// Returns the CSRF token for a browser ID.
     pub(crate) fn token(&self, id: &str) -> String {
-        let mac = Hmac::<Sha256>::new_from_slice(self.secret.as_bytes());
-        let mac = mac.expect("HMAC takes keys of any length").chain_update(id);
+        let mac = Hmac::<Sha256>::new_from_slice(self.secret.as_bytes())
+            .expect("HMAC takes keys of any length")
+            .chain_update(id);
         URL_SAFE_NO_PAD.encode(mac.finalize().into_bytes())
     }
 
@@ -159,8 +160,8 @@ impl Sessions {
             stored.values().filter(|other| is_of_user(other)).count() >= SESSIONS_OF_USER_MAX;
         if has_too_many || stored.len() >= SESSIONS_MAX {
             let candidates = stored.iter().filter(|(_, other)| !has_too_many || is_of_user(other));
-            let oldest = candidates.min_by_key(|(_, other)| other.used_at());
-            let oldest = oldest.map(|(id, _)| id.clone());
+            let oldest =
+                candidates.min_by_key(|(_, other)| other.used_at()).map(|(id, _)| id.clone());
             end(oldest.and_then(|id| stored.remove(&id)));
         }
         end(stored.insert(id.to_owned(), Arc::clone(&session)));
@@ -182,7 +183,8 @@ impl Sessions {
         let mut stored = self.stored.lock();
         *stored.get_mut(id).filter(|current| Arc::ptr_eq(current, old))? = Arc::clone(&new);
         tokio::spawn(expire(Arc::downgrade(&self.stored), id.to_owned(), Arc::clone(&new)));
-        let (old, successor) = (Arc::clone(old), Arc::clone(&new));
+        let old = Arc::clone(old);
+        let successor = Arc::clone(&new);
         let left = old.deadline().saturating_duration_since(Instant::now());
         tokio::spawn(async move {
             tokio::select! {
@@ -248,7 +250,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn sessions_end_half_an_hour_after_their_last_request() {
-        let (sessions, begun) = (Sessions::new(), Instant::now());
+        let sessions = Sessions::new();
+        let begun = Instant::now();
         let stored = sessions.store("a", session("ann"));
         advance(IDLE_MAX / 2).await;
         assert!(sessions.find("a").is_some());
@@ -282,7 +285,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_renewed_session_outlasts_the_first_and_its_end_is_that_of_all_before() {
-        let (sessions, begun) = (Sessions::new(), Instant::now());
+        let sessions = Sessions::new();
+        let begun = Instant::now();
         let until = |minutes| Session {
             ends_at: Some(begun + Duration::from_mins(minutes)),
             ..session("ann")

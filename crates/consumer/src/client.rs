@@ -276,8 +276,7 @@ impl Consumer {
             return Err(misuse(detail));
         }
         let queries = times.iter().map(|(key, time)| (key.clone(), OffsetSpec::Timestamp(*time)));
-        let found = self.list_offsets(queries.collect()).await?;
-        let found = found.into_iter();
+        let found = self.list_offsets(queries.collect()).await?.into_iter();
         let found = found.map(|(key, found)| (key, Some(found).filter(|found| found.offset >= 0)));
         Ok(found.collect())
     }
@@ -326,9 +325,10 @@ impl Consumer {
         let cluster = self.cluster.clone();
         let closing = async move {
             let committed = self.commit_before_leaving().await;
-            match leaves {
-                true => self.leave_group("the consumer is being closed").await,
-                false => self.subscribed = None,
+            if leaves {
+                self.leave_group("the consumer is being closed").await
+            } else {
+                self.subscribed = None;
             }
             self.fetcher.close(&self.config).await;
             committed

@@ -102,7 +102,8 @@ impl Fetcher {
             let assigned = positions.iter().count();
             meters.set(ClientKind::Consumer, "coordinator.assigned.partitions", assigned);
         }
-        let (image, now) = (self.cluster.metadata(), Instant::now());
+        let image = self.cluster.metadata();
+        let now = Instant::now();
         let mut busy = self.in_flight.clone();
         let mut by_node: BTreeMap<i32, BTreeMap<TopicPartition, RequestedPartition>> =
             BTreeMap::new();
@@ -165,7 +166,8 @@ impl Fetcher {
                 Err(code.into())
             };
         }
-        let (mut first_error, mut ends) = (Ok(()), Vec::new());
+        let mut first_error = Ok(());
+        let mut ends = Vec::new();
         for topic in response.responses {
             let name = topic_name(&topic.topic, topic.topic_id, &outcome.requested);
             let Some(name) = name else { continue };
@@ -367,7 +369,8 @@ impl Fetcher {
         let session_request = self.sessions.entry(node).or_default().request(wanted);
         let versions = fetch_request::versions(&session_request);
         let request = fetch_request::build(&session_request, config);
-        let (cluster, events) = (self.cluster.clone(), self.events.clone());
+        let cluster = self.cluster.clone();
+        let events = self.events.clone();
         tokio::spawn(async move {
             let build = |version| fetch_request::in_version(&request, version);
             let attempt = cluster.attempt(&Target::Node(node), &versions, &build, None).await;

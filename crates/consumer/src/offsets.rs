@@ -109,8 +109,11 @@ impl PositionFinder {
         &self,
         resets: Vec<(TopicPartition, OffsetReset, u64)>,
     ) -> Result<FoundPositions, Error> {
-        let nowhere = resets.iter().filter(|(_, policy, _)| *policy == OffsetReset::None);
-        let nowhere: Vec<_> = nowhere.map(|(key, ..)| key.clone()).collect();
+        let nowhere: Vec<_> = resets
+            .iter()
+            .filter(|(_, policy, _)| *policy == OffsetReset::None)
+            .map(|(key, ..)| key.clone())
+            .collect();
         if !nowhere.is_empty() {
             return Err(Error::NoOffset { partitions: nowhere });
         }

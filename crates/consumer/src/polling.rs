@@ -193,7 +193,8 @@ impl Consumer {
         let chance = self.cluster.random().next_u64();
         let pause = backoff.after(self.metadata_refresh.attempts, chance);
         self.metadata_refresh.not_before = Some(Instant::now() + pause);
-        let (cluster, event_sender) = (self.cluster.clone(), self.event_sender.clone());
+        let cluster = self.cluster.clone();
+        let event_sender = self.event_sender.clone();
         let create = self.config.create_topics;
         // A request names topics either by name or by id.
         let by_id = !unresolved.is_empty()
@@ -257,7 +258,8 @@ impl Consumer {
         if lookups.is_empty() {
             return;
         }
-        let (finder, event_sender) = (self.position_finder(), self.event_sender.clone());
+        let finder = self.position_finder();
+        let event_sender = self.event_sender.clone();
         self.position_task = Some(AbortOnDrop::new(async move {
             let outcome = finder.find(lookups).await;
             // Sending fails only after the consumer was dropped.

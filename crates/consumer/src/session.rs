@@ -47,7 +47,8 @@ impl Session {
         if self.epoch == 0 {
             let partitions = wanted.iter().map(|(key, fetch)| (key.clone(), *fetch)).collect();
             self.partitions = wanted;
-            let (session_id, session_epoch) = (self.id, 0);
+            let session_id = self.id;
+            let session_epoch = 0;
             return SessionRequest { session_id, session_epoch, partitions, forgotten: Vec::new() };
         }
         let before = std::mem::replace(&mut self.partitions, wanted);

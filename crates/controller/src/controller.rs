@@ -269,7 +269,8 @@ impl Machine for Controller {
             RequestBody::Call { body, version } => (body, version),
         };
         let api = body.api_key();
-        let (requester, mutations) = (&request.requester, request.mutations);
+        let requester = &request.requester;
+        let mutations = request.mutations;
         match self.call(body, version, requester, mutations, &mut draw, now) {
             None => Decision::answer(token, Response::NotDecidedHere(api)),
             Some(Outcome { records, touches, response }) => {

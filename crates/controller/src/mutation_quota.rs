@@ -34,7 +34,8 @@ impl MutationQuota {
     /// Selects one client's quota from `quotas`.
     #[must_use]
     pub fn new(quotas: Arc<Mutex<MutationQuotas>>, user: &str, client_id: &str) -> Self {
-        let (user, client_id) = (user.to_owned(), client_id.to_owned());
+        let user = user.to_owned();
+        let client_id = client_id.to_owned();
         Self { client: Some(Client { quotas, user, client_id }) }
     }
 }
@@ -145,7 +146,8 @@ mod tests {
 
     #[test]
     fn partitions_over_the_quota_are_refused_until_it_has_grown() {
-        let (mut lab, quotas) = (Lab::with_brokers(&[1]), one_a_second());
+        let mut lab = Lab::with_brokers(&[1]);
+        let quotas = one_a_second();
         let first = create(&[("a", 10), ("b", 3), ("c", 1)]);
         assert_eq!(ask(&mut lab, &quotas, (first, 7)), (vec![0, 0, 89], 2000, 15));
         let more = CreatePartitionsRequest {
@@ -168,7 +170,8 @@ mod tests {
 
     #[test]
     fn requests_of_old_versions_are_done_and_delayed() {
-        let (mut lab, quotas) = (Lab::with_brokers(&[1]), one_a_second());
+        let mut lab = Lab::with_brokers(&[1]);
+        let quotas = one_a_second();
         assert_eq!(ask(&mut lab, &quotas, (create(&[("a", 12)]), 5)), (vec![0], 1000, 13));
         assert_eq!(ask(&mut lab, &quotas, (create(&[("b", 1)]), 5)), (vec![0], 2000, 2));
         assert_eq!(ask(&mut lab, &quotas, (create(&[("c", 1)]), 6)), (vec![89], 2000, 0));

@@ -61,7 +61,8 @@ impl Commits {
         }
         let committed = offsets.high_watermark;
         if committed >= offsets.log_end {
-            (self.joined, self.due) = (None, None);
+            self.joined = None;
+            self.due = None;
             return Ok(Progress { committed, overdue: None });
         }
         let overdue = match self.due {

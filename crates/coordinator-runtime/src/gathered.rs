@@ -120,7 +120,8 @@ impl<R: GatheredRequest> GatheredRequests<R> {
     fn next(&self, destination: Destination) -> Option<(R::Request, Vec<Waiting<R>>)> {
         let mut all = self.waiting.lock();
         let waiting = all.get_mut(&destination)?;
-        let (mut request, mut parts) = (R::Request::default(), Vec::new());
+        let mut request = R::Request::default();
+        let mut parts = Vec::new();
         let mut later = Vec::new();
         for each in waiting.drain(..).filter(|each| !each.answer.is_closed()) {
             if parts.len() < PARTS_MAX && R::add(&mut request, &each.part) {

@@ -44,7 +44,8 @@ pub(super) async fn load<S: CoordinatorShard>(
     commands: &mut mpsc::Receiver<Command<S>>,
     deferred: &mut Deferred<S>,
 ) -> Option<Runner<S::Machine>> {
-    let (coordinator, partition) = (S::NAME, context.partition.index());
+    let coordinator = S::NAME;
+    let partition = context.partition.index();
     let metrics = &context.metrics;
     loop {
         let at_loading = metrics.at(Stage::Loading);
@@ -210,8 +211,11 @@ impl<S: CoordinatorShard> Loader<S> {
             min_one_batch: true,
             isolation: Isolation::LogEnd,
         };
-        let read = self.partition.with_log(|log| log.read(options)).ok_or(LoadError::Closed)?;
-        let read = read.map_err(|error| failed(error.to_string()))?;
+        let read = self
+            .partition
+            .with_log(|log| log.read(options))
+            .ok_or(LoadError::Closed)?
+            .map_err(|error| failed(error.to_string()))?;
         if read.slice.is_empty() {
             let Offsets { log_end, high_watermark, .. } = read.offsets;
             self.runner.loaded_uncommitted(log_end, high_watermark);
@@ -245,7 +249,8 @@ impl<S: CoordinatorShard> Loader<S> {
                 match S::decode(&header, record) {
                     Ok(known) => decoded.extend(known.map(|known| (offset, known))),
                     Err(error) => {
-                        let (coordinator, partition) = (S::NAME, self.partition.index());
+                        let coordinator = S::NAME;
+                        let partition = self.partition.index();
                         tracing::warn!(coordinator, partition, offset, %error, "record skipped: it can't be decoded");
                     }
                 }

@@ -243,7 +243,8 @@ impl<'a, S: CoordinatorShard> Serving<'a, S> {
     /// Returns the monotonic time and the wall-clock time in milliseconds, and passes their
     /// difference to the state machine.
     fn read_clocks(&mut self) -> (Millis, Millis) {
-        let (now, wall_ms) = (self.clock.now_ms(), self.context.parts.clock.now_ms());
+        let now = self.clock.now_ms();
+        let wall_ms = self.context.parts.clock.now_ms();
         self.runner.set_wall_clock_lead(wall_ms.saturating_sub(now));
         (now, wall_ms)
     }
@@ -258,7 +259,8 @@ impl<'a, S: CoordinatorShard> Serving<'a, S> {
                 if !self.context.may_write() {
                     return;
                 }
-                let (coordinator, partition) = (S::NAME, self.context.partition.index());
+                let coordinator = S::NAME;
+                let partition = self.context.partition.index();
                 tracing::warn!(
                     coordinator,
                     partition,

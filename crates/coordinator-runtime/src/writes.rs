@@ -104,7 +104,8 @@ impl<S: CoordinatorShard> Writes<S> {
         let divided =
             batches::divide(batch_type, &entries, self.log_config.compression, bytes_max, now_ms);
         let batches = divided.inspect_err(|_| {
-            let (coordinator, partition) = (S::NAME, self.partition.index());
+            let coordinator = S::NAME;
+            let partition = self.partition.index();
             tracing::warn!(
                 coordinator,
                 partition,
@@ -122,12 +123,14 @@ impl<S: CoordinatorShard> Writes<S> {
     /// Completes the open batch.
     fn seal(&mut self) -> Result<(), ErrorCode> {
         let Some(now_ms) = self.open.last().map(|entry| entry.now_ms) else { return Ok(()) };
-        let (batch_type, compression) = (S::PLAIN, self.log_config.compression);
+        let batch_type = S::PLAIN;
+        let compression = self.log_config.compression;
         let batch = batches::enveloped(batch_type, &self.open, compression, now_ms)?;
         let append = batches::append(batch_type, Verification::NotRequired, now_ms);
         self.sealed.push((batch, append));
         self.open.clear();
-        (self.open_bytes, self.flush) = (0, None);
+        self.open_bytes = 0;
+        self.flush = None;
         Ok(())
     }
 

@@ -81,7 +81,10 @@ fn run_classic(seed: u64) -> ClassicGroupRun {
 
 #[test]
 fn groups_survive_faults() {
-    let (mut crashes, mut generations, mut commits, mut transactions) = (0, 0, 0, 0);
+    let mut crashes = 0;
+    let mut generations = 0;
+    let mut commits = 0;
+    let mut transactions = 0;
     let seeds = seeds(CLASSIC_SEEDS);
     let runs = (seeds.end - seeds.start) as usize;
     for seed in seeds {
@@ -117,8 +120,12 @@ fn run_mixed(seed: u64, only_consumers: bool) -> MixedGroup {
 /// Members of both protocols in one group. Some restart with the other protocol.
 #[test]
 fn groups_of_both_protocols_survive_faults() {
-    let (mut crashes, mut epochs, mut migrations, mut commits) = (0, 0, 0, 0);
-    let (mut refused, mut transactions) = (0, 0);
+    let mut crashes = 0;
+    let mut epochs = 0;
+    let mut migrations = 0;
+    let mut commits = 0;
+    let mut refused = 0;
+    let mut transactions = 0;
     let seeds = seeds(MIXED_SEEDS);
     let runs = (seeds.end - seeds.start) as usize;
     for seed in seeds {
@@ -145,8 +152,11 @@ fn groups_of_both_protocols_survive_faults() {
 /// Members of the consumer protocol only: the group is never replaced by an upgrade or a downgrade.
 #[test]
 fn groups_of_consumers_survive_faults() {
-    let (mut crashes, mut epochs, mut commits) = (0, 0, 0);
-    let (mut refused, mut transactions) = (0, 0);
+    let mut crashes = 0;
+    let mut epochs = 0;
+    let mut commits = 0;
+    let mut refused = 0;
+    let mut transactions = 0;
     let seeds = seeds(CONSUMER_SEEDS);
     let runs = (seeds.end - seeds.start) as usize;
     for seed in seeds {
@@ -194,7 +204,9 @@ fn run_streams(seed: u64) -> StreamsGroupRun {
 
 #[test]
 fn share_groups_survive_faults() {
-    let (mut crashes, mut epochs, mut fenced) = (0, 0, 0);
+    let mut crashes = 0;
+    let mut epochs = 0;
+    let mut fenced = 0;
     let seeds = seeds(SHARE_SEEDS);
     let runs = (seeds.end - seeds.start) as usize;
     for seed in seeds {
@@ -212,7 +224,8 @@ fn share_groups_survive_faults() {
 /// Simulates an application with stream threads in several processes.
 #[test]
 fn streams_groups_survive_faults() {
-    let (mut crashes, mut epochs) = (0, 0);
+    let mut crashes = 0;
+    let mut epochs = 0;
     let seeds = seeds(STREAMS_SEEDS);
     let runs = (seeds.end - seeds.start) as usize;
     for seed in seeds {
@@ -240,8 +253,12 @@ fn run_transactions(seed: u64) -> transactions::Cluster {
 /// Transactions that write to several partitions and commit offsets of several groups.
 #[test]
 fn transactions_are_all_or_nothing_over_partitions_and_groups() {
-    let (mut crashes, mut commits, mut fenced) = (0, 0, 0);
-    let (mut kept, mut duplicates, mut forged) = (0, 0, 0);
+    let mut crashes = 0;
+    let mut commits = 0;
+    let mut fenced = 0;
+    let mut kept = 0;
+    let mut duplicates = 0;
+    let mut forged = 0;
     let seeds = seeds(TRANSACTION_SEEDS);
     let runs = (seeds.end - seeds.start) as usize;
     for seed in seeds {

@@ -139,7 +139,8 @@ impl HttpClient {
         request: Request<Full<Bytes>>,
     ) -> Result<Response<OpenBody>, TrySendError<Request<Full<Bytes>>>> {
         let response = connection.sender.try_send_request(request).await?;
-        let (server, idle) = (server.clone(), Arc::clone(&self.idle));
+        let server = server.clone();
+        let idle = Arc::clone(&self.idle);
         Ok(response.map(|body| OpenBody { server, body, connection: Some(connection), idle }))
     }
 }
@@ -230,7 +231,8 @@ mod tests {
     /// Responds with the connection number. As exceptions, `/silent` gets no response, `/secure`
     /// gets a TLS server's response, and `/lost` succeeds only on a new connection.
     async fn answer(mut stream: TcpStream, number: usize) {
-        let (mut head, mut is_new) = (Vec::new(), true);
+        let mut head = Vec::new();
+        let mut is_new = true;
         while let Ok(byte) = stream.read_u8().await {
             head.push(byte);
             if !head.ends_with(b"\r\n\r\n") {
@@ -274,7 +276,8 @@ mod tests {
 
     #[tokio::test]
     async fn connections_are_used_again_and_answers_have_a_time_limit() {
-        let (client, url) = (HttpClient::default(), serve().await);
+        let client = HttpClient::default();
+        let url = serve().await;
         let get = async |path, timeout| {
             ask(&client, (Method::GET, format!("{url}{path}")), timeout).await
         };
@@ -291,7 +294,8 @@ mod tests {
 
     #[tokio::test]
     async fn requests_that_a_closed_connection_has_lost_are_repeated_if_that_changes_nothing() {
-        let (client, url) = (HttpClient::default(), serve().await);
+        let client = HttpClient::default();
+        let url = serve().await;
         let lose = async |method| {
             ask(&client, (method, format!("{url}/lost")), Duration::from_secs(10)).await
         };

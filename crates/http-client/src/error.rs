@@ -34,7 +34,8 @@ fn detail(server: &Server, error: &hyper::Error) -> String {
         // This is how a TLS server's reply to a plaintext request appears.
         return "the response is not HTTP: the address may need to begin with https://".to_owned();
     }
-    let (mut text, mut next) = (error.to_string(), error.source());
+    let mut text = error.to_string();
+    let mut next = error.source();
     while let Some(cause) = next {
         if let Some(failure) = cause.downcast_ref::<io::Error>().and_then(TlsFailure::of) {
             return failure.to_string();

@@ -11,8 +11,8 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 /// logs.
 #[must_use]
 pub fn authorization(user_info: &str) -> HeaderValue {
-    let value = HeaderValue::try_from(format!("Basic {}", STANDARD.encode(user_info)));
-    let mut value = value.expect("Base64 consists of visible characters");
+    let mut value = HeaderValue::try_from(format!("Basic {}", STANDARD.encode(user_info)))
+        .expect("Base64 consists of visible characters");
     value.set_sensitive(true);
     value
 }

@@ -38,7 +38,8 @@ impl<'r> From<&'r Parts> for Asked<'r> {
 
 impl<'r, B> From<&'r Request<B>> for Asked<'r> {
     fn from(request: &'r Request<B>) -> Self {
-        let (method, path) = (request.method(), request.uri().path());
+        let method = request.method();
+        let path = request.uri().path();
         Self { method, path, headers: request.headers(), extensions: request.extensions() }
     }
 }
@@ -97,8 +98,7 @@ mod tests {
     fn lines_name_sender_and_resource() {
         let principal = Principal::user("CN=a");
         let peer = Peer { address: ([127, 0, 0, 1], 5).into(), principal };
-        let request = Request::put("/connectors/x?a=b").extension(peer).body(());
-        let request = request.expect("valid");
+        let request = Request::put("/connectors/x?a=b").extension(peer).body(()).expect("valid");
         let line = |user, denied| Line { asked: Asked::from(&request), user, denied }.to_string();
         let expected = "Principal = User:CN=a is Allowed PUT /connectors/x from host = 127.0.0.1";
         assert_eq!(line(None, None), expected);

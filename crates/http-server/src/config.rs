@@ -54,7 +54,9 @@ impl ConfigError {
     /// Creates an error that includes the invalid value. Never use this for a secret.
     #[must_use]
     pub fn invalid(key: &str, value: &str, reason: impl fmt::Display) -> Self {
-        let (key, value, reason) = (key.to_owned(), Some(value.to_owned()), reason.to_string());
+        let key = key.to_owned();
+        let value = Some(value.to_owned());
+        let reason = reason.to_string();
         Self(Invalid { key, value, reason }.to_string())
     }
 }
@@ -81,7 +83,8 @@ impl HttpConfig {
     /// Builds the request gate for a listener.
     #[must_use]
     pub fn gate(&self, listener: &HttpListener, pages: Pages) -> Gate {
-        let (sites, headers) = (self.cross_origin.clone(), self.response_headers.clone());
+        let sites = self.cross_origin.clone();
+        let headers = self.response_headers.clone();
         Gate::new(listener, pages, sites, headers)
     }
 

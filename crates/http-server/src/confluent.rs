@@ -111,12 +111,13 @@ const OF_LISTENER: &str = "listener.name.https.";
 pub fn listeners(text: &str) -> Result<Vec<String>, ConfigError> {
     let invalid = |value: &str, reason: &str| ConfigError::invalid("listeners", value, reason);
     let entries = list_items(text).filter(|entry| !entry.is_empty());
-    let listeners = entries.map(|entry| match Address::parse(entry) {
-        Some(address) if address.is_secure => Ok(address.to_string()),
-        Some(address) => Ok(address.authority),
-        None => Err(invalid(entry, "it does not begin with http:// or https://")),
-    });
-    let listeners: Vec<String> = listeners.collect::<Result<_, _>>()?;
+    let listeners: Vec<String> = entries
+        .map(|entry| match Address::parse(entry) {
+            Some(address) if address.is_secure => Ok(address.to_string()),
+            Some(address) => Ok(address.authority),
+            None => Err(invalid(entry, "it does not begin with http:// or https://")),
+        })
+        .collect::<Result<_, _>>()?;
     if listeners.is_empty() { Err(invalid(text, "there is no listener")) } else { Ok(listeners) }
 }
 
@@ -146,9 +147,10 @@ pub fn read(
                 .map(|(class, reason)| Notice::NoEffect { key: format!("{key}: {class}"), reason }),
         );
     }
-    let https = match is_secure {
-        true => Some(Https::load(tls(values)).map_err(|error| ConfigError(error.to_string()))?),
-        false => None,
+    let https = if is_secure {
+        Some(Https::load(tls(values)).map_err(|error| ConfigError(error.to_string()))?)
+    } else {
+        None
     };
     let login = match text("authentication.method") {
         "" | "NONE" => {

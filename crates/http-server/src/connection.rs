@@ -95,7 +95,8 @@ async fn answer(
     let mut serving = pin!(http.serve_connection_with_upgrades(TokioIo::new(stream), service));
     // The protocol is detected from the first bytes, and hyper applies no timeout until then.
     let mut first_request = pin!(sleep(REQUEST_TIMEOUT));
-    let (mut is_new, mut is_stopping) = (true, false);
+    let mut is_new = true;
+    let mut is_stopping = false;
     loop {
         tokio::select! {
             outcome = serving.as_mut() => {

@@ -30,8 +30,8 @@ impl Gate {
         sites: Option<CrossOrigin>,
         headers: ResponseHeaders,
     ) -> Self {
-        let (is_loopback, is_secure) =
-            (listener.address().ip().is_loopback(), listener.is_secure());
+        let is_loopback = listener.address().ip().is_loopback();
+        let is_secure = listener.is_secure();
         Self { rules: Arc::new(Rules { is_loopback, is_secure, pages, sites, headers }) }
     }
 
@@ -64,10 +64,12 @@ impl Gate {
 
     fn foreign<'r>(&self, request: &'r Request) -> Option<Foreign<'r>> {
         let Rules { is_loopback, is_secure, pages, .. } = *self.rules;
-        let (address, headers) = (request.uri(), request.headers());
-        let found = match is_loopback {
-            true => guard::find(address, headers, pages, is_secure),
-            false => guard::find_unasked(request.method(), address, headers),
+        let address = request.uri();
+        let headers = request.headers();
+        let found = if is_loopback {
+            guard::find(address, headers, pages, is_secure)
+        } else {
+            guard::find_unasked(request.method(), address, headers)
         };
         let is_named =
             |origin: &str| self.rules.sites.as_ref().is_some_and(|sites| sites.allows(origin));

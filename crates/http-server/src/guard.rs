@@ -145,7 +145,8 @@ mod tests {
             let headers = pairs.map(|(name, value)| (name, HeaderValue::from_static(value)));
             find_unasked(&method, &Uri::from_static("/ksql"), &headers.collect()).is_some()
         };
-        let (own, other) = ("http://sql.example.org:8088", "http://wiki.example.org");
+        let own = "http://sql.example.org:8088";
+        let other = "http://wiki.example.org";
         let json = (CONTENT_TYPE, "application/vnd.ksql.v1+json; charset=utf-8");
         assert!(refuses(Method::POST, &[(ORIGIN, other)]));
         assert!(refuses(Method::POST, &[(ORIGIN, other), (CONTENT_TYPE, "text/plain")]));

@@ -76,8 +76,8 @@ impl Https {
         }
         let accepted = tls.accept(stream).await;
         let stream = accepted
-            .inspect_err(|error| tracing::debug!(%error, "TLS handshake with a client failed"));
-        let stream = stream.ok()?;
+            .inspect_err(|error| tracing::debug!(%error, "TLS handshake with a client failed"))
+            .ok()?;
         match tls.principal(&stream) {
             Ok(principal) => Some((stream, principal)),
             Err(error) => {

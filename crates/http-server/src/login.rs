@@ -203,7 +203,8 @@ mod tests {
 
     fn login(class: &str, users: &str) -> (tempfile::TempDir, Result<Login, ConfigError>) {
         let folder = tempfile::tempdir().expect("a folder");
-        let (jaas, file) = (folder.path().join("jaas.conf"), folder.path().join("users"));
+        let jaas = folder.path().join("jaas.conf");
+        let file = folder.path().join("users");
         fs::write(&file, users).expect("written");
         let text =
             format!("Realm {{ {class} required file=\"{}\" debug=\"false\"; }};", file.display());

@@ -58,7 +58,8 @@ impl ResponseHeaders {
 /// Splits at unquoted commas and removes the quotes.
 fn split(text: &str) -> Vec<String> {
     let mut items = vec![String::new()];
-    let (mut is_quoted, mut characters) = (false, text.chars());
+    let mut is_quoted = false;
+    let mut characters = text.chars();
     while let Some(character) = characters.next() {
         match character {
             '"' => is_quoted = !is_quoted,
@@ -98,15 +99,17 @@ fn rule(text: &str) -> Result<Rule, ConfigError> {
             "Invalid format of header name and header value pair '{header}'. Expected: '[header name]:[header value]'"
         ));
     };
-    let (name, value) = (name.trim(), value.trim());
+    let name = name.trim();
+    let value = value.trim();
     let Ok(known) = HeaderName::from_bytes(name.as_bytes()) else {
         return refused(format!(
             "Invalid header name '{name}'. The '[header name]' cannot contain whitespace"
         ));
     };
-    let parsed = match is_date {
-        true => value.parse().ok().map(|ms| Value::Date(Duration::from_millis(ms))),
-        false => HeaderValue::from_str(value).ok().map(Value::Text),
+    let parsed = if is_date {
+        value.parse().ok().map(|ms| Value::Date(Duration::from_millis(ms)))
+    } else {
+        HeaderValue::from_str(value).ok().map(Value::Text)
     };
     match parsed {
         Some(value) => Ok(Rule { name: known, value, is_added }),

@@ -21,7 +21,8 @@ pub struct DateTime {
 pub fn days(year: i64, month: i64, day: i64) -> i64 {
     // Howard Hinnant's days_from_civil: years begin in March, so that the leap day is the last.
     let months = year * 12 + month - 3;
-    let (year, month) = (months.div_euclid(12), months.rem_euclid(12));
+    let year = months.div_euclid(12);
+    let month = months.rem_euclid(12);
     let leap_days = year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400);
     year * 365 + leap_days + (153 * month + 2) / 5 + day - 719_469
 }
@@ -41,7 +42,8 @@ impl DateTime {
     pub fn from_ms(ms: i64) -> DateTime {
         // The inverse of `days`, in eras of 400 years.
         let shifted = ms.div_euclid(DAY_MS) + 719_468;
-        let (era, day_of_era) = (shifted.div_euclid(146_097), shifted.rem_euclid(146_097));
+        let era = shifted.div_euclid(146_097);
+        let day_of_era = shifted.rem_euclid(146_097);
         let year_of_era =
             (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
         let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);

@@ -115,9 +115,12 @@ impl Pattern {
                     }
                     (Item::Field(character, count), count)
                 }
-                '\'' => quoted(rest, is_simple).ok_or_else(|| match is_simple {
-                    true => "Unterminated quote".to_owned(),
-                    false => format!("Pattern ends with an incomplete string literal: {text}"),
+                '\'' => quoted(rest, is_simple).ok_or_else(|| {
+                    if is_simple {
+                        "Unterminated quote".to_owned()
+                    } else {
+                        format!("Pattern ends with an incomplete string literal: {text}")
+                    }
                 })?,
                 '[' if !is_simple => {
                     levels.push(Vec::new());

@@ -134,9 +134,10 @@ impl Decimal {
         // self / other = (a / b) * 10^(other.scale - self.scale)
         let shift = scale + other.scale - self.scale;
         let factor = power(shift.unsigned_abs());
-        let (one, two) = match shift >= 0 {
-            true => (&self.unscaled * factor, other.unscaled.clone()),
-            false => (self.unscaled.clone(), &other.unscaled * factor),
+        let (one, two) = if shift >= 0 {
+            (&self.unscaled * factor, other.unscaled.clone())
+        } else {
+            (self.unscaled.clone(), &other.unscaled * factor)
         };
         Some(Self::new(divide(&one, &two, Rounding::HalfUp), scale))
     }
@@ -193,7 +194,8 @@ impl Decimal {
 }
 
 fn divide(one: &BigInt, two: &BigInt, rounding: Rounding) -> BigInt {
-    let (quotient, rest) = (one / two, one % two);
+    let quotient = one / two;
+    let rest = one % two;
     if rest.sign() == Sign::NoSign {
         return quotient;
     }

@@ -47,8 +47,9 @@ fn moments_and_durations_are_those_of_java() {
                         _ => (19_800_000, None, zone),
                     };
                     let time = ZonedTime { ms, offset_ms, zone_id, zone_name };
-                    let found = compile(class, pattern).map(|pattern| pattern.format(&time));
-                    let found = found.unwrap_or_else(|error| format!("! {error}"));
+                    let found = compile(class, pattern)
+                        .map(|pattern| pattern.format(&time))
+                        .unwrap_or_else(|error| format!("! {error}"));
                     assert_eq!(found, *expected, "{class} {pattern} {zone} {ms}");
                 }
             }

@@ -251,9 +251,10 @@ impl Journal {
     }
 
     fn require_working(&self) -> Result<()> {
-        match self.has_failed() {
-            true => Err(Error::Offline { path: self.directory.clone() }),
-            false => Ok(()),
+        if self.has_failed() {
+            Err(Error::Offline { path: self.directory.clone() })
+        } else {
+            Ok(())
         }
     }
 
@@ -351,7 +352,9 @@ impl Journal {
             }
             return Err(ring.pressed_again());
         }
-        let (slot, start, lap) = (ring.current(), ring.position(), ring.lap());
+        let slot = ring.current();
+        let start = ring.position();
+        let lap = ring.lap();
         let end = start + len;
         let zeros = ring.zero_before(end, ZERO_STEP_BYTES);
         let directory_id = ring.directory_id();

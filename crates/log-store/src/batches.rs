@@ -47,7 +47,10 @@ impl Batches {
     /// I/O.
     pub(crate) fn read(&mut self, bytes_max: usize) -> Result<Chunk> {
         let start = self.offsets.start;
-        let (mut next, mut thinned_to, mut parts, mut taken) = (start, start, Vec::new(), 0);
+        let mut next = start;
+        let mut thinned_to = start;
+        let mut parts = Vec::new();
+        let mut taken = 0;
         while let Some(slice) = self.slices.pop_front() {
             let room = bytes_max.saturating_sub(taken);
             let mut bytes = slice.clone().truncated(room.max(HEADER_BYTES)).read()?;
@@ -65,7 +68,8 @@ impl Batches {
                 } else if batch.base_offset > next {
                     thinned_to = batch.base_offset;
                 }
-                (next, whole) = (batch.next_offset(), whole + batch.size());
+                next = batch.next_offset();
+                whole = whole + batch.size();
             }
             if taken + whole == 0 {
                 return Err(damaged(next, "the batch is truncated"));
@@ -78,7 +82,8 @@ impl Batches {
             }
         }
         if self.slices.is_empty() && next < self.offsets.end {
-            (next, thinned_to) = (self.offsets.end, self.offsets.end);
+            next = self.offsets.end;
+            thinned_to = self.offsets.end;
         }
         self.offsets.start = next;
         let bytes = if parts.len() == 1 { parts.remove(0) } else { parts.concat().into() };
@@ -88,8 +93,9 @@ impl Batches {
 
 /// Skips the batches that end before `offset`.
 pub(crate) fn from_offset(batches: &Bytes, offset: i64) -> Bytes {
-    let before = BatchViews::new(batches).map_while(std::result::Result::ok);
-    let before = before.take_while(|batch| batch.next_offset() <= offset);
+    let before = BatchViews::new(batches)
+        .map_while(std::result::Result::ok)
+        .take_while(|batch| batch.next_offset() <= offset);
     batches.slice(before.map(|batch| batch.size()).sum::<usize>()..)
 }
 

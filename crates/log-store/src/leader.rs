@@ -97,7 +97,8 @@ impl<L: LeaderLog> Leader<L> {
     /// nothing has changed.
     #[must_use]
     pub fn new(journal: Arc<Journal<L>>, leadership: Leadership, log: Arc<L>) -> Self {
-        let (store, key) = (Arc::clone(&journal.store), PartitionKey::of(&leadership.partition));
+        let store = Arc::clone(&journal.store);
+        let key = PartitionKey::of(&leadership.partition);
         let broker_epoch = journal.id.broker_epoch;
         Self {
             rank: Rank { leader_epoch: leadership.leader_epoch, broker_epoch },
@@ -234,7 +235,8 @@ impl<L: LeaderLog> Leader<L> {
         }
         if let Some(manifest) = newest.snapshot() {
             let tail = self.store.fenced_tail(self.key, self.ticket, manifest).await?;
-            let (log, building_from) = (self.log.as_ref(), &mut self.building_from);
+            let log = self.log.as_ref();
+            let building_from = &mut self.building_from;
             self.store.build(self.key, manifest, tail, log, building_from).await?;
         }
         locked(self.log.as_ref(), |log| {
@@ -256,9 +258,10 @@ impl<L: LeaderLog> Leader<L> {
         }
         // Choose the sequence number before planning, so that every record not in the plan goes
         // into that object or a later one.
-        let seat = match self.is_claiming {
-            true => Some(self.journal.seat(self.key, self.ticket, self.rank, &self.log).await?),
-            false => None,
+        let seat = if self.is_claiming {
+            Some(self.journal.seat(self.key, self.ticket, self.rank, &self.log).await?)
+        } else {
+            None
         };
         let previous = newest.snapshot().map(Arc::as_ref);
         let is_urgent = is_take_over || seat.is_some_and(|seat| seat.is_waiting);
@@ -288,7 +291,8 @@ impl<L: LeaderLog> Leader<L> {
         self.own = None;
         self.store.commit(self.key, &manifest).await?;
         let manifest = Arc::new(manifest);
-        (self.own, self.compared) = (Some(Arc::clone(&manifest)), compared);
+        self.own = Some(Arc::clone(&manifest));
+        self.compared = compared;
         self.must_compare = false;
         self.has_committed = true;
         if let Some(seat) = seat {
@@ -357,13 +361,15 @@ impl<L: LeaderLog> Leader<L> {
         plan: Plan,
         previous: Option<&Manifest>,
     ) -> Result<u64> {
-        let (store, now_ms) = (self.store.as_ref(), manifest.time_ms);
+        let store = self.store.as_ref();
+        let now_ms = manifest.time_ms;
         let Plan { producers, remote_producers, kept, rest, is_exact, .. } = plan;
         self.pieces.aim_at(manifest.number);
-        let (bytes_before, kept_count) = (self.pieces.bytes, kept.len());
+        let bytes_before = self.pieces.bytes;
+        let kept_count = kept.len();
         if let Some(producers) = remote_producers {
-            let (partition, offsets) =
-                (&self.leadership.partition, manifest.log_start..manifest.start);
+            let partition = &self.leadership.partition;
+            let offsets = manifest.log_start..manifest.start;
             let segments =
                 store.segment_list(partition, offsets, previous, &mut self.pieces).await?;
             let producers = store.blocking(move || Ok(producers.read(now_ms)?)).await?;

@@ -44,7 +44,8 @@ impl Lineage {
     /// Returns the lineage of the stored log. All records after the snapshot belong to the claiming
     /// leader's epoch, whether or not they reached the journal.
     pub(crate) fn with_journal(manifest: &Manifest) -> Self {
-        let (mut stored, leader_epoch) = (manifest.lineage(), manifest.rank.leader_epoch);
+        let mut stored = manifest.lineage();
+        let leader_epoch = manifest.rank.leader_epoch;
         if manifest.claim.is_some() {
             if stored.epochs.last().is_none_or(|last| last.leader_epoch < leader_epoch) {
                 stored.epochs.push(EpochStart { leader_epoch, start_offset: manifest.end });

@@ -94,7 +94,8 @@ impl LogStore {
     /// Fails on object storage errors, log errors and corrupt objects. The call can be retried with
     /// the same log.
     pub async fn rebuild(&self, partition: &PartitionId, log: &mut Log) -> Result<Option<Stored>> {
-        let (key, log) = (PartitionKey::of(partition), Offline(Mutex::new(log)));
+        let key = PartitionKey::of(partition);
+        let log = Offline(Mutex::new(log));
         for _ in 0..TRIES_MAX {
             let Some(manifest) = self.newest_snapshot(key).await? else { return Ok(None) };
             let built = async {
@@ -143,7 +144,8 @@ impl LogStore {
         log: &impl LockedLog,
         building_from: &mut Option<u64>,
     ) -> Result<()> {
-        let (stored, now_ms) = (tail.after(manifest), self.now_ms());
+        let stored = tail.after(manifest);
+        let now_ms = self.now_ms();
         let is_resumed = *building_from == Some(manifest.number);
         let local = Local { stored_end: stored.log_end, is_resumed };
         if !locked(log, |log| prepare(log, manifest, local, now_ms))? {
@@ -231,7 +233,8 @@ impl LogStore {
 impl Source {
     pub(crate) fn piece(partition: PartitionKey, piece: &Piece) -> Self {
         let Piece { id, bytes, crc, .. } = *piece;
-        let (key, offsets) = (partition.piece(id), piece.offsets.clone());
+        let key = partition.piece(id);
+        let offsets = piece.offsets.clone();
         Self { key, position: 0, bytes, crc, offsets, cached: None }
     }
 }

@@ -86,8 +86,10 @@ impl LogStore {
         let partitions: Vec<_> =
             folders.into_iter().map(|(key, it)| sweep.partition(key, it)).collect();
         let outcomes: Vec<_> = stream::iter(partitions).buffered(REQUESTS_MAX).collect().await;
-        let (mut objects, mut claimed, mut knows_all, mut failure) =
-            (0, BTreeSet::new(), true, None);
+        let mut objects = 0;
+        let mut claimed = BTreeSet::new();
+        let mut knows_all = true;
+        let mut failure = None;
         for outcome in outcomes {
             let (deleted, needs) = outcome.unwrap_or_else(|error| {
                 failure.get_or_insert(error);
@@ -108,7 +110,8 @@ impl LogStore {
 
 impl<View: ClusterView> Sweep<'_, View> {
     async fn partition(&self, key: PartitionKey, folder: Folder) -> Result<(u64, Needs)> {
-        let (store, is_wanted) = (self.store, self.cluster.wants_snapshots(key.topic_id));
+        let store = self.store;
+        let is_wanted = self.cluster.wants_snapshots(key.topic_id);
         let manifest = match self.newest(key, &folder).await? {
             Newest::Whole(manifest) => manifest,
             Newest::Flawed { number, flaw } => {

@@ -163,7 +163,8 @@ impl AppendPolicy {
             return check_batch(batch, &limits).map_err(|error| self.refusal(error));
         }
         if batch.size() > limits.bytes_max {
-            let (size, maximum) = (batch.size(), limits.bytes_max);
+            let size = batch.size();
+            let maximum = limits.bytes_max;
             return Err(self.refusal(BatchError::TooLarge { size, maximum }));
         }
         batch.check_crc().map_err(|error| self.refusal(error))

@@ -51,8 +51,10 @@ impl DirectoryWatch {
     /// The thread cannot be spawned.
     pub fn start(self, stopper: NodeStopper) -> Result<JoinHandle<()>, StartError> {
         let runtime = Handle::current();
-        let news = self.partitions.directory_news();
-        let news = news.ok_or_else(|| StartError::new("cannot watch log directories", "twice"))?;
+        let news = self
+            .partitions
+            .directory_news()
+            .ok_or_else(|| StartError::new("cannot watch log directories", "twice"))?;
         std::thread::Builder::new()
             .name("directories".to_owned())
             .spawn(move || Watching { watch: self, stopper }.run(&news, &runtime))

@@ -65,7 +65,8 @@ impl NodeHealth {
             broker.write_metrics(metrics, snapshots)?;
         }
         let state = self.quorum.state().borrow().clone();
-        let (node_id, is_controller) = (self.node_id, self.is_controller);
+        let node_id = self.node_id;
+        let is_controller = self.is_controller;
         metrics::write(metrics, node_id, is_controller, &state, &self.quorum.image())?;
         self.quorum.write_metrics(metrics)?;
         self.limits.write_metrics(metrics)?;

@@ -31,8 +31,11 @@ impl KnownTopics {
     #[must_use]
     pub fn find(&self, start: &str, end: &str) -> Option<String> {
         let image = self.quorum.image();
-        let names = image.topics.from_name(start).map(|topic| &*topic.name);
-        let mut names = names.take_while(|name| name.starts_with(start));
+        let mut names = image
+            .topics
+            .from_name(start)
+            .map(|topic| &*topic.name)
+            .take_while(|name| name.starts_with(start));
         names.find(|name| name.ends_with(end)).map(str::to_owned)
     }
 

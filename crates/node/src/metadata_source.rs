@@ -69,10 +69,8 @@ impl MetadataSource {
     pub(crate) fn open(parts: &SourceParts<'_>, stopper: NodeStopper) -> Result<Self, StartError> {
         let SourceParts { node, storage, endpoints, controller_security } = *parts;
         let NodeContext { config, environment, node_id, membership } = node;
-        let controller = match membership.is_controller {
-            true => Some(controller_settings(parts)?),
-            false => None,
-        };
+        let controller =
+            if membership.is_controller { Some(controller_settings(parts)?) } else { None };
         let directory_id = storage.metadata_directory_id(environment.disk.as_ref());
         let own = OwnReplica {
             key: ReplicaKey { id: node_id, directory_id },
@@ -100,19 +98,18 @@ impl MetadataSource {
         let quorum = quorum::start(replica, Arc::clone(&network), security.clone(), failed)?;
         let quorum = Arc::new(quorum);
         let gate = Arc::new(gate(&quorum, config));
-        let controller: Arc<dyn ControllerChannel> = match membership.may_have_peers {
-            false => Arc::clone(&gate) as _,
-            true => {
-                let heartbeat_timeout = millis(config.whole("broker.session.timeout.ms")) / 2;
-                Arc::new(ActiveControllerChannel::new(
-                    node_id,
-                    Arc::clone(&quorum),
-                    Arc::clone(&gate) as _,
-                    network,
-                    security,
-                    heartbeat_timeout,
-                ))
-            }
+        let controller: Arc<dyn ControllerChannel> = if membership.may_have_peers {
+            let heartbeat_timeout = millis(config.whole("broker.session.timeout.ms")) / 2;
+            Arc::new(ActiveControllerChannel::new(
+                node_id,
+                Arc::clone(&quorum),
+                Arc::clone(&gate) as _,
+                network,
+                security,
+                heartbeat_timeout,
+            ))
+        } else {
+            Arc::clone(&gate) as _
         };
         let named = ["controller.quorum.voters", "controller.quorum.bootstrap.servers"];
         let mut named = named.into_iter().filter_map(|key| config.text(key));
@@ -187,9 +184,11 @@ impl MetadataSource {
         let voters = self.quorum.state().borrow().recorded_voters.clone();
         let is_configured =
             |address: &str| self.controllers.split(',').any(|server| server.trim() == address);
-        let others = voters.iter().filter(|voter| !is_configured(&voter.address));
-        let others: Vec<String> =
-            others.map(|voter| format!("{}@{}", voter.id, voter.address)).collect();
+        let others: Vec<String> = voters
+            .iter()
+            .filter(|voter| !is_configured(&voter.address))
+            .map(|voter| format!("{}@{}", voter.id, voter.address))
+            .collect();
         if others.is_empty() {
             return String::new();
         }

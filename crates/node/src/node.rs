@@ -162,7 +162,8 @@ impl Node {
         let authentication = NodeAuthentication::load(&node, &endpoints)?;
         let peers = authentication.peers(&config, &endpoints, membership)?;
         let begins_cluster = membership.is_by_itself && membership.is_broker;
-        let (disk, random) = (&environment.disk, environment.random.as_ref());
+        let disk = &environment.disk;
+        let random = environment.random.as_ref();
         let storage = Storage::open(&config, node_id, begins_cluster, disk, random)?;
         let storage = UntouchedStorage::new(storage);
         let advertised = advertised(&endpoints.advertised, &broker_bound);
@@ -196,8 +197,8 @@ impl Node {
                 &network_options,
             )
         });
-        let directories = storage.directories.iter();
-        let directories = directories.map(|open| open.log_directory.path().to_owned()).collect();
+        let directories =
+            storage.directories.iter().map(|open| open.log_directory.path().to_owned()).collect();
         let cluster_id = storage.cluster_id.clone();
         let starting = async {
             if membership.is_broker {

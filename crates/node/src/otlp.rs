@@ -94,7 +94,8 @@ impl Collector {
     /// Starts forwarding pushes from the queue.
     pub(crate) fn forward(mut self, queue: &Arc<ExportQueue>, jobs: &JobMonitor) -> Forwarding {
         let job = jobs.job(&EXPORT);
-        let (mut task, queue) = (JoinSet::new(), Arc::clone(queue));
+        let mut task = JoinSet::new();
+        let queue = Arc::clone(queue);
         task.spawn(async move {
             loop {
                 let pushes = queue.take(REQUEST_BYTES_MAX).await;

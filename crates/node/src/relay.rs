@@ -128,11 +128,14 @@ mod tests {
             let change = replayer.batch([&record], provenance).expect("a record that fits");
             waiting.add(&Arc::new(replayer.image().clone()), &change.expect("no transaction"));
         }
-        let (mut created, mut count, mut last) = (0, 0, Provenance::EMPTY);
+        let mut created = 0;
+        let mut count = 0;
+        let mut last = Provenance::EMPTY;
         while count < 5 {
             let (image, change) = waiting.next().expect("a change");
             assert_eq!(image.topics.iter().count(), created + change.changes().topics.len());
-            (created, last) = (created + change.changes().topics.len(), image.provenance);
+            created = created + change.changes().topics.len();
+            last = image.provenance;
             count += 1;
         }
         assert_eq!((created as u64, last.offset as u64), (topics, topics - 1));

@@ -130,8 +130,10 @@ impl RunningBroker {
         let session_expiry =
             2 * millis(config.whole("broker.session.timeout.ms")) + SESSION_EXPIRY_MARGIN;
         if !membership.is_by_itself {
-            let own = advertised.iter().find(|endpoint| endpoint.name == inter_broker.name);
-            let own = own.expect("the inter-broker listener is advertised");
+            let own = advertised
+                .iter()
+                .find(|endpoint| endpoint.name == inter_broker.name)
+                .expect("the inter-broker listener is advertised");
             image =
                 wait_for_matching_listeners(&metadata.quorum, node_id, own, session_expiry).await?;
             check_cluster(&image, has_authorizer(config))?;
@@ -171,7 +173,8 @@ impl RunningBroker {
             for_controller: if membership.is_by_itself { Duration::ZERO } else { wait_max },
             for_id: wait_max.max(session_expiry),
         };
-        let (channel, replicas) = (metadata.channel(), Arc::clone(&partitions));
+        let channel = metadata.channel();
+        let replicas = Arc::clone(&partitions);
         let registration = BrokerRegistration::register(channel, replicas, request, patience);
         let registration = Arc::new(registration.await?);
         logs.epoch = registration.epoch();
@@ -295,9 +298,10 @@ fn heartbeats(
     registration: &Arc<BrokerRegistration>,
 ) -> Result<Heartbeats, StartError> {
     let key = "broker.heartbeat.interval.ms";
-    let interval = match config.is_given(key) || !membership.may_have_peers {
-        true => millis(config.whole(key)),
-        false => HEARTBEAT_INTERVAL,
+    let interval = if config.is_given(key) || !membership.may_have_peers {
+        millis(config.whole(key))
+    } else {
+        HEARTBEAT_INTERVAL
     };
     Heartbeats::start(Arc::clone(registration), interval)
 }
@@ -405,7 +409,8 @@ fn publisher(
     limits: &NodeLimits,
     stopper: Option<NodeStopper>,
 ) -> Publish {
-    let (broker, registration) = (Arc::clone(broker), Arc::clone(registration));
+    let broker = Arc::clone(broker);
+    let registration = Arc::clone(registration);
     let limits = limits.clone();
     Box::new(move |image: &Arc<MetadataImage>, delta: &MetadataDelta| {
         broker.publish(image, delta);

@@ -58,7 +58,8 @@ impl Scheduler {
         let (on_disks, in_memory) = tasks(&clock, config);
         for (name, tasks) in [("scheduler", on_disks), ("in-sync-sets", in_memory)] {
             let (stop, stopped) = mpsc::channel();
-            let (broker, clock) = (Arc::clone(&broker), Arc::clone(&clock));
+            let broker = Arc::clone(&broker);
+            let clock = Arc::clone(&clock);
             let thread = std::thread::Builder::new()
                 .name(name.to_owned())
                 .spawn(move || run(tasks, &broker, clock.as_ref(), &stopped))

@@ -188,7 +188,8 @@ fn open_all(
     configured: Vec<ConfiguredDirectory>,
     metadata_directory: &Path,
 ) -> Result<(Vec<FoundDirectory>, Vec<PathBuf>), StartError> {
-    let (mut found, mut absent) = (Vec::new(), Vec::new());
+    let mut found = Vec::new();
+    let mut absent = Vec::new();
     let count = configured.len();
     for ConfiguredDirectory { name, path } in configured {
         let opened = open(disk, &path).and_then(|directory| {
@@ -461,8 +462,10 @@ mod tests {
     #[test]
     fn errors_about_paths_name_their_key() {
         let disk: Arc<dyn Disk> = Arc::new(MemoryDisk::new(1));
-        let refused = open(&disk, "log.dirs=/a\nmetadata.log.dir=").map(|_| ());
-        let refused = refused.expect_err("an empty path").to_string();
+        let refused = open(&disk, "log.dirs=/a\nmetadata.log.dir=")
+            .map(|_| ())
+            .expect_err("an empty path")
+            .to_string();
         assert!(refused.contains("metadata.log.dir"), "{refused}");
     }
 

@@ -195,7 +195,8 @@ impl ObjectStore for Folder {
     }
 
     async fn list(&self, prefix: &str, after: Option<&str>) -> Result<Vec<Object>, StoreError> {
-        let (root, after) = (self.root.clone(), after.unwrap_or_default().to_owned());
+        let root = self.root.clone();
+        let after = after.unwrap_or_default().to_owned();
         let mut page = Page { root, prefix: prefix.to_owned(), after, objects: Vec::new() };
         beside(self.url(prefix), move || page.fill("").map(|()| page.objects)).await
     }
@@ -232,7 +233,8 @@ impl ObjectStore for Folder {
         upload: &str,
         tags: &[String],
     ) -> Result<(), StoreError> {
-        let (upload, tags) = (upload.to_owned(), tags.to_vec());
+        let upload = upload.to_owned();
+        let tags = tags.to_vec();
         self.with(key, move |paths| {
             let join = |file: &mut File| {
                 for tag in tags {

@@ -84,7 +84,8 @@ impl MemoryStore {
     /// Creates an empty, fault-free store whose clock starts at `now_ms`.
     #[must_use]
     pub fn new(seed: u64, now_ms: i64) -> Arc<Self> {
-        let (random, begun) = (SeededRandom::new(seed), Instant::now());
+        let random = SeededRandom::new(seed);
+        let begun = Instant::now();
         Arc::new(Self { state: Mutex::default(), random, begun, begun_ms: now_ms })
     }
 
@@ -165,7 +166,8 @@ impl MemoryStore {
         let outcome =
             if is_late { failed("no response") } else { effect(&mut state.contents, key) };
         if is_late || one_in(faults.repeated) {
-            let (due, key) = ((now + self.up_to(faults.late_max), state.requests), key.to_owned());
+            let due = (now + self.up_to(faults.late_max), state.requests);
+            let key = key.to_owned();
             state.late.insert(due, Box::new(move |contents| drop(effect(contents, &key))));
         }
         if one_in(faults.lost_answer) { failed("the response was lost") } else { outcome }
@@ -275,10 +277,11 @@ impl ObjectStore for MemoryStore {
         upload: &str,
         tags: &[String],
     ) -> Result<(), StoreError> {
-        let (upload, count) = ((key.to_owned(), upload.to_owned()), tags.len());
+        let upload = (key.to_owned(), upload.to_owned());
+        let count = tags.len();
         self.request(key, move |contents, key| {
-            let parts = contents.uploads.remove(&upload);
-            let parts = parts.ok_or(StoreError::NotFound { url: url(key) })?;
+            let parts =
+                contents.uploads.remove(&upload).ok_or(StoreError::NotFound { url: url(key) })?;
             contents
                 .insert(key, parts.into_values().take(count).collect::<Vec<_>>().concat().into());
             Ok(())

@@ -67,7 +67,8 @@ impl Environment {
     /// Collects the relevant variables and ignores the rest.
     pub fn new<T: AsRef<std::ffi::OsStr>>(variables: impl IntoIterator<Item = (T, T)>) -> Self {
         let counted = variables.into_iter().filter_map(|(name, value)| {
-            let (name, value) = (name.as_ref().to_str()?, value.as_ref().to_str()?);
+            let name = name.as_ref().to_str()?;
+            let value = value.as_ref().to_str()?;
             let has_prefix = VARIABLE_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
             let is_used = (has_prefix || VARIABLES.contains(&name)) && !value.is_empty();
             is_used.then(|| (name.to_owned(), Secret(value.to_owned())))

@@ -137,7 +137,8 @@ impl OpenBatch {
         if let Some((identity, first)) = numbers {
             self.builder.set_producer(identity.producer_id, identity.epoch, first);
         }
-        let (count, uncompressed) = (self.builder.count(), self.builder.uncompressed_bytes());
+        let count = self.builder.count();
+        let uncompressed = self.builder.uncompressed_bytes();
         let built = self.builder.build();
         let bytes = built.map_err(|error| (Arc::clone(&self.outcome), error))?.freeze();
         Ok(SealedBatch {

@@ -232,7 +232,8 @@ mod tests {
         };
         // Records 1 to 5, of a batch that is split into three with two records each.
         for failing in [None, Some(0), Some(1), Some(2)] {
-            let (whole, other) = (pending(), pending());
+            let whole = pending();
+            let other = pending();
             let mut absorbing = delivery(&whole, 1);
             assert!(absorbing.absorb(delivery(&other, 2)).is_some(), "another batch");
             assert!(absorbing.absorb(delivery(&whole, 4)).is_none());
@@ -257,7 +258,8 @@ mod tests {
     async fn records_of_a_split_batch_have_the_result_of_their_part() {
         let whole = pending();
         let parts: Vec<_> = (0..2).map(|_| pending()).collect();
-        let (second, fourth) = (delivery(&whole, 1), delivery(&whole, 3));
+        let second = delivery(&whole, 1);
+        let fourth = delivery(&whole, 3);
         let split = vec![(0, Arc::clone(&parts[0])), (2, Arc::clone(&parts[1]))];
         assert!(whole.settle(BatchResult::Split(split)));
         assert!(parts[0].settle(BatchResult::Appended { base_offset: 10, append_time: None }));

@@ -168,7 +168,8 @@ impl Producer {
         let mut until = || *deadline.get_or_insert(Instant::now() + self.shared.config.max_block);
         let RecordRef { key, value, headers, .. } = *record;
         let content = Content { timestamp, key, value, headers };
-        let (mut image, mut partition) = (self.shared.cluster.metadata(), None);
+        let mut image = self.shared.cluster.metadata();
+        let mut partition = None;
         let mut memory = None;
         loop {
             match self.add(&image, record, &content, &mut partition, &mut memory)? {
@@ -258,7 +259,8 @@ impl Producer {
         let mut retry = cluster.wait_within("Metadata", self.shared.config.max_block);
         let search = async {
             loop {
-                let (names, create) = ([topic], self.shared.config.create_topics);
+                let names = [topic];
+                let create = self.shared.config.create_topics;
                 let named = Topics::Named { names: &names, create };
                 let error = match cluster.refresh_once(named).await {
                     Ok(image) if knows(&image, topic, partition) => return Ok(image),
@@ -300,7 +302,8 @@ impl Producer {
         record: &RecordRef<'_>,
     ) -> Result<Option<TopicPartition>, Error> {
         let Some(topic) = image.topic(record.topic) else { return Ok(None) };
-        let (name, partition_count) = (&topic.name, count(topic));
+        let name = &topic.name;
+        let partition_count = count(topic);
         if let Some(partition) = record.partition {
             if partition < 0 {
                 let detail = format!(
@@ -382,8 +385,9 @@ impl Producer {
         if let Some(transactions) = &transactions {
             transactions.check_send(chosen)?;
         }
-        let added = accumulator.add(chosen, content, memory, now);
-        let added = added.map_err(|error| Error::Misuse { detail: error.to_string() })?;
+        let added = accumulator
+            .add(chosen, content, memory, now)
+            .map_err(|error| Error::Misuse { detail: error.to_string() })?;
         let Some(mut added) = added else {
             if self.shared.config.partitioning.may_move_on(record) {
                 *partition = None;

@@ -42,7 +42,8 @@ impl ProducerRecord {
     /// Adds a header.
     #[must_use]
     pub fn with_header(mut self, name: impl Into<String>, value: impl Into<Bytes>) -> Self {
-        let (key, value) = (name.into().into(), Some(value.into()));
+        let key = name.into().into();
+        let value = Some(value.into());
         self.headers.push(RecordHeader { key, value });
         self
     }

@@ -192,8 +192,10 @@ impl Sender {
             .retain(|broker| accumulator.partitions().any(|key| leader(key) == Some(broker)));
         drop((availability, accumulator));
         let pauses = self.links.values().filter_map(|link| link.paused_until);
-        let resumes = pauses.filter(|until| *until > clock).min();
-        let resumes = resumes.map(|until| millis(until.duration_since(shared.started)) + 1);
+        let resumes = pauses
+            .filter(|until| *until > clock)
+            .min()
+            .map(|until| millis(until.duration_since(shared.started)) + 1);
         if !drained.leaderless.is_empty() || (!topics.is_empty() && !shared.cluster.is_fresh()) {
             self.refresh(topics, !drained.leaderless.is_empty());
         }
@@ -223,7 +225,8 @@ impl Sender {
             accumulator.fail_unwritten(&error);
         }
         let Some(request) = transactions.next_request(!accumulator.is_empty()) else { return };
-        let (cluster, events) = (self.shared.cluster.clone(), self.events_in.clone());
+        let cluster = self.shared.cluster.clone();
+        let events = self.events_in.clone();
         let timeout = self.shared.config.transaction_timeout;
         let timeout_ms = i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX);
         tokio::spawn(async move {
@@ -366,11 +369,17 @@ impl Sender {
             Verdict::Split => self.split(batch),
             Verdict::Refused => {
                 let refusal = ApiError { code, message: answer.error_message };
-                let of_records = answer.record_errors.into_iter().map(|record| {
-                    let message = record.batch_index_error_message;
-                    (record.batch_index.max(0).unsigned_abs(), ApiError { code, message }.into())
-                });
-                let of_records = of_records.collect();
+                let of_records = answer
+                    .record_errors
+                    .into_iter()
+                    .map(|record| {
+                        let message = record.batch_index_error_message;
+                        (
+                            record.batch_index.max(0).unsigned_abs(),
+                            ApiError { code, message }.into(),
+                        )
+                    })
+                    .collect();
                 let error = Error::from(refusal);
                 self.abandon(&batch, &error);
                 batch.outcome.settle(BatchResult::Failed { error, of_records });
@@ -438,7 +447,8 @@ impl Sender {
             return;
         }
         let config = &self.shared.config;
-        let (order, outcome) = (batch.order.clone(), Arc::clone(&batch.outcome));
+        let order = batch.order.clone();
+        let outcome = Arc::clone(&batch.outcome);
         let mut accumulator = self.shared.accumulator.lock();
         let partition = batch.partition.clone();
         match batch.split(config.compression, config.batch_size) {
@@ -467,7 +477,8 @@ impl Sender {
         if std::mem::replace(&mut self.identifying, true) {
             return;
         }
-        let (cluster, events) = (self.shared.cluster.clone(), self.events_in.clone());
+        let cluster = self.shared.cluster.clone();
+        let events = self.events_in.clone();
         tokio::spawn(async move {
             let identity = producer_id(&cluster).await;
             let _ = events.send(Event::Identified(identity)).await;
@@ -478,7 +489,8 @@ impl Sender {
         if std::mem::replace(&mut self.refreshing, true) {
             return;
         }
-        let (cluster, events) = (self.shared.cluster.clone(), self.events_in.clone());
+        let cluster = self.shared.cluster.clone();
+        let events = self.events_in.clone();
         let create = self.shared.config.create_topics;
         tokio::spawn(async move {
             if after_wait && cluster.is_fresh() {

@@ -29,7 +29,8 @@ impl Quorum {
             return refused(request, version, ErrorCode::UnknownTopicOrPartition);
         }
         let own = self.config.replica;
-        let (now, epoch) = (self.now, self.epoch);
+        let now = self.now;
+        let epoch = self.epoch;
         let State::Leader(leader) = &mut self.state else {
             return refused(request, version, ErrorCode::NotLeaderOrFollower);
         };

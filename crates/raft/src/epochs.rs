@@ -109,10 +109,7 @@ impl Quorum {
         let endpoints = endpoints_from!(request.leader_endpoints);
         let begun = self.accept_leader(partition.leader_id, partition.leader_epoch, endpoints);
         let is_addressed = self.config.is_addressed(request.voter_id, partition.voter_directory_id);
-        let begun = match is_addressed {
-            true => begun,
-            false => begun.and(Err(ErrorCode::InvalidVoterKey)),
-        };
+        let begun = if is_addressed { begun } else { begun.and(Err(ErrorCode::InvalidVoterKey)) };
         epoch_response!(
             begin_response::BeginQuorumEpochResponse,
             self.leader_info(listener),
@@ -215,14 +212,17 @@ impl Quorum {
     /// with each later rank, and is the maximum for a voter that the leader did not list.
     fn succession_wait_ms(&self, request: &end_request::PartitionData) -> i64 {
         let own = self.config.replica;
-        let (candidates, ids) = (&request.preferred_candidates, &request.preferred_successors);
+        let candidates = &request.preferred_candidates;
+        let ids = &request.preferred_successors;
         let named = candidates.iter().position(|candidate| {
-            let (id, directory_id) = (candidate.candidate_id, candidate.candidate_directory_id);
+            let id = candidate.candidate_id;
+            let directory_id = candidate.candidate_directory_id;
             ReplicaKey { id, directory_id }.matches(own)
         });
-        let (rank, count) = match candidates.is_empty() {
-            true => (ids.iter().position(|id| *id == own.id), ids.len()),
-            false => (named, candidates.len()),
+        let (rank, count) = if candidates.is_empty() {
+            (ids.iter().position(|id| *id == own.id), ids.len())
+        } else {
+            (named, candidates.len())
         };
         let longest = self.config.timeouts.election_backoff_max_ms;
         match rank {
@@ -267,13 +267,12 @@ impl Quorum {
         endpoints: Endpoints,
     ) -> Result<(), ErrorCode> {
         self.check_election_request(leader, epoch)?;
-        let endpoints = match endpoints.is_empty() {
-            true => self.log.voters().endpoints(leader),
-            false => endpoints,
-        };
-        match self.learn_leader(epoch, Some(leader), endpoints) {
-            true => Ok(()),
-            false => Err(ErrorCode::InvalidRequest),
+        let endpoints =
+            if endpoints.is_empty() { self.log.voters().endpoints(leader) } else { endpoints };
+        if self.learn_leader(epoch, Some(leader), endpoints) {
+            Ok(())
+        } else {
+            Err(ErrorCode::InvalidRequest)
         }
     }
 }

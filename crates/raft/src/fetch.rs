@@ -66,7 +66,8 @@ impl Quorum {
         }
         let position = self.log.check(fetch.position);
         if position == FetchPosition::Valid && replica.id >= 0 {
-            let (end, now) = (self.log.end(), self.now);
+            let end = self.log.end();
+            let now = self.now;
             if let State::Leader(leader) = &mut self.state {
                 leader.fetched(replica, fetch.position.offset, end, now);
             }
@@ -102,10 +103,7 @@ impl Quorum {
             return Err(ErrorCode::InvalidRequest);
         }
         self.check_leader_request(request.current_leader_epoch)?;
-        match replica == self.config.replica.id {
-            true => Err(ErrorCode::InvalidRequest),
-            false => Ok(()),
-        }
+        if replica == self.config.replica.id { Err(ErrorCode::InvalidRequest) } else { Ok(()) }
     }
 
     /// Responds to all parked fetches after an append or a high watermark advance.
@@ -145,7 +143,8 @@ impl Quorum {
         let mut piece = None;
         match self.log.check(fetch.position) {
             FetchPosition::Valid if fetch.position.offset < self.log.end() => {
-                let (offset, bytes_max) = (fetch.position.offset, fetch.bytes_max);
+                let offset = fetch.position.offset;
+                let bytes_max = fetch.bytes_max;
                 piece = Some(Piece::Log { offset, bytes_max });
             }
             FetchPosition::Valid => {}
@@ -225,12 +224,14 @@ impl Quorum {
             return refused(ErrorCode::InvalidRequest);
         };
         let is_metadata = topic.name == TOPIC && requested.partition == PARTITION;
-        let piece = match is_metadata {
-            true => self.snapshot_piece(requested, request.max_bytes),
-            false => Err(ErrorCode::UnknownTopicOrPartition),
+        let piece = if is_metadata {
+            self.snapshot_piece(requested, request.max_bytes)
+        } else {
+            Err(ErrorCode::UnknownTopicOrPartition)
         };
         if piece.is_ok() {
-            let (id, directory_id) = (request.replica_id, requested.replica_directory_id);
+            let id = request.replica_id;
+            let directory_id = requested.replica_directory_id;
             let now = self.now;
             if let State::Leader(leader) = &mut self.state {
                 leader.heard_from(ReplicaKey { id, directory_id }, now);

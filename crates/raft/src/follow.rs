@@ -31,12 +31,14 @@ impl Quorum {
     /// Fetches, and looks for another leader when that fails for too long.
     pub(crate) fn poll_follower(&mut self) -> Poll {
         let State::Follower(follower) = &self.state else { return Poll::Again };
-        let (fetch_until, update_at) = (follower.fetch_until, follower.update_at);
+        let fetch_until = follower.fetch_until;
+        let update_at = follower.update_at;
         let leader = follower.leader;
         if fetch_until <= self.now {
-            match self.may_stand() {
-                true => self.become_prospective(),
-                false => self.become_unattached(self.epoch, Some(leader)),
+            if self.may_stand() {
+                self.become_prospective()
+            } else {
+                self.become_unattached(self.epoch, Some(leader))
             }
             return Poll::Again;
         }
@@ -71,7 +73,8 @@ impl Quorum {
         let servers = self.bootstrap_servers();
         let count = i64::try_from(servers.len()).unwrap_or(i64::MAX);
         let first = usize::try_from(self.jitter.below(count)).unwrap_or(0);
-        let (later, earlier) = (servers.iter().skip(first), servers.iter().take(first));
+        let later = servers.iter().skip(first);
+        let earlier = servers.iter().take(first);
         let now = self.now;
         let ready = later.chain(earlier).find(|to| self.peers.busy_until(to.id, now).is_none());
         if let Some(to) = ready.cloned() {
@@ -86,11 +89,18 @@ impl Quorum {
     fn bootstrap_servers(&self) -> Vec<Destination> {
         let listener = &self.config.listener;
         let own = self.config.endpoints.get(listener);
-        let configured = self.config.bootstrap_servers.iter().zip(0..);
-        let configured = configured.map(|(address, index)| (FIRST_BOOTSTRAP_ID - index, address));
-        let voters = self.log.static_voters().iter().chain(self.log.voters().iter());
-        let voters =
-            voters.filter_map(|voter| Some((voter.key.id, voter.endpoints.get(listener)?)));
+        let configured = self
+            .config
+            .bootstrap_servers
+            .iter()
+            .zip(0..)
+            .map(|(address, index)| (FIRST_BOOTSTRAP_ID - index, address));
+        let voters = self
+            .log
+            .static_voters()
+            .iter()
+            .chain(self.log.voters().iter())
+            .filter_map(|voter| Some((voter.key.id, voter.endpoints.get(listener)?)));
         let mut servers: Vec<Destination> = Vec::new();
         for (id, address) in configured.chain(voters) {
             if Some(address) != own && servers.iter().all(|known| known.address != *address) {
@@ -104,7 +114,8 @@ impl Quorum {
     /// a newer leader.
     fn fetch_from_best_node(&mut self) -> Millis {
         let Some(to) = self.leader_destination() else { return self.fetch_from_bootstrap_server() };
-        let (leader, now) = (to.id, self.now);
+        let leader = to.id;
+        let now = self.now;
         if self.peers.is_timed_out(leader, now) {
             self.peers.back_off(leader, now);
         }
@@ -209,8 +220,8 @@ impl Quorum {
             offset: partition.snapshot_id.end_offset,
         };
         let is_success = if partition.diverging_epoch.epoch >= 0 {
-            let (epoch, offset) =
-                (partition.diverging_epoch.epoch, partition.diverging_epoch.end_offset);
+            let epoch = partition.diverging_epoch.epoch;
+            let offset = partition.diverging_epoch.end_offset;
             self.truncate(LogPosition { epoch, offset })
         } else if snapshot.epoch >= 0 && snapshot.offset >= 0 {
             follower.download = Some(SnapshotDownload::new(snapshot));
@@ -227,7 +238,8 @@ impl Quorum {
     fn truncate(&mut self, diverging: LogPosition) -> bool {
         let offset = self.log.truncation_offset(diverging);
         if let Some(high_watermark) = self.high_watermark.filter(|committed| offset < *committed) {
-            let (leader, epoch) = (self.leader_id().unwrap_or(-1), self.epoch);
+            let leader = self.leader_id().unwrap_or(-1);
+            let epoch = self.epoch;
             self.fail(Fault::CommittedRecordsLost { leader, epoch, offset, high_watermark });
             return false;
         }
@@ -239,8 +251,12 @@ impl Quorum {
     /// Appends the fetched batches up to the first invalid batch. Returns false if the very first
     /// batch is invalid.
     fn append_fetched(&mut self, partition: &PartitionData) -> bool {
-        let records = partition.records.as_ref().and_then(|records| records.bytes()).cloned();
-        let records = records.unwrap_or_default();
+        let records = partition
+            .records
+            .as_ref()
+            .and_then(|records| records.bytes())
+            .cloned()
+            .unwrap_or_default();
         let mut good = 0;
         for batch in BatchViews::new(&records) {
             let Ok(batch) = batch else { break };
@@ -310,9 +326,14 @@ impl Quorum {
         mut download: SnapshotDownload,
         partition: &fetch_snapshot_response::PartitionSnapshot,
     ) {
-        let bytes = partition.unaligned_records.as_ref().and_then(|records| records.bytes());
-        let bytes: Bytes = bytes.cloned().unwrap_or_default();
-        let (id, position) = (download.id, download.position);
+        let bytes: Bytes = partition
+            .unaligned_records
+            .as_ref()
+            .and_then(|records| records.bytes())
+            .cloned()
+            .unwrap_or_default();
+        let id = download.id;
+        let position = download.position;
         download.position += i64::try_from(bytes.len()).unwrap_or(i64::MAX);
         // The voter set and version are in the first batch, which may span several chunks.
         if BatchView::first(&download.head).is_err() {
@@ -337,7 +358,8 @@ impl Quorum {
     /// Returns a request that corrects this replica's entry in the voter set, if needed.
     fn voter_request(&self) -> Option<RequestBody> {
         let State::Follower(follower) = &self.state else { return None };
-        let (voters, level) = (self.log.voters(), self.log.kraft_version());
+        let voters = self.log.voters();
+        let level = self.log.kraft_version();
         let own = self.config.replica;
         if self.is_voter() {
             let is_due = match level {

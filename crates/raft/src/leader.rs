@@ -192,8 +192,8 @@ impl Leader {
 
     /// Returns the other voters, most up-to-date first.
     pub fn successors(&self) -> Vec<ReplicaKey> {
-        let others = self.voters.values().filter(|voter| !voter.key.matches(self.own_key));
-        let mut others: Vec<&Progress> = others.collect();
+        let mut others: Vec<&Progress> =
+            self.voters.values().filter(|voter| !voter.key.matches(self.own_key)).collect();
         others.sort_by_key(|voter| (std::cmp::Reverse(voter.end), voter.key));
         others.into_iter().map(|voter| voter.key).collect()
     }
@@ -229,9 +229,10 @@ impl Leader {
     }
 
     fn progress_mut(&mut self, key: ReplicaKey) -> &mut Progress {
-        match self.is_voter(key) {
-            true => self.voters.entry(key.id).or_insert_with(|| Progress::new(key)),
-            false => self.observers.entry(key).or_insert_with(|| Progress::new(key)),
+        if self.is_voter(key) {
+            self.voters.entry(key.id).or_insert_with(|| Progress::new(key))
+        } else {
+            self.observers.entry(key).or_insert_with(|| Progress::new(key))
         }
     }
 }

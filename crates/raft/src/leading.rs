@@ -104,7 +104,8 @@ impl Quorum {
     /// batches that are due.
     pub(crate) fn poll_leader(&mut self) -> Poll {
         let silence_ms = self.config.timeouts.fetch_ms / 2;
-        let (now, is_shutting_down) = (self.now, self.is_shutting_down());
+        let now = self.now;
+        let is_shutting_down = self.is_shutting_down();
         let State::Leader(leader) = &mut self.state else { return Poll::Again };
         let has_lost_majority = leader.quorum_until <= now && !leader.is_only_voter();
         if is_shutting_down || leader.is_resigning || has_lost_majority {

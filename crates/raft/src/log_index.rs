@@ -98,13 +98,15 @@ impl LogIndex {
         bytes: u64,
         first: &BatchView<'_>,
     ) -> Result<(), IndexError> {
-        let (mut voters, mut kraft_version) = (History::default(), History::default());
+        let mut voters = History::default();
+        let mut kraft_version = History::default();
         let offset = id.offset - 1;
         read_control_records(first, |_, record| match record {
             QuorumRecord::Voters(set) => voters.add(offset, set),
             QuorumRecord::KRaftVersion(version) => kraft_version.add(offset, version),
         })?;
-        (self.voters, self.kraft_version) = (voters, kraft_version);
+        self.voters = voters;
+        self.kraft_version = kraft_version;
         self.snapshots.insert(id, bytes);
         self.end = id.offset;
         Ok(())
@@ -259,9 +261,10 @@ impl LogIndex {
             }
         }
         let known = self.end_of(follower.epoch);
-        match known.epoch == follower.epoch && known.offset >= follower.offset {
-            true => FetchPosition::Valid,
-            false => FetchPosition::Diverging(known),
+        if known.epoch == follower.epoch && known.offset >= follower.offset {
+            FetchPosition::Valid
+        } else {
+            FetchPosition::Diverging(known)
         }
     }
 
@@ -271,9 +274,10 @@ impl LogIndex {
             return diverging.offset.min(self.end);
         }
         let known = self.end_of(diverging.epoch);
-        match known.epoch == diverging.epoch {
-            true => known.offset.min(diverging.offset),
-            false => known.offset,
+        if known.epoch == diverging.epoch {
+            known.offset.min(diverging.offset)
+        } else {
+            known.offset
         }
     }
 

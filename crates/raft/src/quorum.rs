@@ -315,7 +315,8 @@ impl Quorum {
     }
 
     fn on_request(&mut self, request: Inbound) {
-        let (version, listener) = (request.version, request.listener.clone());
+        let version = request.version;
+        let listener = request.listener.clone();
         let response: ResponseBody = match &request.body {
             RequestBody::Vote(body) => self.on_vote(body, version, &listener).into(),
             RequestBody::BeginQuorumEpoch(body) => {
@@ -329,7 +330,8 @@ impl Quorum {
             }
             RequestBody::FetchSnapshot(body) => {
                 let (response, piece) = self.on_fetch_snapshot(body, version, &listener);
-                let (token, response) = (request.token, response.into());
+                let token = request.token;
+                let response = response.into();
                 return self.effects.push(Effect::Respond { token, response, piece });
             }
             RequestBody::AddRaftVoter(body) => return self.on_add_voter(body, request.token),
@@ -392,7 +394,8 @@ impl Quorum {
             }
             (_, State::Follower(follower), SendFailure::Refused) if follower.leader == peer => {
                 if let Some(wait_ms) = self.config.timeouts.gone_leader_ms {
-                    let (voters, own_id) = (self.log.voters(), self.config.replica.id);
+                    let voters = self.log.voters();
+                    let own_id = self.config.replica.id;
                     let until = self.now + voters.turn_ms(own_id, peer, wait_ms, &mut self.jitter);
                     follower.fetch_until = follower.fetch_until.min(until);
                     follower.has_fetched = false;

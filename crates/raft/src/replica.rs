@@ -27,9 +27,10 @@ impl ReplicaKey {
 impl fmt::Display for ReplicaKey {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "ReplicaKey(id={}, directoryId=", self.id)?;
-        match self.directory_id.is_zero() {
-            true => formatter.write_str("<undefined>)"),
-            false => write!(formatter, "{})", self.directory_id),
+        if self.directory_id.is_zero() {
+            formatter.write_str("<undefined>)")
+        } else {
+            write!(formatter, "{})", self.directory_id)
         }
     }
 }

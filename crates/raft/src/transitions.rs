@@ -179,9 +179,10 @@ impl Quorum {
             _ => return Poll::Again,
         };
         if ends_at <= self.now && !self.is_shutting_down() {
-            match is_pre_vote {
-                true => self.return_to_leader(),
-                false => self.become_prospective(),
+            if is_pre_vote {
+                self.return_to_leader()
+            } else {
+                self.become_prospective()
             }
             return Poll::Again;
         }
@@ -206,7 +207,8 @@ impl Quorum {
         let State::Resigned { unacknowledged, ends_at, .. } = &self.state else {
             return Poll::Again;
         };
-        let (unacknowledged, ends_at) = (unacknowledged.clone(), *ends_at);
+        let unacknowledged = unacknowledged.clone();
+        let ends_at = *ends_at;
         if ends_at <= self.now && !self.is_shutting_down() {
             // Move to a new epoch, in which this replica is no longer the leader.
             self.become_unattached(self.epoch + 1, None);
@@ -257,10 +259,7 @@ impl Quorum {
     }
 
     fn unattached(&mut self, leader: Option<i32>, voted: Option<ReplicaKey>) -> State {
-        let election_at = match self.may_stand() {
-            true => self.election_deadline(),
-            false => Millis::MAX,
-        };
+        let election_at = if self.may_stand() { self.election_deadline() } else { Millis::MAX };
         State::Unattached { leader, voted, election_at }
     }
 

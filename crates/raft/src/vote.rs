@@ -81,7 +81,8 @@ impl Quorum {
     }
 
     fn decide_vote(&mut self, request: &PartitionData, voter_id: i32) -> Result<bool, ErrorCode> {
-        let (epoch, last_epoch) = (request.replica_epoch, request.last_offset_epoch);
+        let epoch = request.replica_epoch;
+        let last_epoch = request.last_offset_epoch;
         // A candidate has already bumped its epoch. In a pre-vote, its log may have records from
         // the current epoch.
         let is_possible = last_epoch < epoch || (request.pre_vote && last_epoch == epoch);
@@ -204,7 +205,8 @@ impl Quorum {
             _ => return true,
         };
         votes.record(peer, partition.vote_granted);
-        let (is_won, is_lost) = (votes.is_won(), votes.is_lost());
+        let is_won = votes.is_won();
+        let is_lost = votes.is_lost();
         match self.state {
             State::Prospective(_) if is_won => self.become_candidate(),
             State::Prospective(_) if is_lost => self.return_to_leader(),

@@ -231,7 +231,8 @@ impl Quorum {
         }
         self.check_leader_request(request.current_leader_epoch)?;
         let feature = &request.k_raft_version_feature;
-        let (min, max) = (feature.min_supported_version, feature.max_supported_version);
+        let min = feature.min_supported_version;
+        let max = feature.max_supported_version;
         let voter = Voter {
             key: ReplicaKey { id: request.voter_id, directory_id: request.voter_directory_id },
             endpoints: endpoints_from!(request.listeners),
@@ -245,7 +246,8 @@ impl Quorum {
             return Err(ErrorCode::InvalidRequest);
         }
         let level = self.log.kraft_version();
-        let (key, now) = (voter.key, self.now);
+        let key = voter.key;
+        let now = self.now;
         if level == 0 {
             // The log cannot store voter details yet, so the leader keeps them in memory for the
             // upgrade.
@@ -304,11 +306,12 @@ impl Quorum {
         let supports = |voter: &Voter| {
             voter.kraft_versions.contains(version) && !voter.key.directory_id.is_zero()
         };
-        match voters.iter().all(supports) {
-            true => Ok(()),
-            false => Err(format!(
+        if voters.iter().all(supports) {
+            Ok(())
+        } else {
+            Err(format!(
                 "Invalid upgrade of {KRAFT_VERSION} to {version} because not all of the voters support it"
-            )),
+            ))
         }
     }
 

@@ -118,7 +118,8 @@ impl VoterSet {
     /// detect the failure.
     pub(crate) fn turn_ms(&self, id: i32, leader: i32, wait_ms: i64, jitter: &mut Jitter) -> i64 {
         let others = self.0.keys().filter(|voter| **voter != leader);
-        let (turn, turns) = (others.clone().position(|voter| *voter == id), others.count());
+        let turn = others.clone().position(|voter| *voter == id);
+        let turns = others.count();
         let count = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
         match turn {
             Some(turn) => {

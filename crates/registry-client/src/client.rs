@@ -310,14 +310,13 @@ impl RegistryClient {
             return Ok(latest.version.clone());
         }
         let subject = escaped(subject);
-        let path = match wanted.is_empty() {
-            true => format!("/subjects/{subject}/versions/latest"),
-            false => {
-                let pairs = wanted.iter();
-                let pairs = pairs
-                    .map(|(key, value)| format!("&key={}&value={}", escaped(key), escaped(value)));
-                format!("/subjects/{subject}/metadata?deleted=true{}", pairs.collect::<String>())
-            }
+        let path = if wanted.is_empty() {
+            format!("/subjects/{subject}/versions/latest")
+        } else {
+            let pairs = wanted
+                .iter()
+                .map(|(key, value)| format!("&key={}&value={}", escaped(key), escaped(value)));
+            format!("/subjects/{subject}/metadata?deleted=true{}", pairs.collect::<String>())
         };
         let version = self.ask_version(&path).await?;
         let latest = Latest { asked: Instant::now(), version: version.clone() };
@@ -374,7 +373,8 @@ impl RegistryClient {
         struct Association {
             subject: String,
         }
-        let (cluster, topic) = (escaped(cluster), escaped(topic));
+        let cluster = escaped(cluster);
+        let topic = escaped(topic);
         let path = format!(
             "/associations/resources/{cluster}/{topic}?resourceType=topic&associationType={kind}"
         );

@@ -103,9 +103,10 @@ impl RegistryClientConfig {
     }
 
     pub(crate) fn addresses(&self) -> Result<Vec<Address>, ConfigError> {
-        let bearer =
-            self.token.as_ref().map(|token| HeaderValue::try_from(format!("Bearer {token}")));
-        let bearer = bearer
+        let bearer = self
+            .token
+            .as_ref()
+            .map(|token| HeaderValue::try_from(format!("Bearer {token}")))
             .transpose()
             .map_err(|error| ConfigError(format!("bearer.auth.token: {error}")))?;
         let usual = bearer.or_else(|| self.user_info.as_deref().map(authorization));

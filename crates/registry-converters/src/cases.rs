@@ -63,8 +63,8 @@ fn differences<F: Format>(column: &str, shown: fn(&[u8]) -> String) -> Vec<Strin
             found.push(format!("{}:\n  {text}\n  {written:?}", case.name));
             continue;
         }
-        let parsed = ParsedSchema::parse(F::TYPE, text, &[], true);
-        let parsed = parsed.unwrap_or_else(|error| panic!("{}: {error}", case.name));
+        let parsed = ParsedSchema::parse(F::TYPE, text, &[], true)
+            .unwrap_or_else(|error| panic!("{}: {error}", case.name));
         let mut bytes = Vec::new();
         let written = format.write(&parsed, &case.value, &mut bytes).map(|()| shown(&bytes));
         // Confluent's converter fails for some values.

@@ -180,7 +180,8 @@ impl<F: Format> RegistryConverter<F> {
             return Ok(());
         }
         let found = Mutex::new(Instant::now());
-        let (topic, connect) = (topic.to_owned(), schema.cloned());
+        let topic = topic.to_owned();
+        let connect = schema.cloned();
         let writer = Writer { topic, connect, schema: resolved.map_err(failed)?, found };
         let mut writers = self.writers.lock();
         writers.retain(|one| !one.is_for(&writer.topic, schema));
@@ -213,9 +214,10 @@ impl<F: Format> RegistryConverter<F> {
             "org.apache.kafka.common.errors.SerializationException",
             error.to_string(),
         );
-        match error.is_outage() {
-            true => ConnectError::retriable(message).caused_by(cause),
-            false => ConnectError::data(message).caused_by(cause),
+        if error.is_outage() {
+            ConnectError::retriable(message).caused_by(cause)
+        } else {
+            ConnectError::data(message).caused_by(cause)
         }
     }
 
@@ -266,11 +268,12 @@ impl<F: Format> Converter for RegistryConverter<F> {
     fn to_bytes(&self, topic: &str, value: &SchemaAndValue) -> Result<Option<Bytes>, ConnectError> {
         let mut headers = Vec::new();
         let bytes = self.to_bytes_with_headers(topic, &mut headers, value)?;
-        match headers.is_empty() {
-            true => Ok(bytes),
-            false => Err(ConnectError::data(
+        if headers.is_empty() {
+            Ok(bytes)
+        } else {
+            Err(ConnectError::data(
                 "the schema ID must be written to a header, but headers are not available here",
-            )),
+            ))
         }
     }
 
@@ -283,13 +286,15 @@ impl<F: Format> Converter for RegistryConverter<F> {
         if value.value.is_null() {
             return Ok(None);
         }
-        let writer = self.writer(topic, value.schema.as_ref());
-        let writer =
-            writer.ok_or_else(|| ConnectError::retriable("the schema is not known yet"))?;
+        let writer = self
+            .writer(topic, value.schema.as_ref())
+            .ok_or_else(|| ConnectError::retriable("the schema is not known yet"))?;
         let mut out = Vec::with_capacity(64);
         let path = self.format.path(value);
-        let id = self.writing.frame(&writer.schema, path.as_deref(), &mut out);
-        let id = id.map_err(|error| self.failed("serialize", topic, &error))?;
+        let id = self
+            .writing
+            .frame(&writer.schema, path.as_deref(), &mut out)
+            .map_err(|error| self.failed("serialize", topic, &error))?;
         self.format.write(writer.schema.parsed(), value, &mut out)?;
         self.set_header(headers, id);
         Ok(Some(out.into()))
@@ -329,9 +334,9 @@ impl<F: Format> Converter for RegistryConverter<F> {
     ) -> Result<SchemaAndValue, ConnectError> {
         let Some(bytes) = bytes else { return Ok(SchemaAndValue::NULL) };
         let framed = self.split(topic, headers, bytes)?;
-        let reader = self.reader(topic, framed.id);
-        let reader =
-            reader.ok_or_else(|| ConnectError::retriable("the schema is not known yet"))?;
+        let reader = self
+            .reader(topic, framed.id)
+            .ok_or_else(|| ConnectError::retriable("the schema is not known yet"))?;
         let checked = reader.schema.check(header(headers, FAILED_RULE_HEADER));
         checked.map_err(|error| self.failed("deserialize", topic, &error))?;
         let (path, data) = self.format.split(framed)?;
@@ -360,7 +365,8 @@ mod tests {
 
     /// Reads a request, ignoring its body, and returns its first line.
     fn request(stream: &mut TcpStream) -> String {
-        let (mut read, mut part) = (Vec::new(), [0; 4096]);
+        let mut read = Vec::new();
+        let mut part = [0; 4096];
         loop {
             let size = stream.read(&mut part).expect("a request");
             read.extend_from_slice(&part[..size]);

@@ -201,8 +201,8 @@ mod tests {
     fn round(value: &SchemaAndValue) -> (String, Value) {
         let format = Protobuf::new(&Properties::new());
         let text = format.describe(value.schema.as_ref()).expect("a schema");
-        let parsed = ParsedSchema::parse(SchemaType::Protobuf, &text, &[], true);
-        let parsed = parsed.unwrap_or_else(|error| panic!("{error}\n{text}"));
+        let parsed = ParsedSchema::parse(SchemaType::Protobuf, &text, &[], true)
+            .unwrap_or_else(|error| panic!("{error}\n{text}"));
         let mut bytes = Vec::new();
         format.write(&parsed, value, &mut bytes).expect("written");
         let path = format.path(value).expect("a message");

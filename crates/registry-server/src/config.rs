@@ -101,9 +101,10 @@ impl RegistryConfig {
             listeners,
             http,
             client_tls: client_tls.map_err(|error| failed(&error))?,
-            may_write: match values.contains_key("master.eligibility") {
-                true => given.flag("master.eligibility"),
-                false => given.flag("leader.eligibility"),
+            may_write: if values.contains_key("master.eligibility") {
+                given.flag("master.eligibility")
+            } else {
+                given.flag("leader.eligibility")
             },
             ..Self::of_values(&given, client)
         };
@@ -165,8 +166,9 @@ fn is_reached_by_https(given: &Values, listeners: &[String]) -> Result<bool, Sta
 fn client(
     values: &BTreeMap<String, String>,
 ) -> Result<(ClientConfig, impl Iterator<Item = String>), StartError> {
-    let of_client = values.iter().filter(|(key, _)| KEYS.iter().all(|own| own.name != **key));
-    let of_client = of_client
+    let of_client = values
+        .iter()
+        .filter(|(key, _)| KEYS.iter().all(|own| own.name != **key))
         .filter_map(|(key, value)| Some((key.strip_prefix(OF_CLIENT)?.to_owned(), value.clone())));
     let mut values: BTreeMap<String, String> = of_client.collect();
     let servers = values.entry("bootstrap.servers".to_owned());

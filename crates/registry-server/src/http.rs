@@ -148,8 +148,11 @@ impl RegistryServer {
 fn identity(config: &RegistryConfig, listeners: &[(Address, HttpListener)]) -> Identity {
     let is_wanted = |one: &&(Address, HttpListener)| one.0.is_secure == config.is_reached_by_https;
     let listener = listeners.iter().rfind(is_wanted).or(listeners.last());
-    let host = config.host_name.clone();
-    let host = host.or_else(|| listener.map(|(address, _)| address.host())).unwrap_or_default();
+    let host = config
+        .host_name
+        .clone()
+        .or_else(|| listener.map(|(address, _)| address.host()))
+        .unwrap_or_default();
     let port = listener.map(|(_, bound)| bound.address().port());
     let port = config.host_port.or(port).unwrap_or_default();
     let is_secure = listener.is_some_and(|(address, _)| address.is_secure);
@@ -237,13 +240,14 @@ struct PathContext(String);
 /// Serves `/contexts/.name/subjects/…` as `/subjects/…` in that context.
 async fn within_context(api: Router, mut request: Request) -> Response {
     let path = request.uri().path_and_query().map_or("", |path| path.as_str());
-    let inner = path.strip_prefix("/contexts/").and_then(|rest| rest.split_once('/'));
-    let inner = inner.and_then(|(context, rest)| {
-        let context = percent_encoding::percent_decode_str(context).decode_utf8().ok()?;
-        let context = context.trim_matches(':');
-        let context = format!(".{}", context.trim_start_matches('.'));
-        Some((PathContext(context), format!("/{rest}").parse::<Uri>().ok()?))
-    });
+    let inner = path.strip_prefix("/contexts/").and_then(|rest| rest.split_once('/')).and_then(
+        |(context, rest)| {
+            let context = percent_encoding::percent_decode_str(context).decode_utf8().ok()?;
+            let context = context.trim_matches(':');
+            let context = format!(".{}", context.trim_start_matches('.'));
+            Some((PathContext(context), format!("/{rest}").parse::<Uri>().ok()?))
+        },
+    );
     let Some((context, uri)) =
         inner.filter(|_| request.extensions().get::<PathContext>().is_none())
     else {

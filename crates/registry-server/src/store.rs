@@ -95,11 +95,14 @@ impl Store {
 }
 
 fn apply(registry: &RwLock<Registry>, records: &[ConsumerRecord]) {
-    let decoded = records.iter().map(|record| {
-        let (key, value) = (record.key.as_deref().unwrap_or_default(), record.value.as_deref());
-        (key, value, record, Entry::decode(key, value))
-    });
-    let decoded: Vec<_> = decoded.collect();
+    let decoded: Vec<_> = records
+        .iter()
+        .map(|record| {
+            let key = record.key.as_deref().unwrap_or_default();
+            let value = record.value.as_deref();
+            (key, value, record, Entry::decode(key, value))
+        })
+        .collect();
     let mut registry = registry.write();
     for (key, value, record, entry) in &decoded {
         match entry {

@@ -33,8 +33,9 @@ pub(crate) async fn prepare(
     };
     let is_new = ottla_service::create(admin, new).await.map_err(unreachable)?;
     let client = config.client.clone();
-    let found = StateTopic::find(admin, topic, client, IsolationLevel::ReadCommitted).await;
-    let found = found.map_err(unreachable)?;
+    let found = StateTopic::find(admin, topic, client, IsolationLevel::ReadCommitted)
+        .await
+        .map_err(unreachable)?;
     if is_new {
         tracing::info!(topic, "created the topic for schemas");
         return Ok(found);

@@ -119,9 +119,9 @@ impl Writer {
         decide: impl FnOnce(&Registry) -> Decided<T> + Send + 'static,
     ) -> Result<(T, Vec<Entry>), Refusal> {
         let store = Arc::clone(&self.store);
-        let decided = tokio::task::spawn_blocking(move || store.read(decide)).await;
-        let decided =
-            decided.map_err(|error| Refusal::of_store(format!("Error while deciding: {error}")))?;
+        let decided = tokio::task::spawn_blocking(move || store.read(decide))
+            .await
+            .map_err(|error| Refusal::of_store(format!("Error while deciding: {error}")))?;
         Ok(decided?)
     }
 

@@ -50,8 +50,8 @@ impl Budget {
     /// Returns the budget for encoded data of this length.
     #[must_use]
     pub fn for_input(length: usize) -> Self {
-        let limit = length.saturating_mul(BYTES_PER_INPUT_BYTE).saturating_add(BASE_BYTES);
-        let limit = limit.min(BYTES_MAX);
+        let limit =
+            length.saturating_mul(BYTES_PER_INPUT_BYTE).saturating_add(BASE_BYTES).min(BYTES_MAX);
         Self { left: limit, limit }
     }
 

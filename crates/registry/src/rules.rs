@@ -38,7 +38,8 @@ impl Work {
 
     /// Returns the rules of `set` in execution order.
     fn rules(self, set: &RuleSet) -> Vec<&Rule> {
-        let (domain, encoding) = (set.domain_rules.iter(), set.encoding_rules.iter());
+        let domain = set.domain_rules.iter();
+        let encoding = set.encoding_rules.iter();
         match self {
             Self::Write => domain.chain(encoding).collect(),
             Self::Read => encoding.rev().chain(domain.rev()).collect(),
@@ -78,8 +79,10 @@ impl RuleSettings {
         let executors = values.iter().filter_map(|(key, value)| {
             Some((key.strip_prefix(EXECUTORS)?.to_owned(), value.trim().to_owned()))
         });
-        let environment = values.get(ENVIRONMENT).map(|name| name.trim().to_owned());
-        let environment = environment.filter(|name| !name.is_empty());
+        let environment = values
+            .get(ENVIRONMENT)
+            .map(|name| name.trim().to_owned())
+            .filter(|name| !name.is_empty());
         if let Some(name) =
             environment.as_ref().filter(|name| !ENVIRONMENTS.contains(&name.as_str()))
         {
@@ -96,8 +99,7 @@ impl RuleSettings {
     #[must_use]
     pub fn missed(&self, set: Option<&RuleSet>, work: Work) -> Vec<MissedRule> {
         let Some(set) = set else { return Vec::new() };
-        let rules = work.rules(set).into_iter();
-        let rules = rules.filter(|rule| {
+        let rules = work.rules(set).into_iter().filter(|rule| {
             work.is_meant(rule.mode.as_deref().unwrap_or("WRITEREAD"))
                 && !self.is_disabled(set, rule)
         });
@@ -160,8 +162,11 @@ mod tests {
     }
 
     fn settings(text: &str) -> RuleSettings {
-        let pairs = text.split_whitespace().filter_map(|pair| pair.split_once('='));
-        let pairs = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        let pairs = text
+            .split_whitespace()
+            .filter_map(|pair| pair.split_once('='))
+            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            .collect();
         RuleSettings::from_properties(&pairs).expect("valid")
     }
 

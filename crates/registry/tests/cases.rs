@@ -25,7 +25,8 @@ fn differences_and_verdicts_are_those_of_confluent() {
     };
     let mut files: Vec<PathBuf> = files.map(|file| file.unwrap().path()).collect();
     files.sort();
-    let (mut passed, mut failed) = (0, 0);
+    let mut passed = 0;
+    let mut failed = 0;
     for file in
         files.iter().filter(|file| file.extension().is_some_and(|extension| extension == "json"))
     {
@@ -99,7 +100,8 @@ fn differences(case: &Value, folder: &Path, policy: Policy) -> Result<Difference
         ParsedSchema::parse(schema_type, &text, &dependencies, false)
             .map_err(|error| error.to_string())
     };
-    let (original, update) = (parse("original")?, parse("update")?);
+    let original = parse("original")?;
+    let update = parse("update")?;
     let reserved = |version: &str| {
         let list = &case[format!("{version}_metadata")]["properties"]["confluent:reserved"];
         list.as_str().unwrap_or_default().to_owned()

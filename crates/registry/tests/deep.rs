@@ -141,7 +141,8 @@ fn protobuf_schemas_are_read_in_a_time_that_grows_as_they_do() {
             parse(SchemaType::Protobuf, &text).unwrap();
             processor_ns() - begun
         };
-        let (few, more) = (time(FEW), time(8 * FEW));
+        let few = time(FEW);
+        let more = time(8 * FEW);
         assert!(more < 24 * few, "{}: {few} ns, and {more} ns for 8 times as many", part(0));
     }
 }

@@ -33,7 +33,8 @@ fn register(subject: &str, schema: &str) -> Request {
 }
 
 fn import(subject: &str, schema: &str, id: i32, version: i32) -> Request {
-    let (id, version) = (Some(id), Some(version));
+    let id = Some(id);
+    let version = Some(version);
     Request::Register { subject: Subject::parse(subject), schema: avro(schema), id, version }
 }
 
@@ -977,9 +978,10 @@ fn old_avro_schemas_may_have_names_that_are_refused_today() {
             r#"{{"type":"record","name":"{name}","namespace":"{namespace}","fields":[{{"name":"a","type":"int"}}{more}]}}"#
         )
     };
-    let (old, key) = (text("my-app", "Order-1", ""), |subject: &str| {
+    let old = text("my-app", "Order-1", "");
+    let key = |subject: &str| {
         format!(r#"{{"keytype":"SCHEMA","subject":"{subject}","version":1,"magic":1}}"#)
-    });
+    };
     let value = |subject: &str, id: i32, schema: &str| {
         let value = serde_json::json!({
             "subject": subject, "version": 1, "id": id, "schema": schema, "deleted": false,

@@ -98,7 +98,9 @@ impl Deleter {
         spares_finished: bool,
         is_settled: bool,
     ) -> Result<()> {
-        let (storage, partition, segment_id) = (&self.storage, &self.partition, entry.segment.id);
+        let storage = &self.storage;
+        let partition = &self.partition;
+        let segment_id = entry.segment.id;
         let writer = Writer { leader_epoch: self.leader_epoch, spares_finished };
         if entry.state != SegmentState::DeleteStarted {
             let state = SegmentState::DeleteStarted;
@@ -110,7 +112,8 @@ impl Deleter {
                 return if newest > self.leader_epoch { Err(Error::Over) } else { Ok(()) };
             }
         }
-        let (keys, store) = (Keys::of(partition, &entry.segment), &storage.parts.store);
+        let keys = Keys::of(partition, &entry.segment);
+        let store = &storage.parts.store;
         // Abort the uploads first. Otherwise an upload could complete after the deletion and leave
         // an object behind.
         storage.request(&keys.records, store.abort_uploads(&keys.records)).await?;
@@ -119,7 +122,8 @@ impl Deleter {
         }
         storage.cache.lock().remove(segment_id);
         if self.emptied.insert(segment_id) {
-            let (start_offset, end_offset) = (entry.segment.start_offset, entry.segment.end_offset);
+            let start_offset = entry.segment.start_offset;
+            let end_offset = entry.segment.end_offset;
             tracing::info!(%partition, start_offset, end_offset, segment = %segment_id, "remote segment deleted");
         }
         if is_settled {

@@ -101,7 +101,8 @@ impl FoundSegments {
         let all = self.whole.iter().chain(&self.unfinished);
         let added = all.map(move |found| event(found, Change::Added(found.segment.clone())));
         added.chain(self.whole.iter().map(move |found| {
-            let (segment_id, state) = (found.segment.id, SegmentState::CopyFinished);
+            let segment_id = found.segment.id;
+            let state = SegmentState::CopyFinished;
             event(found, Change::Updated { segment_id, state })
         }))
     }
@@ -120,8 +121,8 @@ impl RemoteSegment {
         log_start: i64,
     ) -> Result<RemotePart> {
         let keys = Keys::of(partition, self);
-        let (manifest, indexes) =
-            (store.get(&keys.manifest).await?, store.get(&keys.indexes).await?);
+        let manifest = store.get(&keys.manifest).await?;
+        let indexes = store.get(&keys.indexes).await?;
         let indexes = Manifest::parse(&manifest, &indexes)
             .map_err(|detail| unreadable(store, &keys.manifest, &detail))?
             .indexes;

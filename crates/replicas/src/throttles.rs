@@ -145,12 +145,14 @@ impl Throttled {
         if text.trim() == "*" {
             return Some(Self::All);
         }
-        let own = text.split(',').filter_map(|pair| {
-            let (partition, broker) = pair.trim().split_once(':')?;
-            let broker: i32 = broker.trim().parse().ok()?;
-            partition.trim().parse().ok().filter(|_| broker == broker_id)
-        });
-        let own: BTreeSet<i32> = own.collect();
+        let own: BTreeSet<i32> = text
+            .split(',')
+            .filter_map(|pair| {
+                let (partition, broker) = pair.trim().split_once(':')?;
+                let broker: i32 = broker.trim().parse().ok()?;
+                partition.trim().parse().ok().filter(|_| broker == broker_id)
+            })
+            .collect();
         (!own.is_empty()).then_some(Self::Partitions(own))
     }
 }
@@ -171,7 +173,8 @@ mod tests {
     #[test]
     fn named_replicas_keep_to_the_rate_on_average() {
         let throttle = throttle("0:1, 1:2", 1_000_000);
-        let (mut now, mut sent) = (Duration::ZERO, 0);
+        let mut now = Duration::ZERO;
+        let mut sent = 0;
         while now < 100 * SECOND {
             match throttle.wait("t", 0, now) {
                 Some(wait) => now += wait,

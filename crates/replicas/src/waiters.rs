@@ -185,7 +185,8 @@ mod tests {
 
     #[test]
     fn bytes_of_several_partitions_add_up() {
-        let (first, second) = (Arc::new(Waiters::default()), Arc::new(Waiters::default()));
+        let first = Arc::new(Waiters::default());
+        let second = Arc::new(Waiters::default());
         let waiter = Waiter::for_bytes(100);
         let _joined = (first.join(&waiter, Until::Bytes), second.join(&waiter, Until::Bytes));
         first.readable(60);

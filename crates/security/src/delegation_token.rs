@@ -196,7 +196,8 @@ mod tests {
     }
 
     fn token(lifetime_max_ms: i64) -> DelegationTokenRecord {
-        let (owner, requester) = (Principal::user("alice"), Principal::user("admin"));
+        let owner = Principal::user("alice");
+        let requester = Principal::user("admin");
         let renewers = &[Principal::user("bob")];
         let wish = NewToken { owner: &owner, requester: &requester, renewers, lifetime_max_ms };
         tokens().create(wish, "id".to_owned(), 1000).expect("a token")
@@ -223,7 +224,8 @@ mod tests {
 
     #[test]
     fn owners_and_renewers_alone_change_a_token() {
-        let (token, tokens) = (token(-1), tokens());
+        let token = token(-1);
+        let tokens = tokens();
         for (name, allowed) in [("alice", true), ("bob", true), ("admin", false)] {
             let caller = Principal::user(name);
             let renewed = tokens.renew(&token, &caller, -1, 2000);

@@ -313,7 +313,8 @@ mod tests {
     #[test]
     fn schemas_that_do_not_fit_the_data_are_refused_where_settings_say_so() {
         let parse = |text: &str| ParsedSchema::parse(SchemaType::Avro, text, &[], true).unwrap();
-        let (text, number) = (parse("\"string\""), parse("\"int\""));
+        let text = parse("\"string\"");
+        let number = parse("\"int\"");
         let check = |setting: &str, chosen: &ParsedSchema| {
             let pairs =
                 setting.split_once('=').map(|(key, value)| (key.to_owned(), value.to_owned()));

@@ -70,9 +70,11 @@ pub struct WriterSettings {
 
 impl From<SerializerConfig> for WriterSettings {
     fn from(config: SerializerConfig) -> Self {
-        let (id_place, rules) = (IdPlace::default(), RuleSettings::default());
+        let id_place = IdPlace::default();
+        let rules = RuleSettings::default();
         let subjects = config.subject_name.into();
-        let (choice, is_strict) = (Choice::Usual, Some(false));
+        let choice = Choice::Usual;
+        let is_strict = Some(false);
         Self { config, id_place, choice, subjects, rules, is_strict }
     }
 }
@@ -210,7 +212,8 @@ impl ReaderSettings {
     /// Creates settings with Confluent's defaults.
     #[must_use]
     pub fn new(field: Field) -> Self {
-        let (subjects, rules) = (SubjectNameStrategy::TopicName.into(), RuleSettings::default());
+        let subjects = SubjectNameStrategy::TopicName.into();
+        let rules = RuleSettings::default();
         Self { field, ids: IdSource::Anywhere, latest: None, subjects, rules }
     }
 
@@ -299,7 +302,8 @@ mod tests {
 
     #[test]
     fn readers_find_ids_where_they_are_told() {
-        let (header, bytes) = ([0, 0, 0, 0, 7], [0, 0, 0, 0, 8]);
+        let header = [0, 0, 0, 0, 7];
+        let bytes = [0, 0, 0, 0, 8];
         let id = |text: &str| {
             let settings = ReaderSettings::from_properties(Field::Value, &properties(text))?;
             let framed = settings.split(Some(&header), &bytes);
@@ -318,8 +322,8 @@ mod tests {
     #[test]
     fn message_of_a_known_schema_is_in_the_settings() {
         let settings = "value.schema.id.deserializer=ConfigSchemaIdDeserializer use.schema.id=9 use.message.indexes=1,0";
-        let settings = ReaderSettings::from_properties(Field::Value, &properties(settings));
-        let settings = settings.expect("valid");
+        let settings =
+            ReaderSettings::from_properties(Field::Value, &properties(settings)).expect("valid");
         let framed = settings.split(None, b"data").expect("known");
         assert_eq!(framed.message(), Some((vec![1, 0], &b"data"[..])));
     }

@@ -140,8 +140,11 @@ mod tests {
     #[test]
     fn associations_count_unless_another_strategy_is_named() {
         let read = |text: &str| {
-            let pairs = text.split_whitespace().filter_map(|pair| pair.split_once('='));
-            let pairs = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+            let pairs = text
+                .split_whitespace()
+                .filter_map(|pair| pair.split_once('='))
+                .map(|(key, value)| (key.to_owned(), value.to_owned()))
+                .collect();
             SubjectNames::from_properties(Field::Value, &pairs)
         };
         let associated =

@@ -39,7 +39,8 @@ pub fn review(
     keys: impl Iterator<Item = &'static Key>,
 ) -> Result<Vec<Notice>, Vec<Invalid>> {
     let known: BTreeMap<&str, &Key> = keys.map(|key| (key.name, key)).collect();
-    let (mut notices, mut refused) = (Vec::new(), Vec::new());
+    let mut notices = Vec::new();
+    let mut refused = Vec::new();
     for (name, value) in values {
         let Some(key) = known.get(name.as_str()) else {
             let nearest = nearest(name, known.keys().copied());

@@ -72,9 +72,8 @@ pub struct WithoutSecrets<'s>(pub &'s BTreeMap<String, String>);
 
 impl fmt::Debug for WithoutSecrets<'_> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let shown = self.0.iter().map(|(key, value)| match is_secret(key) {
-            true => (key, "[hidden]".to_owned()),
-            false => (key, without_logins(value)),
+        let shown = self.0.iter().map(|(key, value)| {
+            if is_secret(key) { (key, "[hidden]".to_owned()) } else { (key, without_logins(value)) }
         });
         formatter.debug_map().entries(shown).finish()
     }

@@ -213,7 +213,8 @@ mod tests {
                 for _ in 0..dice.below(4) {
                     let first = dice.below(OFFSETS as u64) as i64;
                     let last = (first + dice.below(9) as i64).min(OFFSETS as i64 - 1);
-                    let (state, count) = (dice.pick(&[0, 2, 4]), dice.below(3) as i16);
+                    let state = dice.pick(&[0, 2, 4]);
+                    let count = dice.below(3) as i16;
                     added.push(batch(first, last, state, count));
                     for known in &mut offsets[first as usize..=last as usize] {
                         *known = Some((count, state)).max(*known);

@@ -183,7 +183,8 @@ impl World {
                 self.send(share, part);
             }
             16 => {
-                let (after, kept) = (self.dice.below(4), self.dice.below(4) as usize);
+                let after = self.dice.below(4);
+                let kept = self.dice.below(4) as usize;
                 self.trial.crash = Some(Crash { after, kept });
             }
             17 => self.trial.depose(self.dice.below(3) as usize),
@@ -233,7 +234,8 @@ impl World {
 
     /// Sends a write from one of the leaders, usually the latest.
     fn write(&mut self, at: usize) {
-        let (dice, share) = (&self.dice, &mut self.shares[at]);
+        let dice = &self.dice;
+        let share = &mut self.shares[at];
         if share.leaders.is_empty() {
             return self.read(at);
         }
@@ -326,7 +328,10 @@ fn states(part: &Write) -> impl Iterator<Item = (i64, Progress)> {
 
 #[test]
 fn accepted_states_outlive_faults() {
-    let (mut accepted, mut refused, mut crashes, mut shortened) = (0, 0, 0, 0);
+    let mut accepted = 0;
+    let mut refused = 0;
+    let mut crashes = 0;
+    let mut shortened = 0;
     for seed in seeds(300) {
         let _seed = Seed(seed);
         let mut world = World::new(seed);

@@ -69,15 +69,18 @@ impl SharePartition {
         batches: &[LogBatch],
         now: Duration,
     ) -> Vec<AcquiredRange> {
-        let (limits, held, left) = (self.limits, self.held_back(), wish.records_max);
+        let limits = self.limits;
+        let held = self.held_back();
+        let left = wish.records_max;
         let mut acquired =
             Acquired { wish, limits, now, held, left, part_left: None, ranges: Vec::new() };
         let mut next = wish.fetch_offset;
         for batch in batches {
             // A full window cannot grow, but offsets already in it can be acquired again.
-            let last = match self.has_room() {
-                true => batch.last_offset,
-                false => batch.last_offset.min(self.window.end() - 1),
+            let last = if self.has_room() {
+                batch.last_offset
+            } else {
+                batch.last_offset.min(self.window.end() - 1)
             };
             let last = last.min(acquired.held.from - 1);
             if acquired.left <= 0 || last < next {
@@ -98,7 +101,8 @@ impl SharePartition {
             }
         }
         for range in acquired.ranges.iter().filter(|range| range.delivery_count == 1) {
-            let (first, last) = (range.first_offset, range.last_offset);
+            let first = range.first_offset;
+            let last = range.last_offset;
             self.window.update(first, last, |run| run.range_records = last - first + 1);
         }
         self.advance();
@@ -112,7 +116,8 @@ impl SharePartition {
         while let Some((first, last, run)) = self.next_free(next, &acquired.held)
             && first <= batch.last_offset
         {
-            let (last, deliveries) = (last.min(batch.last_offset), run.deliveries);
+            let last = last.min(batch.last_offset);
+            let deliveries = run.deliveries;
             let part = acquired.limits.part_of(run.range_records, deliveries);
             next = last + 1;
             if deliveries >= acquired.limits.deliveries_max {
@@ -163,7 +168,8 @@ impl SharePartition {
         if last >= end {
             self.window.push(Run::gap(last));
         }
-        let (mut next, last) = (first, last.min(end - 1));
+        let mut next = first;
+        let last = last.min(end - 1);
         while let Some((first, run)) = self.window.ready_from(next)
             && first <= last
         {
@@ -282,7 +288,8 @@ mod tests {
         let mut next = || {
             let ranges = acquire(&mut partition, &batches, 100, false);
             for (first_offset, last_offset, _) in &ranges {
-                let (first_offset, last_offset) = (*first_offset, *last_offset);
+                let first_offset = *first_offset;
+                let last_offset = *last_offset;
                 let kind = AcknowledgeType::Release;
                 let released = Acknowledgement { first_offset, last_offset, kind };
                 let write = partition.acknowledge("m", &[released], Duration::ZERO);

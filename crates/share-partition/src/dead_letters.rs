@@ -31,7 +31,8 @@ impl SharePartition {
     pub fn given_up(&self) -> impl Iterator<Item = GivenUp> {
         self.window.archiving().filter_map(|(first_offset, run)| {
             let State::Archiving(cause) = run.state else { return None };
-            let (last_offset, delivery_count) = (run.last, run.deliveries);
+            let last_offset = run.last;
+            let delivery_count = run.deliveries;
             let given_up = GivenUp { first_offset, last_offset, delivery_count, cause };
             self.is_stored(first_offset, run).then_some(given_up)
         })
@@ -46,7 +47,8 @@ impl SharePartition {
         }
         self.window.update(first, given_up.last_offset, |run| {
             assert!(matches!(run.state, State::Archiving(_)), "only `archive` ends archiving");
-            (run.state, run.is_unsaved) = (State::Archived, true);
+            run.state = State::Archived;
+            run.is_unsaved = true;
         });
         self.is_due = true;
     }

@@ -49,9 +49,10 @@ impl Default for Limits {
 impl Limits {
     /// Returns the outcome of a delivery that was neither accepted nor rejected.
     pub(crate) fn released(&self, deliveries: i16) -> Ending {
-        match deliveries >= self.deliveries_max {
-            true => self.given_up(Cause::DeliveryLimit),
-            false => Ending::Available,
+        if deliveries >= self.deliveries_max {
+            self.given_up(Cause::DeliveryLimit)
+        } else {
+            Ending::Available
         }
     }
 

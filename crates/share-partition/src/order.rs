@@ -73,7 +73,8 @@ impl HeldBack {
             && *held == first
             && first <= last
         {
-            (first, later) = (first + 1, rest);
+            first = first + 1;
+            later = rest;
         }
         let last = last.min(later.first().unwrap_or(&self.from) - 1);
         (first <= last).then_some((first, last))

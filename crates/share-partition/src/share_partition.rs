@@ -100,7 +100,8 @@ impl SharePartition {
                 State::Acquired(lock) if lock.outcome.is_some() => lock.until = None,
                 _ => {
                     give_back(run, &limits, now);
-                    (is_due, is_ready) = (true, true);
+                    is_due = true;
+                    is_ready = true;
                 }
             });
         }
@@ -151,7 +152,8 @@ impl SharePartition {
     /// Releases a member's records after it closes its session. Returns true if it held any.
     pub fn release(&mut self, member: &str, now: Duration) -> bool {
         let limits = self.limits;
-        let (start, end) = (self.window.start(), self.window.end());
+        let start = self.window.start();
+        let end = self.window.end();
         let held: Vec<(i64, i64)> = self
             .window
             .between(start, end)

@@ -126,8 +126,8 @@ impl SharePartition {
                 StoredState::Archiving => State::Archiving(Cause::Rejected),
                 StoredState::Archived => State::Archived,
             };
-            let (last, range_records) =
-                (batch.last_offset, batch.last_offset - batch.first_offset + 1);
+            let last = batch.last_offset;
+            let range_records = batch.last_offset - batch.first_offset + 1;
             window.push(Run { last, state, deliveries, range_records, is_unsaved: false });
         }
         window.advance(i64::MAX);
@@ -160,11 +160,13 @@ impl SharePartition {
         self.is_due = false;
         let number = self.next_write;
         self.next_write += 1;
-        let (start_offset, delivered) = (self.window.start(), self.window.delivered());
+        let start_offset = self.window.start();
+        let delivered = self.window.delivered();
         let mut batches: Vec<StateBatch> = Vec::new();
         let mut ranges: Vec<(i64, i64)> = Vec::new();
         while let Some((first, run)) = self.window.first_unsaved() {
-            let (last, stored) = (run.last, run.stored());
+            let last = run.last;
+            let stored = run.stored();
             self.window.update(first, last, |run| run.is_unsaved = false);
             push_range(&mut ranges, first, last);
             if let Some((state, delivery_count)) = stored {

@@ -26,7 +26,8 @@ impl fmt::Debug for Record {
             Some(bytes) => String::from_utf8_lossy(bytes).trim_end_matches('.').to_owned(),
             None => "none".to_owned(),
         };
-        let (key, value) = (text(&self.key), text(&self.value));
+        let key = text(&self.key);
+        let value = text(&self.value);
         write!(formatter, "{} ({key}: {value}, at {})", self.offset, self.timestamp)
     }
 }
@@ -84,7 +85,8 @@ impl Batch {
         });
         for record in &self.records {
             let offset = record.offset - if tells_offsets { 0 } else { self.base_offset };
-            let (key, value) = (record.key.as_deref(), record.value.as_deref());
+            let key = record.key.as_deref();
+            let value = record.value.as_deref();
             builder
                 .append_at(offset, record.timestamp, key, value, &[])
                 .expect("the workload makes records that fit");

@@ -209,8 +209,11 @@ impl History {
         self.sent.clear();
         self.end = offset;
         self.starting_over = None;
-        (self.log_start, self.log_start_kept, self.synced) = (offset, offset, offset);
-        (self.log_start_furthest, self.committed) = (offset, offset);
+        self.log_start = offset;
+        self.log_start_kept = offset;
+        self.synced = offset;
+        self.log_start_furthest = offset;
+        self.committed = offset;
         self.cleanings.clear();
         self.decided.clear();
     }
@@ -242,7 +245,9 @@ impl History {
             let times = batch.records.iter().map(|record| record.timestamp);
             client.heard_ms = times.max().unwrap_or(client.heard_ms);
             if client.epoch != producer.epoch {
-                (client.epoch, client.next_sequence, client.last) = (producer.epoch, 0, None);
+                client.epoch = producer.epoch;
+                client.next_sequence = 0;
+                client.last = None;
             }
             if batch.commits.is_some() {
                 client.open = None;
@@ -279,7 +284,8 @@ impl History {
             } else if let Some(first_offset) = open.remove(&producer.id)
                 && is_wanted(batch.commits)
             {
-                let (producer_id, marker_offset) = (producer.id, batch.base_offset);
+                let producer_id = producer.id;
+                let marker_offset = batch.base_offset;
                 ranges.push(Range { producer_id, first_offset, marker_offset });
             }
         }

@@ -39,8 +39,9 @@ impl Simulation {
         if let Some((name, error)) = loaded.failed.first() {
             return Err(fault(&format!("loading {name}"), error));
         }
-        let cleaned = directory.cleaned_offsets();
-        let cleaned = cleaned.map_err(|error| fault("reading how far is cleaned", &error))?;
+        let cleaned = directory
+            .cleaned_offsets()
+            .map_err(|error| fault("reading how far is cleaned", &error))?;
         let mut logs: BTreeMap<TopicPartition, Log> =
             loaded.logs.into_iter().map(|log| (log.partition().clone(), log)).collect();
         self.cleaned = cleaned;
@@ -130,7 +131,8 @@ impl Simulation {
             check::check(log, history, promise, &simulation.dice)
         });
         self.tell(|| {
-            let (start, end) = (log.log_start_offset(), log.log_end_offset());
+            let start = log.log_start_offset();
+            let end = log.log_end_offset();
             format!("partition {index} starts: {start} to {end}, promised {promise:?}")
         });
         match checked {

@@ -38,8 +38,8 @@ impl Scenario {
         }
         let mut journal = JournalSize::default();
         if durability == Durability::Fsync {
-            let (files, file_bytes) =
-                (dice.pick(&[2, 3]), dice.pick(&[3 * 4096, 6 * 4096, 1 << 17]));
+            let files = dice.pick(&[2, 3]);
+            let file_bytes = dice.pick(&[3 * 4096, 6 * 4096, 1 << 17]);
             journal = JournalSize { files, file_bytes };
             for config in &mut partitions {
                 // Topics can override the durability.

@@ -34,8 +34,10 @@ pub fn run_seed(seed: u64, durability: Durability, is_told: bool) -> Result<Repo
     let simulation = if is_told { simulation.told() } else { simulation };
     let run = catch_unwind(AssertUnwindSafe(|| simulation.run()));
     let outcome = run.unwrap_or_else(|panic| {
-        let message = panic.downcast_ref::<String>().cloned();
-        let message = message.or_else(|| panic.downcast_ref::<&str>().map(ToString::to_string));
+        let message = panic
+            .downcast_ref::<String>()
+            .cloned()
+            .or_else(|| panic.downcast_ref::<&str>().map(ToString::to_string));
         Err(format!("panic: {}", message.unwrap_or_default()))
     });
     outcome.map_err(|detail| Finding { seed, detail })

@@ -318,7 +318,8 @@ impl Simulation {
         };
         self.tell(|| format!("{ending:?}"));
         self.set_faults(Faults::default());
-        (self.faults, self.names_may_fail) = (false, false);
+        self.faults = false;
+        self.names_may_fail = false;
         self.now_ms += 1 + self.dice.below(100_000) as i64;
         Ok(ending)
     }

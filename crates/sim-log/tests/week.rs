@@ -35,7 +35,8 @@ impl Kept {
             ..LogConfig::default()
         };
         change(&mut config);
-        let (disk, clock) = (MemoryDisk::new(1), ManualClock::new(START_MS));
+        let disk = MemoryDisk::new(1);
+        let clock = ManualClock::new(START_MS);
         disk.create_dir_all(Path::new("/data")).expect("nothing fails here");
         let options = OpenLog::new(DIRECTORY, Arc::new(config), clock.now_ms());
         let log = Log::open(Arc::new(disk.clone()), options).expect("nothing fails here");
@@ -152,7 +153,8 @@ fn segments_roll_earlier_by_jitter_and_by_full_indexes() {
     let jittered = rolled(|config| config.segment_jitter_ms = 30 * MINUTE_MS);
     assert!(jittered > hourly && jittered <= 2 * hourly + 1, "{hourly}, then {jittered}");
     let by_index = rolled(|config| {
-        (config.segment_index_bytes, config.index_interval_bytes) = (48, 0);
+        config.segment_index_bytes = 48;
+        config.index_interval_bytes = 0;
     });
     assert!(by_index > 2 * hourly, "{hourly}, then {by_index}");
     let by_bytes = rolled(|config| config.segment_bytes = 400);
@@ -215,7 +217,8 @@ fn compacted_week_keeps_last_value_of_each_key() {
 fn empty_cleanup_policy_keeps_everything() {
     let mut kept = Kept::new(|config| {
         config.cleanup_policy = CleanupPolicy { delete: false, compact: false };
-        (config.retention_ms, config.retention_bytes) = (1, 1);
+        config.retention_ms = 1;
+        config.retention_bytes = 1;
     });
     kept.live(7 * DAY_MS);
     assert_eq!((kept.log.log_start_offset(), kept.log.log_end_offset()), (0, 7 * 288));

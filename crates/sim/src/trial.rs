@@ -342,7 +342,9 @@ mod tests {
         let at_once = trial.ask(|_| 1);
         assert_eq!(trial.answer(at_once), Some(1));
         trial.lags = true;
-        let (first, second, read) = (trial.ask(|_| 2), trial.ask(|_| 3), trial.ask(|_| 0));
+        let first = trial.ask(|_| 2);
+        let second = trial.ask(|_| 3);
+        let read = trial.ask(|_| 0);
         assert_eq!((trial.answer(first), trial.answer(read)), (None, None));
         trial.commit_appends(1);
         assert_eq!((trial.answer(first), trial.answer(second)), (Some(3), None));
@@ -379,7 +381,8 @@ mod tests {
         for (kept, sum) in [(0, 1), (1, 3)] {
             let mut trial = Trial::new(Sums, 0);
             trial.crash = Some(Crash { after: 1, kept });
-            let (first, second) = (trial.ask(|_| 1), trial.ask(|_| 2));
+            let first = trial.ask(|_| 1);
+            let second = trial.ask(|_| 2);
             assert_eq!(trial.crashes, 1);
             assert_eq!((trial.answer(first), trial.answer(second)), (None, None));
             assert_eq!(trial.machine().0, sum, "{kept} kept");

@@ -83,7 +83,8 @@ impl Arguments {
             authorization: None,
             ssl: BTreeMap::new(),
         };
-        let (mut user, mut password) = (None, None);
+        let mut user = None;
+        let mut password = None;
         let mut rest = arguments.iter();
         let mut has_url = false;
         while let Some(argument) = rest.next() {
@@ -163,13 +164,13 @@ mod tests {
 
     #[test]
     fn options_stand_anywhere() {
-        let parsed = parse(&["-o", "csv", "http://a:1/", "--execute=SHOW TABLES;", "-d", "x=a=b"]);
-        let parsed = parsed.unwrap_or_else(|_| panic!("valid"));
+        let parsed = parse(&["-o", "csv", "http://a:1/", "--execute=SHOW TABLES;", "-d", "x=a=b"])
+            .unwrap_or_else(|_| panic!("valid"));
         assert_eq!((&parsed.url[..], parsed.format), ("http://a:1", Format::Csv));
         assert_eq!(parsed.source, Source::Text("SHOW TABLES;".to_owned()));
         assert_eq!(parsed.variables, [("x".to_owned(), "a=b".to_owned())]);
-        let parsed = parse(&["-u", "alice", "--password=secret", "-e", "x"]);
-        let parsed = parsed.unwrap_or_else(|_| panic!("valid"));
+        let parsed = parse(&["-u", "alice", "--password=secret", "-e", "x"])
+            .unwrap_or_else(|_| panic!("valid"));
         assert_eq!(parsed.authorization, Some(HeaderValue::from_static("Basic YWxpY2U6c2VjcmV0")));
         assert!(!format!("{parsed:?}").contains("YWx"), "passwords stay out of logs");
         for wrong in [

@@ -94,8 +94,7 @@ impl Server {
         if let Some(tls) = self.tls.get() {
             return Ok(Some(tls));
         }
-        let tls = ClientTls::load(&|key| self.ssl.get(key).cloned());
-        let tls = tls.map_err(|error| {
+        let tls = ClientTls::load(&|key| self.ssl.get(key).cloned()).map_err(|error| {
             Failure(format!(
                 "error: certificates cannot be read\n  {error}\n  hint: see --config-file"
             ))

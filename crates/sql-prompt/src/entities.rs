@@ -148,7 +148,8 @@ fn offsets(source: &Json) -> String {
         for topic in list(&group, "topicSummaries") {
             for partition in list(&topic, "offsets") {
                 let number = |name: &str| partition.get(name).and_then(Json::as_i64).unwrap_or(0);
-                let (read, end) = (number("consumerOffset"), number("logEndOffset"));
+                let read = number("consumerOffset");
+                let end = number("logEndOffset");
                 rows.push(vec![
                     member(&group, "groupId"),
                     member(&topic, "kafkaTopic"),
@@ -160,21 +161,21 @@ fn offsets(source: &Json) -> String {
             }
         }
     }
-    match rows.is_empty() {
-        true => String::new(),
-        false => {
-            let header = ["Consumer group", "Topic", "Partition", "Offset", "End offset", "Lag"];
-            table(&header, &rows, terminal_width())
-        }
+    if rows.is_empty() {
+        String::new()
+    } else {
+        let header = ["Consumer group", "Topic", "Partition", "Offset", "End offset", "Lag"];
+        table(&header, &rows, terminal_width())
     }
 }
 
 /// Formats a response entity.
 pub(crate) fn text(answer: &Json) -> String {
     if let Some((header, rows)) = rows(answer) {
-        return match rows.is_empty() {
-            true => "No results.\n".to_owned(),
-            false => table(&header, &rows, terminal_width()),
+        return if rows.is_empty() {
+            "No results.\n".to_owned()
+        } else {
+            table(&header, &rows, terminal_width())
         };
     }
     let kind = answer.get("@type").and_then(Json::as_str).unwrap_or_default();

@@ -66,9 +66,10 @@ impl RowPrinter {
                     Some(widths) => widths,
                     None => {
                         let total = table::terminal_width();
-                        let widths = match cells.is_empty() && !self.is_complete {
-                            true => table::shares(self.columns.len(), total),
-                            false => table::widths(&self.columns, &cells, total),
+                        let widths = if cells.is_empty() && !self.is_complete {
+                            table::shares(self.columns.len(), total)
+                        } else {
+                            table::widths(&self.columns, &cells, total)
                         };
                         text += &table::row(&self.columns, &widths);
                         text += &table::rule(&widths);
@@ -103,16 +104,20 @@ impl RowPrinter {
 
 /// Formats a CSV line, quoting values where necessary.
 fn csv(values: impl Iterator<Item = String>) -> String {
-    let quoted = values.map(|value| match value.contains([',', '"', '\n', '\r']) {
-        true => format!("\"{}\"", value.replace('"', "\"\"")),
-        false => value,
+    let quoted = values.map(|value| {
+        if value.contains([',', '"', '\n', '\r']) {
+            format!("\"{}\"", value.replace('"', "\"\""))
+        } else {
+            value
+        }
     });
     quoted.collect::<Vec<_>>().join(",") + "\n"
 }
 
 /// Extracts the column names from a schema such as `` `K` STRING KEY, `N` BIGINT ``.
 pub(crate) fn column_names(schema: &str) -> Vec<String> {
-    let (mut names, mut depth) = (Vec::new(), 0_i32);
+    let mut names = Vec::new();
+    let mut depth = 0_i32;
     let mut rest = schema.chars().peekable();
     let mut begins = true;
     while let Some(character) = rest.next() {

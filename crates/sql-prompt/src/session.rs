@@ -42,7 +42,8 @@ fn members(members: &BTreeMap<String, String>) -> Json {
 
 impl Session {
     pub fn new(arguments: &Arguments) -> Self {
-        let (ssl, authorization) = (arguments.ssl.clone(), arguments.authorization.clone());
+        let ssl = arguments.ssl.clone();
+        let authorization = arguments.authorization.clone();
         let url = arguments.url.clone();
         Self {
             server: Server::new(url, authorization, ssl),
@@ -334,7 +335,8 @@ mod tests {
         std::thread::spawn(move || {
             for (number, stream) in (first..).zip(listener.incoming()) {
                 let mut stream = BufReader::new(stream.expect("a connection"));
-                let (mut line, mut length) = (String::new(), 0);
+                let mut line = String::new();
+                let mut length = 0;
                 while stream.read_line(&mut line).expect("a header") > 2 {
                     let (name, value) = line.split_once(':').unwrap_or_default();
                     if name.eq_ignore_ascii_case("content-length") {

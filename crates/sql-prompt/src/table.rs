@@ -46,7 +46,8 @@ pub(crate) fn shares(columns: usize, total: usize) -> Vec<usize> {
 fn wrapped(cell: &str, width: usize) -> Vec<String> {
     let mut lines = Vec::new();
     for line in cell.lines() {
-        let (mut part, mut used) = (String::new(), 0);
+        let mut part = String::new();
+        let mut used = 0;
         for character in line.chars() {
             let own = character.width().unwrap_or(0);
             if used + own > width && !part.is_empty() {

@@ -95,7 +95,8 @@ impl Command {
     pub fn decode(record: &ConsumerRecord) -> Result<Self, String> {
         let read =
             |content: Option<&str>| Json::parse_exact(content.ok_or("it is not a UTF-8 string")?);
-        let (key, value) = (read(record.key_str())?, read(record.value_str())?);
+        let key = read(record.key_str())?;
+        let value = read(record.value_str())?;
         let planned = value.get("after").and_then(Json::as_i64).map(|after| Planned {
             plan: value
                 .get("plan")

@@ -185,8 +185,13 @@ impl SqlConfig {
         }
         // Restrict the queries' clients to the token endpoints in this file, regardless of
         // overrides.
-        let urls = config.settings.iter().filter(|(key, _)| key.ends_with(TOKEN_URL));
-        let urls = urls.map(|(_, url)| url.as_str()).collect::<Vec<_>>().join(",");
+        let urls = config
+            .settings
+            .iter()
+            .filter(|(key, _)| key.ends_with(TOKEN_URL))
+            .map(|(_, url)| url.as_str())
+            .collect::<Vec<_>>()
+            .join(",");
         config.settings.entry(TOKEN_URLS.to_owned()).or_insert(urls);
         Ok((config, warnings))
     }
@@ -221,9 +226,11 @@ impl SqlConfig {
         const OWN: &str = "ksql.schema.registry.";
         let url = self.registry_url.clone().filter(|url| !url.trim().is_empty())?;
         let mut properties = with_ssl(&self.settings, OWN, "schema.registry.");
-        let others =
-            self.settings.iter().filter_map(|(key, value)| Some((key.strip_prefix(OWN)?, value)));
-        let others = others.filter(|(key, _)| !key.starts_with("ssl."));
+        let others = self
+            .settings
+            .iter()
+            .filter_map(|(key, value)| Some((key.strip_prefix(OWN)?, value)))
+            .filter(|(key, _)| !key.starts_with("ssl."));
         properties.extend(others.map(|(key, value)| (key.to_owned(), value.clone())));
         properties.insert("schema.registry.url".to_owned(), url);
         Some(properties)

@@ -153,7 +153,9 @@ fn told(entries: &[Entry]) -> Told {
             parsed.unwrap_or_default().into_iter().map(|parsed| (entry.offset, parsed))
         })
         .collect();
-    let (mut free, mut gone, mut told) = (BTreeSet::new(), BTreeSet::new(), Told::default());
+    let mut free = BTreeSet::new();
+    let mut gone = BTreeSet::new();
+    let mut told = Told::default();
     for (offset, parsed) in parsed.iter().rev() {
         let Parsed::Statement(parsed) = parsed else { continue };
         let (name, needs_free_name) = match &parsed.statement {
@@ -256,7 +258,8 @@ pub(crate) fn decide(known: &Known, entry: &Entry, evidence: &Evidence) -> Decis
         return Decision::New(Decision::refused(reason));
     }
     let mut engine = known.engine.clone();
-    let (real, outage) = (engine.schemas.clone(), evidence.outage.clone());
+    let real = engine.schemas.clone();
+    let outage = evidence.outage.clone();
     engine.schemas = Arc::new(Impatient { real, outage });
     prepare(&mut engine, &entry.command);
     let types = &mut engine.catalog.types.clone();
@@ -307,10 +310,11 @@ pub(crate) fn decide(known: &Known, entry: &Entry, evidence: &Evidence) -> Decis
         .is_some_and(|name| known.engine.catalog.sources.contains_key(name));
     let application = plan.query.as_ref().map(|query| engine.application_id(&query.id));
     let has_run = application.is_some_and(|application| evidence.traces.has(&application));
-    match has_run && has_traces && !is_there {
+    if has_run && has_traces && !is_there {
         // The query ran before, so keep its group and state stores until the error is resolved.
-        true => Decision::Waits(plan, Wait { cause: error.error.message, outage: None }),
-        false => Decision::New(Decision::refused(error.error.message)),
+        Decision::Waits(plan, Wait { cause: error.error.message, outage: None })
+    } else {
+        Decision::New(Decision::refused(error.error.message))
     }
 }
 

@@ -142,9 +142,10 @@ impl Running {
                 other => return Err(format!("{other} cannot be passed to a WebAssembly function")),
             }
         }
-        let called = self.instance.get_func(&self.store, &function.name.to_lowercase());
-        let called =
-            called.ok_or_else(|| format!("the module does not export {}", function.name))?;
+        let called = self
+            .instance
+            .get_func(&self.store, &function.name.to_lowercase())
+            .ok_or_else(|| format!("the module does not export {}", function.name))?;
         let mut outputs = [match function.result {
             Kind::Boolean | Kind::Integer => Val::I32(0),
             Kind::Double => Val::F64(0.0.into()),
@@ -160,10 +161,13 @@ impl Running {
             (Val::I64(value), Kind::Bigint) => Datum::Bigint(*value),
             (Val::I64(0), _) => Datum::Null,
             (Val::I64(place), kind) => {
-                let (start, length) = ((place >> 32) as u32 as usize, *place as u32 as usize);
+                let start = (place >> 32) as u32 as usize;
+                let length = *place as u32 as usize;
                 let memory = self.memory()?;
-                let content = memory.data(&self.store).get(start..start.saturating_add(length));
-                let content = content.ok_or("the result is outside the module's memory")?;
+                let content = memory
+                    .data(&self.store)
+                    .get(start..start.saturating_add(length))
+                    .ok_or("the result is outside the module's memory")?;
                 match kind {
                     Kind::Bytes => Datum::Bytes(Bytes::copy_from_slice(content)),
                     _ => Datum::text(String::from_utf8_lossy(content)),
@@ -176,8 +180,10 @@ impl Running {
     /// Copies an argument into the module's memory.
     fn pass(&mut self, content: &[u8], inputs: &mut Vec<Val>) -> Result<(), String> {
         let length = i32::try_from(content.len()).map_err(|_| "the argument is too long")?;
-        let allocate = self.instance.get_func(&self.store, ALLOCATE);
-        let allocate = allocate.ok_or_else(|| format!("the module does not export {ALLOCATE}"))?;
+        let allocate = self
+            .instance
+            .get_func(&self.store, ALLOCATE)
+            .ok_or_else(|| format!("the module does not export {ALLOCATE}"))?;
         let mut place = [Val::I32(0)];
         allocate
             .call(&mut self.store, &[Val::I32(length)], &mut place)
@@ -235,15 +241,18 @@ fn add(module: &[u8], functions: &mut Functions) -> Result<Vec<String>, String> 
         }
         names.push(function.name.clone());
         let parameters: Vec<_> = function.parameters.iter().map(|kind| kind.name()).collect();
-        let (name, parameters) = (function.name.clone(), parameters.join(", "));
-        let (result, extension) = (function.result.name(), Arc::clone(&extension));
+        let name = function.name.clone();
+        let parameters = parameters.join(", ");
+        let result = function.result.name();
+        let extension = Arc::clone(&extension);
         functions.strict(&name, &parameters, result, move |arguments| {
             extension.call(&function, arguments)
         });
     }
-    match names.is_empty() {
-        true => Err(format!("the module's {SECTION} section is missing or empty")),
-        false => Ok(names),
+    if names.is_empty() {
+        Err(format!("the module's {SECTION} section is missing or empty"))
+    } else {
+        Ok(names)
     }
 }
 

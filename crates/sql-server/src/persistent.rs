@@ -203,7 +203,8 @@ impl Running {
 
     async fn supervise(&self) {
         let mut orders = self.order.subscribe();
-        let (mut backoff, mut last) = (self.backoff.0, None);
+        let mut backoff = self.backoff.0;
+        let mut last = None;
         loop {
             if matches!(*orders.borrow_and_update(), Order::Stop | Order::Terminate) {
                 return;
@@ -289,8 +290,10 @@ impl Running {
     /// Deletes the local state stores. A query that failed or never ran cannot delete them itself.
     fn remove_stores(&self) {
         let config = &self.query.config;
-        let stores = config.get("state.dir").map(PathBuf::from);
-        let stores = stores.unwrap_or_else(|| std::env::temp_dir().join("kafka-streams"));
+        let stores = config
+            .get("state.dir")
+            .map(PathBuf::from)
+            .unwrap_or_else(|| std::env::temp_dir().join("kafka-streams"));
         let folder = stores.join(config.application_id());
         if folder.exists()
             && let Err(error) = std::fs::remove_dir_all(&folder)
@@ -305,8 +308,11 @@ impl Running {
         let application = self.query.config.application_id().to_owned();
         self.delete_group(admin, &application).await;
         let own = format!("{application}-");
-        let topics = admin.list_topics(true).await.unwrap_or_default().into_iter();
-        let topics: Vec<_> = topics
+        let topics: Vec<_> = admin
+            .list_topics(true)
+            .await
+            .unwrap_or_default()
+            .into_iter()
             .filter(|topic| topic.name.starts_with(&own))
             .map(|topic| TopicRef::Name(topic.name))
             .collect();

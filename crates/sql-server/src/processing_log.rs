@@ -44,8 +44,8 @@ pub(crate) fn start(
     let dropped = Arc::new(AtomicU64::new(0));
     let lost = Arc::clone(&dropped);
     let is_written = keys::is_on(&config.settings, "ksql.logging.processing.topic.auto.create");
-    let (topic, shows_rows) =
-        (topic(config), keys::is_on(&config.settings, "ksql.logging.processing.rows.include"));
+    let topic = topic(config);
+    let shows_rows = keys::is_on(&config.settings, "ksql.logging.processing.rows.include");
     tokio::spawn(async move {
         while let Some(problem) = problems.recv().await {
             let place = problem.place.as_ref();

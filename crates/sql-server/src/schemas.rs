@@ -54,10 +54,11 @@ pub(crate) fn schemas(config: &SqlConfig) -> Result<Arc<dyn Schemas>, StartError
     });
     let client =
         client.map_err(|error| StartError::new("invalid value for ksql.schema.registry", error))?;
-    let rules = RuleSettings::from_properties(&properties).map_err(ConfigError);
-    let rules =
-        rules.map_err(|error| StartError::new("invalid value for ksql.schema.registry", error))?;
-    let (client, rules) = (Arc::new(client), Arc::new(rules));
+    let rules = RuleSettings::from_properties(&properties)
+        .map_err(ConfigError)
+        .map_err(|error| StartError::new("invalid value for ksql.schema.registry", error))?;
+    let client = Arc::new(client);
+    let rules = Arc::new(rules);
     Ok(Arc::new(Registry { client, rules, runtime: Handle::current() }))
 }
 
@@ -103,7 +104,8 @@ async fn with_dependencies(
 ) -> Result<RegisteredSchema, ClientError> {
     let schema = &found.schema;
     let dependencies = client.dependencies(&schema.references).await?;
-    let (kind, text) = (schema.schema_type, schema.schema.clone());
+    let kind = schema.schema_type;
+    let text = schema.schema.clone();
     let refusal = |work| {
         let missed = rules.missed(found.rule_set.as_ref(), work);
         missed.first().map(ToString::to_string)
@@ -126,7 +128,8 @@ impl Schemas for Registry {
     }
 
     fn delete(&self, subject: &str) -> Result<(), String> {
-        let (client, subject) = (Arc::clone(&self.client), subject.to_owned());
+        let client = Arc::clone(&self.client);
+        let subject = subject.to_owned();
         self.wait(async move {
             match client.delete_subject(&subject).await {
                 Err(ClientError::Refused { code, .. }) if is_missing(code) => Ok(()),
@@ -136,7 +139,8 @@ impl Schemas for Registry {
     }
 
     fn ask_latest(&self, subject: &str) -> Result<Option<RegisteredSchema>, String> {
-        let (client, subject) = (Arc::clone(&self.client), subject.to_owned());
+        let client = Arc::clone(&self.client);
+        let subject = subject.to_owned();
         let rules = Arc::clone(&self.rules);
         self.find(async move {
             let latest = client.latest_details(&subject).await?;
@@ -159,7 +163,8 @@ impl Schemas for Registry {
     }
 
     fn ask_by_id(&self, id: u32) -> Result<Option<RegisteredSchema>, String> {
-        let (client, rules) = (Arc::clone(&self.client), Arc::clone(&self.rules));
+        let client = Arc::clone(&self.client);
+        let rules = Arc::clone(&self.rules);
         self.find(async move {
             let known = SchemaId::Id(i32::try_from(id).unwrap_or(i32::MAX));
             let details = client.details(known, "").await?;
@@ -168,7 +173,8 @@ impl Schemas for Registry {
     }
 
     fn ask_by_guid(&self, guid: Guid) -> Result<Option<RegisteredSchema>, String> {
-        let (client, rules) = (Arc::clone(&self.client), Arc::clone(&self.rules));
+        let client = Arc::clone(&self.client);
+        let rules = Arc::clone(&self.rules);
         self.find(async move {
             let details = client.details(SchemaId::Guid(guid), "").await?;
             with_dependencies(&client, &rules, 0, &details).await
@@ -176,7 +182,8 @@ impl Schemas for Registry {
     }
 
     fn register(&self, subject: &str, kind: SchemaType, text: &str) -> Result<u32, String> {
-        let (client, subject) = (Arc::clone(&self.client), subject.to_owned());
+        let client = Arc::clone(&self.client);
+        let subject = subject.to_owned();
         let schema = Schema::new(kind, text);
         let id = self.wait(async move { client.register(&subject, &schema, false).await })?;
         Ok(id.unsigned_abs())

@@ -449,9 +449,10 @@ impl Server {
             Outcome::Terminate(ids) => {
                 for id in &ids {
                     if let Some(running) = live.queries.lock().remove(id) {
-                        match starts_queries {
-                            true => live.terminate(&running),
-                            false => live.ended.lock().push(running),
+                        if starts_queries {
+                            live.terminate(&running)
+                        } else {
+                            live.ended.lock().push(running)
                         }
                     }
                 }

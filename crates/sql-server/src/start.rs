@@ -71,7 +71,8 @@ impl Start {
         if *self.is_over.borrow() {
             return outcome;
         }
-        let (start, config) = (Arc::clone(self), config.clone());
+        let start = Arc::clone(self);
+        let config = config.clone();
         let task = tokio::spawn(async move {
             match Server::start(&config).await {
                 Ok(server) => {

@@ -109,12 +109,15 @@ pub(crate) async fn run_file(server: &Arc<Server>) -> Result<(), StartError> {
                 session.note(&parsed.statement).map_err(refused)?;
                 continue;
             }
-            let command = distribute::command_of(server, statement, &session, &trial).await;
-            let (command, own) = (command.map_err(refused)?, Arc::clone(server));
-            let plan = command.planned.clone().and_then(|planned| planned.plan.ok());
-            let plan = plan.unwrap_or_default();
-            let applied = tokio::task::spawn_blocking(move || own.apply(&command, &plan));
-            let applied = applied.await.map_err(|error| StartError::new(problem(), error))?;
+            let command = distribute::command_of(server, statement, &session, &trial)
+                .await
+                .map_err(refused)?;
+            let own = Arc::clone(server);
+            let plan =
+                command.planned.clone().and_then(|planned| planned.plan.ok()).unwrap_or_default();
+            let applied = tokio::task::spawn_blocking(move || own.apply(&command, &plan))
+                .await
+                .map_err(|error| StartError::new(problem(), error))?;
             applied.map_err(|message| StartError::new(problem(), message))?;
         }
     }

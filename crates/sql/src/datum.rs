@@ -164,7 +164,8 @@ impl Ord for Datum {
             _ => match (self.as_i64(), other.as_i64()) {
                 (Some(one), Some(two)) => one.cmp(&two),
                 _ if matches!(self, Self::Double(_)) || matches!(other, Self::Double(_)) => {
-                    let (one, two) = (self.as_f64(), other.as_f64());
+                    let one = self.as_f64();
+                    let two = other.as_f64();
                     one.unwrap_or(f64::NAN).total_cmp(&two.unwrap_or(f64::NAN))
                 }
                 _ => self.as_decimal().cmp(&other.as_decimal()),

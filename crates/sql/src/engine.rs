@@ -231,8 +231,10 @@ impl Engine {
 
     /// Returns the settings for the queries' Streams applications.
     fn application_settings(&self) -> impl Iterator<Item = (&str, &str)> {
-        let all = self.settings.iter();
-        let all = all.map(|(key, value)| (key.strip_prefix("ksql.streams.").unwrap_or(key), value));
+        let all = self
+            .settings
+            .iter()
+            .map(|(key, value)| (key.strip_prefix("ksql.streams.").unwrap_or(key), value));
         all.filter(|(key, _)| !OF_THE_SERVER.iter().any(|start| key.starts_with(start)))
             .map(|(key, value)| (key, value.as_str()))
     }

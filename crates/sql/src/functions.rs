@@ -213,8 +213,8 @@ impl Functions {
         row: &str,
         body: impl Fn(&[Datum]) -> CallResult + Send + Sync + 'static,
     ) {
-        let (signature, result) =
-            (Signature::new(params), ResultType::Written(ParamType::new(row)));
+        let signature = Signature::new(params);
+        let result = ResultType::Written(ParamType::new(row));
         let overload = Overload { signature, result, is_strict: true, body: Arc::new(body) };
         self.table.entry(name.to_owned()).or_default().push(overload);
     }
@@ -259,16 +259,20 @@ impl Functions {
             (overload.signature.clone(), result)
         };
         let overloads = self.scalar.get(name).into_iter().chain(self.table.get(name)).flatten();
-        let aggregates = self.aggregate.get(name).into_iter().flatten();
-        let aggregates =
-            aggregates.map(|aggregate| (aggregate.signature.clone(), aggregate.result()));
+        let aggregates = self
+            .aggregate
+            .get(name)
+            .into_iter()
+            .flatten()
+            .map(|aggregate| (aggregate.signature.clone(), aggregate.result()));
         overloads.map(written).chain(aggregates).collect()
     }
 
     /// Returns the error for an unknown function name.
     pub fn unknown(&self, name: &str) -> Error {
-        let hint = nearest(name, self.names()).map(|near| format!("\nDid you mean {near}?"));
-        let hint = hint.unwrap_or_default();
+        let hint = nearest(name, self.names())
+            .map(|near| format!("\nDid you mean {near}?"))
+            .unwrap_or_default();
         Error::new(format!("Can't find any functions with the name '{name}'{hint}"))
     }
 

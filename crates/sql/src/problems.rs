@@ -121,12 +121,15 @@ pub(crate) fn reported(
     if typed.as_column().is_some() {
         return typed.clone();
     }
-    let (eval, query, reporter) = (typed.eval.clone(), query.to_owned(), reporter.clone());
+    let eval = typed.eval.clone();
+    let query = query.to_owned();
+    let reporter = reporter.clone();
     let places = PlaceColumns::of(columns);
     typed.with_eval(move |scope: Scope<'_>| {
         let report = |message: &str| {
             let place = scope.place.map_or_else(|| places.read(scope.row), |place| place());
-            let (query, message) = (query.clone(), message.to_owned());
+            let query = query.clone();
+            let message = message.to_owned();
             reporter(Problem { query, message, place, unreadable: None });
         };
         eval(Scope { problems: Some(&report), ..scope }).inspect_err(|message| report(message))

@@ -131,7 +131,8 @@ mod tests {
     #[test]
     fn places_go_on_behind_a_short_left_side() {
         let [one, two] = [1, 2].map(Datum::Bigint);
-        let (left, right) = ([one.clone()], [two.clone()]);
+        let left = [one.clone()];
+        let right = [two.clone()];
         let row = RowRef::joined(&left, 3, &right);
         assert_eq!([0, 2, 3, 4].map(|place| row.get(place)), [Some(&one), None, Some(&two), None]);
     }

@@ -84,8 +84,8 @@ pub(crate) fn find(schemas: &dyn Schemas, id: SchemaId) -> Result<RegisteredSche
         SchemaId::Id(id) => schemas.ask_by_id(id.cast_unsigned()),
         SchemaId::Guid(guid) => schemas.ask_by_guid(guid),
     };
-    let found = found.map_err(|reason| format!("{OUTAGE}: {reason}"))?;
-    let found = found.ok_or_else(|| missing(id))?;
+    let found =
+        found.map_err(|reason| format!("{OUTAGE}: {reason}"))?.ok_or_else(|| missing(id))?;
     match &found.refusals.reads {
         Some(reason) => Err(reason.clone()),
         None => Ok(found),
@@ -164,7 +164,8 @@ impl Schemas for MemorySchemas {
 
     fn ask_by_guid(&self, guid: Guid) -> Result<Option<RegisteredSchema>, String> {
         let has_guid = |schema: &&RegisteredSchema| {
-            let (schema_type, schema) = (schema.kind, schema.text.clone());
+            let schema_type = schema.kind;
+            let schema = schema.text.clone();
             Content { schema_type, schema, ..Content::default() }.guid() == guid
         };
         Ok(self.registered().schemas.values().find(has_guid).cloned())

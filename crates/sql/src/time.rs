@@ -17,7 +17,8 @@ pub fn date_text(day: i32) -> String {
 
 /// Formats a time, such as `10:20`, `10:20:30` or `10:20:30.123`.
 pub fn time_text(milliseconds: i32) -> String {
-    let (seconds, rest) = (milliseconds / 1000, milliseconds % 1000);
+    let seconds = milliseconds / 1000;
+    let rest = milliseconds % 1000;
     let mut text = format!("{:02}:{:02}", seconds / 3600, seconds / 60 % 60);
     if seconds % 60 != 0 || rest != 0 {
         text += &format!(":{:02}", seconds % 60);
@@ -31,8 +32,11 @@ pub fn time_text(milliseconds: i32) -> String {
 /// Formats a timestamp, such as `2020-01-31T10:20:30.000`.
 pub fn timestamp_text(milliseconds: i64) -> String {
     let moment = DateTime::from_ms(milliseconds);
-    let (seconds, rest) = (moment.ms_of_day / 1000, moment.ms_of_day % 1000);
-    let (hour, minute, second) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
+    let seconds = moment.ms_of_day / 1000;
+    let rest = moment.ms_of_day % 1000;
+    let hour = seconds / 3600;
+    let minute = seconds / 60 % 60;
+    let second = seconds % 60;
     format!("{}T{hour:02}:{minute:02}:{second:02}.{rest:03}", moment.local_date_text())
 }
 

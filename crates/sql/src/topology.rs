@@ -202,9 +202,10 @@ impl Builder<'_> {
     ) -> Used {
         let used = Used::by(expressions.clone());
         let can_fail = expressions.into_iter().any(|expression| expression.as_column().is_none());
-        match can_fail && self.reports.is_some() && !is_of_records(input) {
-            true => used.and(PlaceColumns::of(&input.columns).places()),
-            false => used,
+        if can_fail && self.reports.is_some() && !is_of_records(input) {
+            used.and(PlaceColumns::of(&input.columns).places())
+        } else {
+            used
         }
     }
 
@@ -252,8 +253,10 @@ impl Builder<'_> {
                 };
                 let calls: Vec<_> = calls.iter().map(reported).collect();
                 let mapper = Arc::new(move |_: Nullable<'_>, value: Nullable<'_>| {
-                    let rows = RowValue::of(value).map(|row| with_rows(row, &calls));
-                    let rows = rows.unwrap_or_default().into_iter();
+                    let rows = RowValue::of(value)
+                        .map(|row| with_rows(row, &calls))
+                        .unwrap_or_default()
+                        .into_iter();
                     Ok(rows.map(|row| Some(Value::new(RowValue::from(row)))).collect())
                 });
                 Ok(Rows::Stream(Flow::of(stream.flat_map_values(mapper, None)?)))

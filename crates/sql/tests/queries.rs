@@ -131,7 +131,8 @@ fn windows_send_their_last_result_when_they_close() {
     let statement = "CREATE TABLE t AS SELECT user_id, COUNT(*) AS n, COLLECT_SET(visit->os) AS systems FROM clicks
                      WINDOW TUMBLING (SIZE 10 SECONDS) GROUP BY user_id HAVING COUNT(*) > 1 EMIT FINAL;";
     let click = |os: &str| format!(r#"{{"user_id": 7, "visit": {{"os": "{os}"}}}}"#);
-    let (linux, windows) = (click("linux"), click("windows"));
+    let linux = click("linux");
+    let windows = click("windows");
     let inputs: [(&str, &[u8], &str, i64); 4] = [
         ("clicks", b"/", &linux, 1_000),
         ("clicks", b"/", &windows, 2_000),
@@ -401,10 +402,12 @@ fn no_topic_of_a_query_gets_a_record_that_it_would_refuse() {
             let value = Bytes::copy_from_slice(value.as_bytes());
             driver.pipe_input("clicks", (None, Some(value)), *time, Vec::new()).expect(&statement);
         }
-        let written = driver.read_output(&query.sink_topic).into_iter();
-        let written = written.filter_map(|record| record.value);
-        let written: Vec<_> =
-            written.map(|value| String::from_utf8_lossy(&value).into_owned()).collect();
+        let written: Vec<_> = driver
+            .read_output(&query.sink_topic)
+            .into_iter()
+            .filter_map(|record| record.value)
+            .map(|value| String::from_utf8_lossy(&value).into_owned())
+            .collect();
         let of_count = |count: &i32| {
             written.iter().any(|value| value.starts_with(&format!("{{\"N\":{count}")))
         };
@@ -657,8 +660,8 @@ fn rows_that_wait_for_their_group_outlast_more_columns_of_their_source() {
     let clicks = "CREATE OR REPLACE STREAM clicks (page STRING KEY, user_id INT,
             visit STRUCT<os STRING, tags ARRAY<STRING>>, price INT, place STRING)
         WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');";
-    let replaced = run(&mut engine, &format!("{clicks} CREATE OR REPLACE {TABLE}"));
-    let replaced = replaced.expect("a query");
+    let replaced =
+        run(&mut engine, &format!("{clicks} CREATE OR REPLACE {TABLE}")).expect("a query");
     let input = (waiting.key, waiting.value, waiting.timestamp.expect("a time"));
     let written = output(&replaced, [(topic.clone(), input)]);
     let values: Vec<_> = written.into_iter().filter_map(|(_, value, _)| value).collect();
@@ -674,8 +677,8 @@ fn columns_that_nothing_reads_take_no_room_and_are_checked() {
         "CREATE TABLE cities (id INT PRIMARY KEY, name STRING, notes STRING, size INT)
              WITH (KAFKA_TOPIC='cities', VALUE_FORMAT='DELIMITED');
          CREATE STREAM s AS SELECT user_id, name FROM clicks JOIN cities ON user_id = id;",
-    );
-    let query = query.expect("a query");
+    )
+    .expect("a query");
     let mut driver = TopologyTestDriver::new(&query.topology, &query.config, 0).expect("valid");
     let mut send = |topic: &str, key: &[u8], value: &str| {
         let record =

@@ -37,8 +37,8 @@ impl<'c> Sql<'c> {
     }
 
     fn start(&mut self) {
-        let server = self.cluster.runtime.block_on(SqlServer::start(self.config.clone()));
-        let server = server.expect("a server");
+        let server =
+            self.cluster.runtime.block_on(SqlServer::start(self.config.clone())).expect("a server");
         self.cluster.runtime.block_on(server.load()).expect("earlier statements");
         self.server = Some(server);
     }
@@ -289,18 +289,21 @@ struct Earlier<'c> {
 impl<'c> Earlier<'c> {
     /// Starts the upgraded server. The queries in `have_run` ran under the earlier release.
     fn take_over(&self, statements: &[&str], have_run: &[&str]) -> Sql<'c> {
-        let (cluster, service) = (self.cluster, self.service);
+        let cluster = self.cluster;
+        let service = self.service;
         let topic = format!("KAFKA_TOPIC='{service}'");
         let statements: Vec<_> =
             statements.iter().map(|text| text.replace("TOPIC", &topic)).collect();
         create_topics(cluster, service);
         write_earlier(cluster, service, &statements.iter().map(String::as_str).collect::<Vec<_>>());
-        let stores = have_run.iter().map(|id| NewTopic {
-            name: format!("_confluent-ksql-{service}query_{id}-store-changelog"),
-            partitions: Some(1),
-            ..NewTopic::default()
-        });
-        let stores: Vec<_> = stores.collect();
+        let stores: Vec<_> = have_run
+            .iter()
+            .map(|id| NewTopic {
+                name: format!("_confluent-ksql-{service}query_{id}-store-changelog"),
+                partitions: Some(1),
+                ..NewTopic::default()
+            })
+            .collect();
         cluster.runtime.block_on(async {
             let created = cluster.admin.create_topics(&stores, Default::default()).await;
             assert!(created.expect("an answer").iter().all(|(_, created)| created.is_ok()));

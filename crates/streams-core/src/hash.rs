@@ -6,7 +6,8 @@ const C2: i64 = 0x4cf5_ad43_2745_937f;
 
 /// Returns the hash as two 64-bit halves.
 pub(crate) fn murmur3(data: &[u8]) -> [i64; 2] {
-    let (mut h1, mut h2) = (SEED, SEED);
+    let mut h1 = SEED;
+    let mut h2 = SEED;
     let mut blocks = data.chunks_exact(16);
     for block in &mut blocks {
         h1 ^= mixed(word(&block[..8]), C1, 31, C2);

@@ -72,7 +72,8 @@ struct Sample {
 
 impl Sample {
     fn new(began: i64) -> Self {
-        let (least, greatest) = (f64::INFINITY, f64::NEG_INFINITY);
+        let least = f64::INFINITY;
+        let greatest = f64::NEG_INFINITY;
         Self { began, events: 0.0, calls: 0.0, sum: 0.0, least, greatest }
     }
 }

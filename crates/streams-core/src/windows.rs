@@ -88,7 +88,8 @@ impl TimeWindows {
     /// Creates tumbling windows that accept out-of-order records for `grace` after their end. Fails
     /// if `size` is not positive or `grace` is negative.
     pub fn of_size_and_grace(size: impl Milliseconds, grace: impl Milliseconds) -> Result<Self> {
-        let (size, grace) = (size.milliseconds(), grace.milliseconds());
+        let size = size.milliseconds();
+        let grace = grace.milliseconds();
         Self { size, advance: size, grace }.checked()
     }
 
@@ -133,7 +134,8 @@ impl SlidingWindows {
         difference: impl Milliseconds,
         grace: impl Milliseconds,
     ) -> Result<Self> {
-        let (difference, grace) = (difference.milliseconds(), grace.milliseconds());
+        let difference = difference.milliseconds();
+        let grace = grace.milliseconds();
         not_negative(difference, "Window time difference")?;
         not_negative(grace, "Window grace period")?;
         Ok(Self { difference, grace })
@@ -159,7 +161,8 @@ impl SessionWindows {
         gap: impl Milliseconds,
         grace: impl Milliseconds,
     ) -> Result<Self> {
-        let (gap, grace) = (gap.milliseconds(), grace.milliseconds());
+        let gap = gap.milliseconds();
+        let grace = grace.milliseconds();
         if gap < 0 {
             return Err(Error::argument("Gap time cannot be negative."));
         }
@@ -208,7 +211,8 @@ impl JoinWindows {
         difference: impl Milliseconds,
         grace: impl Milliseconds,
     ) -> Result<Self> {
-        let (difference, grace) = (difference.milliseconds(), grace.milliseconds());
+        let difference = difference.milliseconds();
+        let grace = grace.milliseconds();
         Self { before: difference, after: difference, grace, sends_early: false }.checked()
     }
 
@@ -254,7 +258,8 @@ pub enum FixedWindows {
 impl FixedWindows {
     /// Returns the windows that contain `timestamp`, earliest first.
     pub(crate) fn windows_for(&self, timestamp: i64) -> impl Iterator<Item = Window> + use<> {
-        let (size, advance) = (self.size(), self.advance());
+        let size = self.size();
+        let advance = self.advance();
         let first = match self {
             Self::Time(_) => (timestamp - size + advance).max(0) / advance * advance,
             Self::Unlimited(windows) => windows.start,

@@ -94,9 +94,11 @@ mod tests {
         log.pipe_input_at(None, &connect.to_string(), 1500)?;
         log.pipe_input_at(None, r#""GET /" 200 "Mozilla/5.0 (Linux; Android 15)""#, 1999)?;
         log.pipe_input_at(None, phone, 2000)?;
-        let counts = counts.read_key_values_to_list()?.into_iter();
-        let counts: Vec<_> =
-            counts.map(|(system, count)| (system.key, system.window.start, count)).collect();
+        let counts: Vec<_> = counts
+            .read_key_values_to_list()?
+            .into_iter()
+            .map(|(system, count)| (system.key, system.window.start, count))
+            .collect();
         let expected = [("ios", 0, 1), ("ios", 0, 2), ("android", 0, 1), ("ios", 2000, 1)];
         assert_eq!(
             counts,

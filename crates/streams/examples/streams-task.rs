@@ -60,7 +60,8 @@ fn run(application: &str, records: usize) -> Result<usize> {
     if application == "stream-table-join" {
         feed(&mut task, &disk, &input("rows", KEYS))?;
     }
-    let (first, rest) = (input("input", KEYS), input("input", records));
+    let first = input("input", KEYS);
+    let rest = input("input", records);
     if application == "restore" {
         feed(&mut task, &disk, &first[..FETCHED])?;
         return restored(&mut task, &disk, &changelog(records));
@@ -106,7 +107,9 @@ fn measured(task: &mut Task, disk: &Disk, input: &[InputRecord]) -> Result<usize
 
 /// Processes records in batches, as a stream thread does. Returns the number of output records.
 fn feed(task: &mut Task, disk: &Disk, input: &[InputRecord]) -> Result<usize> {
-    let (mut written, mut produced, mut uncommitted) = (0, Vec::new(), 0);
+    let mut written = 0;
+    let mut produced = Vec::new();
+    let mut uncommitted = 0;
     for records in input.chunks(FETCHED) {
         for record in records {
             task.add_record(record.clone())?;

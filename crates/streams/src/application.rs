@@ -170,7 +170,8 @@ impl Application {
     /// threads call it from inside the runtime, where they cannot use `block_on`, so a cache miss
     /// is resolved on a helper thread.
     pub fn partition_count(&self) -> PartitionCount {
-        let (cluster, runtime) = (self.admin.cluster().clone(), self.runtime.clone());
+        let cluster = self.admin.cluster().clone();
+        let runtime = self.runtime.clone();
         let known: Mutex<HashMap<String, (i32, Instant)>> = Mutex::default();
         Arc::new(move |topic| {
             let found = known.lock().get(topic).copied();
@@ -276,7 +277,8 @@ impl Application {
         let directory = match self.directory.lock().clone() {
             Some(directory) => directory,
             None => {
-                let (state_dir, id) = (&self.settings.state_dir, &self.settings.application_id);
+                let state_dir = &self.settings.state_dir;
+                let id = &self.settings.application_id;
                 Arc::new(StateDirectory::open(state_dir, id, Uuid::ZERO)?)
             }
         };
@@ -313,7 +315,8 @@ impl Application {
     /// Periodically deletes the local state of tasks that have migrated away, until the instance
     /// closes.
     pub fn clean_regularly(this: &Arc<Self>) {
-        let (application, delay) = (Arc::downgrade(this), this.settings.cleanup_delay);
+        let application = Arc::downgrade(this);
+        let delay = this.settings.cleanup_delay;
         let mut states = this.states();
         this.runtime.spawn(async move {
             loop {

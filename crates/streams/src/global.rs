@@ -86,8 +86,10 @@ impl GlobalStores {
             let Some(rows) = state.rows(&store.name) else { continue };
             loop {
                 let all = rows.range((Bound::Unbounded, Bound::Unbounded));
-                let deleted = all.take(BATCH).map(|row| Ok((row?.0, None)));
-                let deleted = deleted.collect::<Result<Vec<RowChange>>>()?;
+                let deleted = all
+                    .take(BATCH)
+                    .map(|row| Ok((row?.0, None)))
+                    .collect::<Result<Vec<RowChange>>>()?;
                 if deleted.is_empty() {
                     break;
                 }
@@ -142,8 +144,11 @@ impl StoredRows for SharedRows {
                 return None;
             }
             let rows = self.0.read();
-            let found = rows.range((from.clone(), to.clone())).take(BATCH);
-            let found: Vec<_> = found.map(|(key, value)| (key.clone(), value.clone())).collect();
+            let found: Vec<_> = rows
+                .range((from.clone(), to.clone()))
+                .take(BATCH)
+                .map(|(key, value)| (key.clone(), value.clone()))
+                .collect();
             has_ended = found.len() < BATCH;
             if let Some((last, _)) = found.last() {
                 from = Bound::Excluded(last.clone());
@@ -264,10 +269,16 @@ impl<'a> GlobalThread<'a> {
     async fn start(application: &'a Arc<Application>) -> Result<Self> {
         let mut reader = Reader::new(application)?;
         let partitions = reader.partitions().await?;
-        let starts = reader.ask(async |consumer| consumer.beginning_offsets(&partitions).await);
-        let starts: Positions = starts.await?.into_iter().collect();
-        let ends = reader.ask(async |consumer| consumer.end_offsets(&partitions).await);
-        let ends: Positions = ends.await?.into_iter().collect();
+        let starts: Positions = reader
+            .ask(async |consumer| consumer.beginning_offsets(&partitions).await)
+            .await?
+            .into_iter()
+            .collect();
+        let ends: Positions = reader
+            .ask(async |consumer| consumer.end_offsets(&partitions).await)
+            .await?
+            .into_iter()
+            .collect();
         let seen = reader.consumer.cluster().metadata();
         let topics = application.global.topic_ids(&seen);
         let positions = open_state(application, &topics, (&starts, &ends))?;
@@ -333,7 +344,8 @@ impl<'a> GlobalThread<'a> {
 impl GlobalThread<'_> {
     /// Resets the stores whose topics were deleted and recreated. Returns those topics.
     fn begin_renewed(&mut self) -> Result<TopicIds> {
-        let (consumer, application) = (&mut self.reader.consumer, self.reader.application);
+        let consumer = &mut self.reader.consumer;
+        let application = self.reader.application;
         let image = consumer.cluster().metadata();
         if Arc::ptr_eq(&self.seen, &image) {
             return Ok(TopicIds::new());
@@ -370,15 +382,21 @@ fn open_state(
     (starts, ends): (&Positions, &Positions),
 ) -> Result<Positions> {
     let stores = &application.global.stores;
-    let on_disk = stores.iter().filter(|store| store.is_on_disk);
-    let on_disk: Vec<Arc<str>> = on_disk.map(|store| Arc::clone(&store.name)).collect();
+    let on_disk: Vec<Arc<str>> = stores
+        .iter()
+        .filter(|store| store.is_on_disk)
+        .map(|store| Arc::clone(&store.name))
+        .collect();
     let directory = application.directory.lock().clone();
     let (false, Some(directory)) = (on_disk.is_empty(), directory) else {
         return Ok(Positions::new());
     };
-    let delete = || match directory.delete(FOLDER, Duration::ZERO) {
-        true => Ok(()),
-        false => Err(streams("the local state of global stores cannot be deleted")),
+    let delete = || {
+        if directory.delete(FOLDER, Duration::ZERO) {
+            Ok(())
+        } else {
+            Err(streams("the local state of global stores cannot be deleted"))
+        }
     };
     loop {
         let state = match TaskState::open(&directory.folder(FOLDER), &on_disk) {

@@ -75,8 +75,8 @@ struct WholeTopology<'a> {
 
 impl WholeTopology<'_> {
     fn subtopology(&self, part: &SubtopologyTopics) -> Subtopology {
-        let sources = part.sources.iter().filter(|topic| !part.repartitions.contains_key(*topic));
-        let sources: Vec<&Arc<str>> = sources.collect();
+        let sources: Vec<&Arc<str>> =
+            part.sources.iter().filter(|topic| !part.repartitions.contains_key(*topic)).collect();
         let repartitions: Vec<&Arc<str>> = part.repartitions.keys().collect();
         let sinks = part.sinks.iter().filter(|topic| self.repartitions.contains(topic));
         let changelogs: BTreeSet<_> = part.changelogs.iter().map(|one| &one.topic).collect();

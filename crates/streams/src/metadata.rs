@@ -108,8 +108,11 @@ pub(crate) async fn lags(
 /// Returns the active and the standby partitions of each instance that sets `application.server`.
 fn by_host(application: &Application) -> [BTreeMap<HostInfo, Vec<Partition>>; 2] {
     let threads = application.threads.lock().clone();
-    let info = threads.iter().find(|thread| thread.is_alive());
-    let info = info.map(|thread| thread.assignment().info).unwrap_or_default();
+    let info = threads
+        .iter()
+        .find(|thread| thread.is_alive())
+        .map(|thread| thread.assignment().info)
+        .unwrap_or_default();
     [info.partitions_by_host, info.standby_partitions_by_host]
 }
 
@@ -215,8 +218,8 @@ pub(crate) fn of_partitions(
 ) -> Result<Vec<KeyQueryMetadata>> {
     let topic = input_of(application, store)?;
     let hosts = by_host(application);
-    let assigned = hosts[0].values().flatten().filter(|(assigned, _)| *assigned == topic);
-    let assigned: BTreeSet<&Partition> = assigned.collect();
+    let assigned: BTreeSet<&Partition> =
+        hosts[0].values().flatten().filter(|(assigned, _)| *assigned == topic).collect();
     Ok(assigned.into_iter().filter_map(|wanted| of_partition(&hosts, wanted)).collect())
 }
 

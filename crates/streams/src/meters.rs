@@ -114,7 +114,9 @@ fn read_updater(thread: &ThreadHandle, is_paused: bool, now: i64, metrics: &mut 
         add(&format!("{kind}-paused-tasks"), paused);
     }
     let meters = &thread.meters;
-    let (mut idle, mut calls, mut records) = (1.0, 0.0, 0.0);
+    let mut idle = 1.0;
+    let mut calls = 0.0;
+    let mut records = 0.0;
     for (name, activity) in [
         ("active-restore", &meters.restore),
         ("standby-update", &meters.update),

@@ -109,7 +109,8 @@ impl Settings {
         let producer = producer(config, exactly_once, &mut warnings)?;
         let admin = admin(config, &mut warnings)?;
         let mut consumer = |own: &str| consumer(config, own, exactly_once, &mut warnings);
-        let (mut main, restore) = (consumer("main.consumer.")?, consumer("restore.consumer.")?);
+        let mut main = consumer("main.consumer.")?;
+        let restore = consumer("restore.consumer.")?;
         let global = consumer("global.consumer.")?;
         let mut warnings = warnings.finish(config);
         if has_streams_group {
@@ -267,8 +268,8 @@ fn consumer(
     // The offsets are committed with the output, never by the consumer itself.
     values.remove("enable.auto.commit");
     values.insert("group.id".to_owned(), config.application_id().to_owned());
-    let read = ConsumerConfig::from_properties(&values);
-    let read = read.map_err(|error| refused(error.to_string()))?;
+    let read =
+        ConsumerConfig::from_properties(&values).map_err(|error| refused(error.to_string()))?;
     warnings.add(&read.warnings);
     let mut read = read.config;
     read.auto_commit = None;

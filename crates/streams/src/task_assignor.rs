@@ -73,8 +73,11 @@ impl PartitionAssignor for TaskAssignor {
         let info = info.and_then(|info| {
             info.inspect_err(|error| tracing::error!(%error, "cannot decode the assignment")).ok()
         });
-        let partitions = assignment.partitions.iter();
-        let partitions = partitions.map(|key| (Arc::clone(&key.topic), key.partition)).collect();
+        let partitions = assignment
+            .partitions
+            .iter()
+            .map(|key| (Arc::clone(&key.topic), key.partition))
+            .collect();
         let unreadable = || AssignmentInfo {
             error_code: error_code::ASSIGNMENT_ERROR,
             ..AssignmentInfo::default()
@@ -93,13 +96,16 @@ impl TaskAssignor {
         members: Vec<AssignorMember>,
     ) -> std::result::Result<Assignment, ClientError> {
         let mut racks: BTreeMap<ProcessId, BTreeSet<Option<String>>> = BTreeMap::new();
-        let members = members.into_iter().filter_map(|member| {
-            let subscription = SubscriptionInfo::decode(&member.user_data?).ok()?;
-            racks.entry(subscription.process_id).or_default().insert(member.rack);
-            let owned = member.owned.into_iter().map(|key| (key.topic, key.partition)).collect();
-            Some(Member { id: member.member_id, owned, subscription })
-        });
-        let members: Vec<Member> = members.collect();
+        let members: Vec<Member> = members
+            .into_iter()
+            .filter_map(|member| {
+                let subscription = SubscriptionInfo::decode(&member.user_data?).ok()?;
+                racks.entry(subscription.process_id).or_default().insert(member.rack);
+                let owned =
+                    member.owned.into_iter().map(|key| (key.topic, key.partition)).collect();
+                Some(Member { id: member.member_id, owned, subscription })
+            })
+            .collect();
         let asked = members.iter().map(|member| member.subscription.error_code);
         let ends_all = asked.into_iter().any(|code| code == error_code::SHUTDOWN_REQUESTED);
         let clients = ClientState::of_members(members);
@@ -186,10 +192,11 @@ impl TaskAssignor {
     /// Returns the end offsets of all changelogs, or `None` if they cannot be fetched.
     async fn ends(&self, tasks: &GroupedTasks) -> Option<BTreeMap<Partition, i64>> {
         let changelogs = tasks.tasks.values().flat_map(|task| &task.changelogs);
-        let queries = changelogs.map(|(topic, partition)| {
-            (TopicPartition::new(Arc::clone(topic), *partition), OffsetSpec::Latest)
-        });
-        let queries: Vec<_> = queries.collect();
+        let queries: Vec<_> = changelogs
+            .map(|(topic, partition)| {
+                (TopicPartition::new(Arc::clone(topic), *partition), OffsetSpec::Latest)
+            })
+            .collect();
         let admin = &self.application.admin;
         let found = admin.list_offsets(&queries, IsolationLevel::ReadUncommitted).await;
         let found = found
@@ -222,8 +229,10 @@ fn racks_of_partitions(image: &MetadataImage) -> BTreeMap<Partition, BTreeSet<St
 
 fn encoded(assignment: Assignment) -> BTreeMap<String, AssignedPartitions> {
     let members = assignment.members.into_iter().map(|(id, member)| {
-        let partitions = member.partitions.into_iter();
-        let partitions = partitions.map(|(topic, partition)| TopicPartition { topic, partition });
+        let partitions = member
+            .partitions
+            .into_iter()
+            .map(|(topic, partition)| TopicPartition { topic, partition });
         let user_data = Some(member.info.encode());
         (id, AssignedPartitions { partitions: partitions.collect(), user_data })
     });

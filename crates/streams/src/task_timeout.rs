@@ -79,7 +79,8 @@ mod tests {
     fn a_cluster_is_whole_once_all_needed_partitions_have_a_leader() {
         let image = |topic: &str, is_internal, leader| {
             let partitions = vec![PartitionMetadata { leader, ..PartitionMetadata::default() }];
-            let (name, topic_id) = (topic.into(), Uuid::ZERO);
+            let name = topic.into();
+            let topic_id = Uuid::ZERO;
             let topic = TopicMetadata { name, topic_id, is_internal, partitions };
             let mut image = MetadataImage::default();
             image.nodes.insert(1, Node { id: 1, ..Node::default() });

@@ -108,8 +108,11 @@ pub(crate) async fn offsets(
     if queries.is_empty() {
         return Ok(Vec::new());
     }
-    let found = admin.list_offsets(queries, IsolationLevel::ReadUncommitted).await;
-    let found = found.map_err(|error| failed(&error))?.into_iter();
+    let found = admin
+        .list_offsets(queries, IsolationLevel::ReadUncommitted)
+        .await
+        .map_err(|error| failed(&error))?
+        .into_iter();
     found
         .map(|(key, found)| Ok((key, found.map_err(|error| failed(&error.into()))?.offset)))
         .collect()

@@ -57,18 +57,23 @@ impl ClientWarnings {
             Effect::None(reason) if key.asks(config.get(key.name)?) => Some((key.name, reason)),
             _ => None,
         });
-        let clients = self.without_effect.iter().map(|(key, reason)| (key.as_str(), *reason));
-        let clients = clients.filter(|(key, _)| !StreamsConfig::is_known_key(key));
+        let clients = self
+            .without_effect
+            .iter()
+            .map(|(key, reason)| (key.as_str(), *reason))
+            .filter(|(key, _)| !StreamsConfig::is_known_key(key));
         let without_effect = own
             .chain(clients)
             .map(|(key, reason)| format!("the configuration '{key}' has no effect: {reason}"));
-        let unknown = self.unknown.iter().flatten();
-        let unknown = unknown
+        let unknown = self
+            .unknown
+            .iter()
+            .flatten()
             .filter(|key| !StreamsConfig::is_known_key(key) && config.get(key).is_some())
             .map(|key| {
-                let hint = nearest(key, KEYS.iter().chain(all()).map(|known| known.name));
-                let hint = hint.map(|near| format!("; hint: did you mean {near}?"));
-                let hint = hint.unwrap_or_default();
+                let hint = nearest(key, KEYS.iter().chain(all()).map(|known| known.name))
+                    .map(|near| format!("; hint: did you mean {near}?"))
+                    .unwrap_or_default();
                 format!("the configuration '{key}' was supplied but isn't a known config{hint}")
             });
         without_effect.chain(unknown).collect()

@@ -93,7 +93,8 @@ impl TablesConfig {
         values: &Properties,
         store: StoreSettings,
     ) -> Result<(Self, Vec<String>), StartError> {
-        let (mut own, mut client) = (Properties::new(), Properties::new());
+        let mut own = Properties::new();
+        let mut client = Properties::new();
         client.insert("client.id".to_owned(), "ottla-tables".to_owned());
         client.insert("enable.metrics.push".to_owned(), "false".to_owned());
         for (key, value) in values {
@@ -104,14 +105,17 @@ impl TablesConfig {
                 part.insert(key.clone(), value.clone());
             }
         }
-        let notices = review(&own, KEYS.iter()).map_err(ottla_http_server::ConfigError::from);
-        let notices = notices.map_err(invalid)?;
+        let notices = review(&own, KEYS.iter())
+            .map_err(ottla_http_server::ConfigError::from)
+            .map_err(invalid)?;
         let client = ClientConfig::from_properties(&client).map_err(invalid)?;
         let mut warnings: Vec<String> = notices.iter().map(Notice::to_string).collect();
         warnings.extend(client.warnings.iter().map(ToString::to_string));
         let has_registry = values.get("schema.registry.url").is_some_and(|url| !url.is_empty());
-        let registry = has_registry.then(|| RegistryClientConfig::from_properties(values));
-        let registry = registry.transpose().map_err(invalid)?;
+        let registry = has_registry
+            .then(|| RegistryClientConfig::from_properties(values))
+            .transpose()
+            .map_err(invalid)?;
         let foreign = ForeignConfig::read(values)?;
         if foreign.is_none() {
             let idle = own.keys().filter(|key| key.starts_with("iceberg.catalog.") && *key != URI);
@@ -126,8 +130,8 @@ impl ForeignConfig {
     fn read(values: &Properties) -> Result<Option<Self>, StartError> {
         let Some(uri) = text(values, URI) else { return Ok(None) };
         let uri = uri.trim_end_matches('/').to_owned();
-        let token_uri = text(values, "iceberg.catalog.oauth2-server-uri");
-        let token_uri = token_uri.unwrap_or_else(|| format!("{uri}/v1/oauth/tokens"));
+        let token_uri = text(values, "iceberg.catalog.oauth2-server-uri")
+            .unwrap_or_else(|| format!("{uri}/v1/oauth/tokens"));
         for (key, uri) in [(URI, &uri), ("iceberg.catalog.oauth2-server-uri", &token_uri)] {
             let is_http = uri.starts_with("http://") || uri.starts_with("https://");
             if !is_http || uri.contains('@') || uri.parse::<axum::http::Uri>().is_err() {
@@ -177,11 +181,13 @@ impl CatalogConfig {
         let expected = "expected host:port or https://host:port";
         let listener =
             listener.ok_or_else(|| StartError::config("ottla.iceberg.listener", expected))?;
-        let https =
-            listener.is_secure.then(|| Https::load(tls_settings(below(values, OF_LISTENER))));
-        let https = https.transpose().map_err(invalid)?;
-        let endpoint = text(values, "iceberg.s3.endpoint");
-        let endpoint = endpoint.or_else(|| store.effective_endpoint().map(str::to_owned));
+        let https = listener
+            .is_secure
+            .then(|| Https::load(tls_settings(below(values, OF_LISTENER))))
+            .transpose()
+            .map_err(invalid)?;
+        let endpoint = text(values, "iceberg.s3.endpoint")
+            .or_else(|| store.effective_endpoint().map(str::to_owned));
         Ok(Self { store, listener, https, users, endpoint })
     }
 }
@@ -208,8 +214,8 @@ mod tests {
     use super::*;
 
     fn read(lines: &[&str]) -> Result<(TablesConfig, Vec<String>), String> {
-        let pairs = lines.iter().chain(&["bootstrap.servers=a:1"]);
-        let pairs = pairs.filter_map(|line| line.split_once('='));
+        let pairs =
+            lines.iter().chain(&["bootstrap.servers=a:1"]).filter_map(|line| line.split_once('='));
         let values = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
         let store = StoreSettings::new("file:///none", Environment::default());
         TablesConfig::from_properties(&values, store).map_err(|error| error.to_string())

@@ -79,7 +79,8 @@ impl<'a> Outage<'a> {
         self.job.failed(self.topic, format_args!("cannot {}: {error}", self.step));
         if self.warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
             self.warned_at = Some(Instant::now());
-            let (topic, step) = (self.topic, self.step);
+            let topic = self.topic;
+            let step = self.step;
             tracing::warn!(topic, %error, "the Iceberg table is held up: cannot {step}, will retry");
         }
         sleep(Backoff::new(PAUSE_FIRST, PAUSE_MAX).after(self.failures, OsRandom.next_u64()))
@@ -91,7 +92,8 @@ impl<'a> Outage<'a> {
             self.job.succeeded(self.topic);
         }
         if self.warned_at.take().is_some() {
-            let (topic, step) = (self.topic, self.step);
+            let topic = self.topic;
+            let step = self.step;
             tracing::info!(topic, "the Iceberg table has recovered: can {step} again");
         }
     }

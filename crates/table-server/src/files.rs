@@ -34,13 +34,15 @@ pub(crate) struct TableFiles {
 impl TableFolder {
     /// Returns the directory at a table's location.
     pub fn new(store: Arc<dyn ObjectStore>, location: &str) -> Result<Self, Error> {
-        let (root, location) = (store.url(ROOT), location.trim_end_matches('/'));
+        let root = store.url(ROOT);
+        let location = location.trim_end_matches('/');
         let Some(folder) = location.strip_prefix(&root).filter(|folder| folder.contains('/'))
         else {
             let reason = format!("its location {location} is not a table directory under {root}");
             return Err(Error::Unsupported(reason));
         };
-        let (key, location) = (format!("{ROOT}{folder}/"), format!("{location}/"));
+        let key = format!("{ROOT}{folder}/");
+        let location = format!("{location}/");
         Ok(Self { store, key, location })
     }
 

@@ -52,7 +52,8 @@ impl CatalogServer {
     /// Fails if the address is in use or the object storage settings are invalid.
     pub async fn start(config: CatalogConfig) -> Result<Self, StartError> {
         let catalog = BucketCatalog::new(config.store.open().map_err(invalid)?);
-        let (address, users) = (&config.listener, Users::new(config.users.clone()));
+        let address = &config.listener;
+        let users = Users::new(config.users.clone());
         let listener =
             HttpListener::bind(address, config.https.as_ref()).await.map_err(|error| {
                 StartError::new(format!("cannot listen on {address}"), error)

@@ -51,8 +51,9 @@ impl TableTopic {
             Some("debezium") => WriteMode::Debezium,
             _ => WriteMode::Append,
         };
-        let interval = setting("ottla.iceberg.commit.interval.ms").and_then(|ms| ms.parse().ok());
-        let interval = interval.map_or(Duration::from_mins(1), Duration::from_millis);
+        let interval = setting("ottla.iceberg.commit.interval.ms")
+            .and_then(|ms| ms.parse().ok())
+            .map_or(Duration::from_mins(1), Duration::from_millis);
         Some(Self {
             name: name.to_owned(),
             source: Source { topic_id: id.to_string(), mode, write_mode },

@@ -142,7 +142,8 @@ impl<'a> Draft<'a> {
         for entry in &mut entries {
             entry.status = Status::Existing;
             if removed.contains(&entry.file.location) {
-                (entry.status, entry.snapshot_id) = (Status::Deleted, self.snapshot_id);
+                entry.status = Status::Deleted;
+                entry.snapshot_id = self.snapshot_id;
             }
         }
         self.write_manifests(entries).await
@@ -199,7 +200,8 @@ impl<'a> Draft<'a> {
         summary.extend(self.totals().await?.to_summary());
         summary.insert("operation".to_owned(), operation.to_owned());
         summary.extend(progress.map(Progress::summary).unwrap_or_default());
-        let (table, snapshot_id) = (self.table, self.snapshot_id);
+        let table = self.table;
+        let snapshot_id = self.snapshot_id;
         let parent_snapshot_id = table.current_snapshot().map(|parent| parent.snapshot_id);
         let snapshot = Snapshot {
             snapshot_id,

@@ -40,16 +40,16 @@ impl Encoding {
             Self::Utf8 => return Cow::Borrowed(text),
             Self::Utf16(unit) => {
                 let (units, rest) = text.as_chunks::<2>();
-                let characters = char::decode_utf16(units.iter().map(|bytes| unit(*bytes)));
-                let characters =
-                    characters.map(|decoded| decoded.unwrap_or(char::REPLACEMENT_CHARACTER));
+                let characters = char::decode_utf16(units.iter().map(|bytes| unit(*bytes)))
+                    .map(|decoded| decoded.unwrap_or(char::REPLACEMENT_CHARACTER));
                 characters.chain(damaged(rest)).collect()
             }
             Self::Utf32(unit) => {
                 let (units, rest) = text.as_chunks::<4>();
-                let characters = units.iter().map(|bytes| char::from_u32(unit(*bytes)));
-                let characters =
-                    characters.map(|decoded| decoded.unwrap_or(char::REPLACEMENT_CHARACTER));
+                let characters = units
+                    .iter()
+                    .map(|bytes| char::from_u32(unit(*bytes)))
+                    .map(|decoded| decoded.unwrap_or(char::REPLACEMENT_CHARACTER));
                 characters.chain(damaged(rest)).collect()
             }
         };

@@ -42,7 +42,8 @@ pub fn parse(text: &str) -> Result<Vec<Property>, Mistake> {
             logical.extend(spots(index, next));
         }
         let (key, value) = split(&logical);
-        let (key, value) = (unescape(key)?, unescape(value)?);
+        let key = unescape(key)?;
+        let value = unescape(value)?;
         properties.push(Property { line: index + 1, key, value });
     }
     Ok(properties)

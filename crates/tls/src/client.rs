@@ -38,7 +38,8 @@ impl std::fmt::Debug for State {
 
 impl State {
     fn load(settings: Settings<'_>, verifies: bool) -> Result<Self, TlsError> {
-        let (versions, provider) = (settings::protocols(settings)?, settings::provider(settings)?);
+        let versions = settings::protocols(settings)?;
+        let provider = settings::provider(settings)?;
         let checks_host_names = settings::checks_host_names(settings)?;
         let stores = Stores::load(settings)?;
         let identity = stores.keystore.as_ref().map(|store| Identity::new(store, &provider));

@@ -92,7 +92,8 @@ impl<'a> Search<'a> {
             .iter()
             .filter(|algorithm| *algorithm.signature_alg_id() == *certificate.algorithm);
         fitting.any(|algorithm| {
-            let (signed, signature) = (certificate.signed, certificate.signature);
+            let signed = certificate.signed;
+            let signature = certificate.signature;
             public_key.verify_signature(*algorithm, signed, signature).is_ok()
         })
     }

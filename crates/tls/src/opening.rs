@@ -36,7 +36,8 @@ impl ServerTls {
     {
         let refused = |error| io::Error::new(io::ErrorKind::InvalidData, TlsFailure::new(error));
         let mut connection = UnbufferedServerConnection::new(self.config()).map_err(refused)?;
-        let (mut arrived, mut leaving) = (Vec::new(), Vec::new());
+        let mut arrived = Vec::new();
+        let mut leaving = Vec::new();
         // Pass rustls one record at a time, so that it never consumes records that follow the
         // handshake.
         let mut shown = 0;

@@ -47,9 +47,9 @@ impl std::fmt::Debug for State {
 
 impl State {
     fn load(settings: Settings<'_>) -> Result<Self, TlsError> {
-        let (versions, provider) = (settings::protocols(settings)?, settings::provider(settings)?);
-        let rules = settings("ssl.principal.mapping.rules");
-        let rules = rules
+        let versions = settings::protocols(settings)?;
+        let provider = settings::provider(settings)?;
+        let rules = settings("ssl.principal.mapping.rules")
             .map_or_else(|| Ok(PrincipalRules::default()), |text| PrincipalRules::parse(&text))?;
         let client_auth = settings::client_auth(settings)?;
         let stores = Stores::load(settings)?;
@@ -81,7 +81,8 @@ impl State {
     fn with_alpn(&self, protocols: &[Vec<u8>]) -> Self {
         let mut config = ServerConfig::clone(self.acceptor.config());
         config.alpn_protocols = protocols.to_vec();
-        let (stores, rules) = (Arc::clone(&self.stores), self.rules.clone());
+        let stores = Arc::clone(&self.stores);
+        let rules = self.rules.clone();
         Self { acceptor: Arc::new(config).into(), stores, rules }
     }
 }

@@ -87,8 +87,8 @@ impl std::fmt::Debug for Session {
 impl Session {
     /// Takes over the connection after the handshake.
     pub(crate) fn new(connection: UnbufferedServerConnection) -> Result<Self, Error> {
-        let certificate = connection.peer_certificates().and_then(|chain| chain.first());
-        let certificate = certificate.map(|own| own.to_vec());
+        let certificate =
+            connection.peer_certificates().and_then(|chain| chain.first()).map(|own| own.to_vec());
         let (secrets, kernel) = connection.dangerous_into_kernel_connection()?;
         let ExtractedSecrets { tx, rx } = secrets;
         let version = kernel.protocol_version();
@@ -299,21 +299,24 @@ impl Keys {
         let is_tls13 = self.format == Format::Tls13;
         let tagged = if is_tls13 { record.len() - HEADER } else { inner };
         let (covered, covered_length) = self.covered(kind, tagged);
-        let opened = self.key.open_in_place(
-            Nonce::assume_unique_for_key(nonce),
-            Aad::from(&covered[..covered_length]),
-            &mut record[begin..],
-        );
-        let opened = opened.map_err(|_| Error::DecryptError)?;
+        let opened = self
+            .key
+            .open_in_place(
+                Nonce::assume_unique_for_key(nonce),
+                Aad::from(&covered[..covered_length]),
+                &mut record[begin..],
+            )
+            .map_err(|_| Error::DecryptError)?;
         self.next += 1;
-        let (kind, length) = match is_tls13 {
-            false => (kind, opened.len()),
+        let (kind, length) = if is_tls13 {
             // The content type follows the data, and may be followed by zero padding.
-            true => {
-                let last = opened.iter().rposition(|byte| *byte != 0);
-                let last = last.ok_or(PeerMisbehaved::IllegalTlsInnerPlaintext)?;
-                (opened[last], last)
-            }
+            let last = opened
+                .iter()
+                .rposition(|byte| *byte != 0)
+                .ok_or(PeerMisbehaved::IllegalTlsInnerPlaintext)?;
+            (opened[last], last)
+        } else {
+            (kind, opened.len())
         };
         if length > PLAINTEXT_MAX {
             return Err(Error::PeerSentOversizedRecord);

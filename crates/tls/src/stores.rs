@@ -33,7 +33,8 @@ struct State {
 
 impl Stores {
     pub(crate) fn load(settings: Settings<'_>) -> Result<Self, TlsError> {
-        let (keys, trusted) = (KeystoreConfig::new(settings), TruststoreConfig::new(settings));
+        let keys = KeystoreConfig::new(settings);
+        let trusted = TruststoreConfig::new(settings);
         let mut files = Vec::new();
         let mut read = |what, location: &Option<String>, kind: &Option<String>| {
             let Some(location) = location else { return Ok(None) };

@@ -39,9 +39,10 @@ fn client(file: &str, further: &[(&str, &str)]) -> ClientTls {
 }
 
 fn store_kind<'a>(file: &str, kind: &'a str, password: &'a str) -> Vec<(&'a str, &'a str)> {
-    match file.ends_with(".pem") {
-        true => vec![(kind, "PEM")],
-        false => vec![(kind, "PKCS12"), (password, "secret")],
+    if file.ends_with(".pem") {
+        vec![(kind, "PEM")]
+    } else {
+        vec![(kind, "PKCS12"), (password, "secret")]
     }
 }
 
@@ -93,7 +94,8 @@ async fn certificates_that_java_takes_are_taken() {
     ];
     for protocol in BOTH {
         for (own, trusted) in cases {
-            let (server, client) = (server(own, &[]), client(trusted, &[protocol]));
+            let server = server(own, &[]);
+            let client = client(trusted, &[protocol]);
             let (accepted, connected) = meet(&server, &client, "localhost").await;
             let connected = connected.unwrap_or_else(|error| panic!("{own} {protocol:?}: {error}"));
             let version = connected.get_ref().1.protocol_version().expect("a version");
@@ -191,8 +193,8 @@ async fn clients_are_known_by_their_certificates() {
                 of_client.push(("ssl.keystore.type", "PEM"));
                 of_client.push(("ssl.keystore.location", location));
             }
-            let (server, client) =
-                (server("server.pem", &of_server), client("root.pem", &of_client));
+            let server = server("server.pem", &of_server);
+            let client = client("root.pem", &of_client);
             let (accepted, connected) = meet(&server, &client, "localhost").await;
             let case = format!("{protocol:?} {client_auth} {key:?}: {accepted:?}");
             match expected {
@@ -335,7 +337,8 @@ async fn reloads_count_for_new_connections_and_keep_the_names() {
 
 #[test]
 fn trials_tell_whether_both_ends_would_take_each_other() {
-    let (root, own) = (fixture("root.pem"), fixture("client.pem"));
+    let root = fixture("root.pem");
+    let own = fixture("client.pem");
     let demands = [
         ("ssl.client.auth", "required"),
         ("ssl.truststore.type", "PEM"),

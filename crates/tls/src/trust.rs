@@ -92,8 +92,9 @@ impl Trust {
     }
 
     fn add(&mut self, certificate: CertificateDer<'static>) -> Result<(), String> {
-        let anchor = webpki::anchor_from_trusted_cert(&certificate);
-        let anchor = anchor.map_err(|error| error.to_string())?.to_owned();
+        let anchor = webpki::anchor_from_trusted_cert(&certificate)
+            .map_err(|error| error.to_string())?
+            .to_owned();
         self.subjects.push(DistinguishedName::in_sequence(&anchor.subject));
         if Details::read(&certificate).is_some_and(|details| may_issue(&details)) {
             self.anchors.push(anchor);
@@ -118,7 +119,8 @@ impl Trust {
         if details.version == 3 && details.authorities_below_max().is_none() {
             EndEntityCert::try_from(own)
                 .and_then(|certificate| {
-                    let (anchors, algorithms) = (&self.anchors, algorithms());
+                    let anchors = &self.anchors;
+                    let algorithms = algorithms();
                     certificate
                         .verify_for_usage(algorithms, anchors, others, now, AnyUse, None, None)
                         .map(|_| ())
@@ -127,10 +129,7 @@ impl Trust {
         } else {
             Search::new(&self.certificates, others, now).find_issuer(&details)?;
         }
-        match details.is_meant_for(purpose) {
-            true => Ok(()),
-            false => Err(CertificateError::InvalidPurpose),
-        }
+        if details.is_meant_for(purpose) { Ok(()) } else { Err(CertificateError::InvalidPurpose) }
     }
 }
 

@@ -52,9 +52,10 @@ fn verify_tls12(
     let is_valid = candidates.flat_map(|(_, algorithms)| algorithms.iter()).any(|algorithm| {
         public_key.verify_signature(*algorithm, message, signed.signature()).is_ok()
     });
-    match is_valid {
-        true => Ok(HandshakeSignatureValid::assertion()),
-        false => Err(CertificateError::BadSignature.into()),
+    if is_valid {
+        Ok(HandshakeSignatureValid::assertion())
+    } else {
+        Err(CertificateError::BadSignature.into())
     }
 }
 

@@ -216,13 +216,20 @@ async fn fetch(
     exclude_internal: bool,
 ) -> Result<Vec<(TopicPartition, i64)>, Failure> {
     let topics = admin.list_topics(!exclude_internal).await?;
-    let names = topics.into_iter().map(|topic| topic.name).filter(|name| wanted.names(name));
-    let names: Vec<TopicRef> = names.map(TopicRef::Name).collect();
+    let names: Vec<TopicRef> = topics
+        .into_iter()
+        .map(|topic| topic.name)
+        .filter(|name| wanted.names(name))
+        .map(TopicRef::Name)
+        .collect();
     let mut queries = Vec::new();
     for (_, topic) in admin.describe_topics(&names, PAGE).await? {
         let topic = topic?;
-        let indexes = topic.partitions.iter().map(|found| found.partition);
-        let indexes = indexes.filter(|index| wanted.allows(&topic.name, *index));
+        let indexes = topic
+            .partitions
+            .iter()
+            .map(|found| found.partition)
+            .filter(|index| wanted.allows(&topic.name, *index));
         queries.extend(
             indexes.map(|index| (TopicPartition::new(topic.name.as_str(), index), wanted.spec)),
         );

@@ -44,11 +44,13 @@ fn groups(arguments: &[String]) -> Result<(), Stop> {
     let properties = connect::command_config(options.text("command-config")?)?;
     connect::block_on(async {
         let admin = connect::admin(options.text("bootstrap-server")?, properties)?;
-        let listed = admin.list_groups(&GroupsFilter::default()).await.map_err(Failure::from);
-        let listed = listed.and_then(|(groups, errors)| match errors.into_iter().next() {
-            None => Ok(groups),
-            Some(error) => Err(Failure::from(error)),
-        });
+        let listed =
+            admin.list_groups(&GroupsFilter::default()).await.map_err(Failure::from).and_then(
+                |(groups, errors)| match errors.into_iter().next() {
+                    None => Ok(groups),
+                    Some(error) => Err(Failure::from(error)),
+                },
+            );
         match listed {
             Ok(groups) => print(groups, &options, only_type),
             Err(failure) => failure.end_command("groups", "org.apache.kafka.tools.GroupsCommand"),

@@ -31,8 +31,10 @@ fn own_zone() -> TimeZone {
 /// has a zone file but no zone name, returns the POSIX rule at the end of that file.
 #[must_use]
 pub fn own_zone_name() -> String {
-    let named = std::env::var("TZ").ok().map(|name| name.trim_start_matches(':').to_owned());
-    let named = named.filter(|name| TimeZone::get(name).is_ok());
+    let named = std::env::var("TZ")
+        .ok()
+        .map(|name| name.trim_start_matches(':').to_owned())
+        .filter(|name| TimeZone::get(name).is_ok());
     named.or_else(system::zone_name).unwrap_or_else(|| "UTC".to_owned())
 }
 

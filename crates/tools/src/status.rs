@@ -56,7 +56,8 @@ fn status(arguments: &[String]) -> Result<(), Stop> {
     let options = parser.parse(arguments)?;
     options.help_or_version(ABOUT)?;
     let target = Target::read(&options)?;
-    let (is_json, watches) = (options.has("json"), options.has("watch"));
+    let is_json = options.has("json");
+    let watches = options.has("watch");
     connect::block_on(async {
         let admin = Admin::new(connect::cluster(None, target.client.clone())?);
         loop {
@@ -129,7 +130,8 @@ impl Target {
         for (key, value) in [("client.id", "ottla-status"), ("enable.metrics.push", "false")] {
             client.entry(key.to_owned()).or_insert_with(|| value.to_owned());
         }
-        let (mut services, mut optional) = (Vec::new(), Vec::new());
+        let mut services = Vec::new();
+        let mut optional = Vec::new();
         for (kind, usual) in USUAL_SERVERS {
             let login = client.remove(&format!("{}.basic.auth.user.info", kind.name()));
             let urls = match options.text(kind.name())? {
@@ -149,7 +151,9 @@ impl Target {
     }
 
     async fn look(&self, admin: &Admin) -> Result<Health, Error> {
-        let (client, services, optional) = (&self.client, &self.services, &self.optional);
+        let client = &self.client;
+        let services = &self.services;
+        let optional = &self.optional;
         Health::look(admin, &Sources { client, services, optional, has_logins: true }).await
     }
 }
@@ -170,8 +174,8 @@ mod tests {
     #[test]
     fn usual_servers_are_asked_only_beside_the_usual_broker() {
         let servers = |arguments: &str| {
-            let (parser, arguments) =
-                (parser(), arguments.split(' ').map(str::to_owned).collect::<Vec<_>>());
+            let parser = parser();
+            let arguments = arguments.split(' ').map(str::to_owned).collect::<Vec<_>>();
             let target = Target::read(&parser.parse(&arguments).unwrap()).unwrap();
             let urls = USUAL_SERVERS
                 .map(|(kind, _)| target.services.get(kind).map(Service::urls).unwrap_or_default());

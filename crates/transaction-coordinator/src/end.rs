@@ -49,9 +49,10 @@ impl TransactionCoordinator {
                 Decision::answer(token, Response::Producer(Ok(producer)))
             }
             Ok(EndStep::Prepare(next)) => {
-                let producer = match end.client_version >= EPOCH_PER_TRANSACTION {
-                    true => next.producer_once_completed(),
-                    false => ProducerEpoch::NONE,
+                let producer = if end.client_version >= EPOCH_PER_TRANSACTION {
+                    next.producer_once_completed()
+                } else {
+                    ProducerEpoch::NONE
                 };
                 let decision = self.write(&end.producer.transactional_id, &next);
                 decision.and_answer(token, Response::Producer(Ok(producer)))
@@ -88,7 +89,8 @@ impl TransactionCoordinator {
         if transaction.state.is_preparing() {
             return Err(ErrorCode::ConcurrentTransactions);
         }
-        let (asked_id, asked_epoch) = (end.producer.producer_id, end.producer.producer_epoch);
+        let asked_id = end.producer.producer_id;
+        let asked_epoch = end.producer.producer_epoch;
         let client = transaction.client();
         let is_current = asked_epoch == client.producer_epoch;
         let follows_versions = transaction.client_version >= EPOCH_PER_TRANSACTION;

@@ -125,7 +125,8 @@ impl Harness {
         client_version: i16,
         partitions: &[i32],
     ) -> ErrorCode {
-        let (producer, partitions) = (named(id, producer), topic(partitions));
+        let producer = named(id, producer);
+        let partitions = topic(partitions);
         match self.ask(Body::AddPartitions { producer, partitions, client_version }) {
             Some(Response::Added(code)) => code,
             other => panic!("not an answer to AddPartitions: {other:?}"),

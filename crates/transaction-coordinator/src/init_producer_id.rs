@@ -47,7 +47,8 @@ impl TransactionCoordinator {
                 self.write(id, &next).and_answer(token, response)
             }
             Ok(InitStep::Keep(next)) => {
-                let (producer, ongoing) = (next.client(), next.producer());
+                let producer = next.client();
+                let ongoing = next.producer();
                 self.write(id, &next).and_answer(token, Response::Kept { producer, ongoing })
             }
             Ok(InitStep::Abort(next)) => {
@@ -64,10 +65,8 @@ impl TransactionCoordinator {
         now: Millis,
     ) -> Result<InitStep, ErrorCode> {
         // Two-phase commit transactions never time out.
-        let timeout_ms = match request.enable_two_phase_commit {
-            true => i32::MAX,
-            false => request.timeout_ms,
-        };
+        let timeout_ms =
+            if request.enable_two_phase_commit { i32::MAX } else { request.timeout_ms };
         let Some(transaction) = self.find(&request.transactional_id) else {
             let Some(producer_id) = fresh else { return Ok(InitStep::NeedsProducerId) };
             let new = Transaction::new(producer_id);
@@ -94,7 +93,8 @@ impl TransactionCoordinator {
         // Accept the current epoch, or the previous epoch if the coordinator's abort used the
         // maximum epoch.
         let is_own = |expected: ProducerEpoch| {
-            let (epoch, current) = (expected.producer_epoch, transaction.producer_epoch);
+            let epoch = expected.producer_epoch;
+            let current = transaction.producer_epoch;
             epoch == current || current == i16::MAX && epoch == transaction.last_epoch
         };
         if transaction.is_exhausted() && request.expected.is_none_or(is_own) {

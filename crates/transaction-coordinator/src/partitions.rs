@@ -45,10 +45,7 @@ impl TransactionCoordinator {
         }
         check_producer(transaction, producer)?;
         // KIP-939: a prepared transaction can only be committed or aborted.
-        match transaction.is_kept() {
-            true => Err(ErrorCode::InvalidTxnState),
-            false => Ok(transaction),
-        }
+        if transaction.is_kept() { Err(ErrorCode::InvalidTxnState) } else { Ok(transaction) }
     }
 
     pub(super) fn verify_partitions(
@@ -59,9 +56,10 @@ impl TransactionCoordinator {
     ) -> Decision<Self> {
         let found = self.mapped(&producer.transactional_id).and_then(|transaction| {
             check_producer(transaction, producer)?;
-            match transaction.state.is_preparing() {
-                true => Err(ErrorCode::ConcurrentTransactions),
-                false => Ok(transaction),
+            if transaction.state.is_preparing() {
+                Err(ErrorCode::ConcurrentTransactions)
+            } else {
+                Ok(transaction)
             }
         });
         let code = |topic: &str, partition: i32| match found {
@@ -87,14 +85,16 @@ pub(super) fn check_producer(
     let client = transaction.client();
     if client.producer_id != producer.producer_id {
         // Another producer has taken over the prepared transaction with a new producer ID.
-        return match transaction.is_kept() && transaction.producer_id == producer.producer_id {
-            true => Err(ErrorCode::ProducerFenced),
-            false => Err(ErrorCode::InvalidProducerIdMapping),
+        return if transaction.is_kept() && transaction.producer_id == producer.producer_id {
+            Err(ErrorCode::ProducerFenced)
+        } else {
+            Err(ErrorCode::InvalidProducerIdMapping)
         };
     }
-    match client.producer_epoch == producer.producer_epoch {
-        true => Ok(()),
-        false => Err(ErrorCode::ProducerFenced),
+    if client.producer_epoch == producer.producer_epoch {
+        Ok(())
+    } else {
+        Err(ErrorCode::ProducerFenced)
     }
 }
 

@@ -54,10 +54,17 @@ impl Record {
             let copy = |bytes: Bytes| Bytes::copy_from_slice(&bytes);
             return Ok(Self::Unknown { key: copy(key), value: value.map(copy) });
         }
-        let value_version = value.as_ref().map(split_number).transpose();
-        let value_version = value_version.map_err(RecordError::Value)?.map(|(version, _)| version);
-        let value = value.as_ref().map(decode_numbered::<TransactionLogValue>).transpose();
-        let value = value.map_err(RecordError::Value)?;
+        let value_version = value
+            .as_ref()
+            .map(split_number)
+            .transpose()
+            .map_err(RecordError::Value)?
+            .map(|(version, _)| version);
+        let value = value
+            .as_ref()
+            .map(decode_numbered::<TransactionLogValue>)
+            .transpose()
+            .map_err(RecordError::Value)?;
         let status = value.as_ref().map(|value| value.transaction_status);
         if let Some(status) = status
             && !State::from_id(status).is_some_and(State::is_recorded)

@@ -195,12 +195,13 @@ impl Transaction {
     /// Returns the client's producer ID and epoch. They differ from the transaction's if a
     /// restarted producer has kept the transaction.
     pub(super) fn client(&self) -> ProducerEpoch {
-        match self.is_kept() {
-            true => ProducerEpoch {
+        if self.is_kept() {
+            ProducerEpoch {
                 producer_id: self.next_producer_id,
                 producer_epoch: self.next_producer_epoch,
-            },
-            false => self.producer(),
+            }
+        } else {
+            self.producer()
         }
     }
 
@@ -297,9 +298,10 @@ impl Transaction {
             next => next,
         };
         // The producer that ends a prepared transaction continues with its own epoch.
-        let (next_producer_id, next_producer_epoch) = match self.is_kept() {
-            true => (self.next_producer_id, bumped(self.next_producer_epoch)?),
-            false => (NO_ID, NO_EPOCH),
+        let (next_producer_id, next_producer_epoch) = if self.is_kept() {
+            (self.next_producer_id, bumped(self.next_producer_epoch)?)
+        } else {
+            (NO_ID, NO_EPOCH)
         };
         Some(Self {
             previous_producer_id: self.producer_id,

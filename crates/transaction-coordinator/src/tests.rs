@@ -41,11 +41,10 @@ fn abort_succeeds_without_a_free_epoch() {
         let last = exhausted(&mut harness);
         assert_eq!(harness.add(ID, last, 2, &[0]), ErrorCode::None);
         record_epoch(&mut harness, i16::MAX);
-        match times_out {
-            true => harness.pass(2 * TIMEOUT_MS),
-            false => {
-                assert_eq!(harness.init(ID, None), Err(ErrorCode::ConcurrentTransactions));
-            }
+        if times_out {
+            harness.pass(2 * TIMEOUT_MS)
+        } else {
+            assert_eq!(harness.init(ID, None), Err(ErrorCode::ConcurrentTransactions));
         }
         let markers = harness.write_markers();
         assert_eq!(markers[0].producer_epoch, i16::MAX);
@@ -65,9 +64,10 @@ fn last_epoch_is_reserved_for_the_coordinator() {
         harness.pass(2 * TIMEOUT_MS);
         harness.write_markers();
         assert_eq!(harness.state(ID), Some("CompleteAbort"));
-        let next = match ends {
-            true => harness.end(ID, producer, 2, false),
-            false => harness.init(ID, Some(producer)),
+        let next = if ends {
+            harness.end(ID, producer, 2, false)
+        } else {
+            harness.init(ID, Some(producer))
         };
         let next = next.expect("it goes on");
         assert_ne!(next.producer_id, producer.producer_id, "under another id");
@@ -148,7 +148,8 @@ fn prepared_transaction_is_ended_by_the_restarted_producer() {
         let mut harness = Harness::new(Config::default());
         let first = harness.init(ID, None).expect("a new producer");
         assert_eq!(harness.add(ID, first, 2, &[0, 1]), ErrorCode::None);
-        let (mut before, mut client) = (first, first);
+        let mut before = first;
+        let mut client = first;
         for comes_back in 1..=3 {
             before = client;
             let Response::Kept { producer, ongoing } = harness.keep(ID) else { panic!("kept") };
@@ -288,7 +289,8 @@ fn end_txn_without_an_open_transaction() {
         assert_eq!(harness.state(ID), Some(state));
         next
     };
-    let (fenced, invalid) = (Err(ErrorCode::ProducerFenced), Err(ErrorCode::InvalidTxnState));
+    let fenced = Err(ErrorCode::ProducerFenced);
+    let invalid = Err(ErrorCode::InvalidTxnState);
     // The expected epoch increase or error for a retried abort, an abort, a retried commit and a
     // commit.
     let cases = [
@@ -298,7 +300,8 @@ fn end_txn_without_an_open_transaction() {
     ];
     for (name, expected) in cases {
         for (index, expected) in expected.into_iter().enumerate() {
-            let (is_repeated, is_commit) = (index % 2 == 0, index >= 2);
+            let is_repeated = index % 2 == 0;
+            let is_commit = index >= 2;
             let mut harness = Harness::new(Config::default());
             let current = state(&mut harness, name);
             let asked = if is_repeated { epoch(current, -1) } else { current };
@@ -538,7 +541,8 @@ fn kafka_log_round_trips_byte_for_byte() {
         let batch = batch.expect("a whole batch");
         for record in batch.records(1 << 20).expect("records").iter() {
             let record = record.expect("a record");
-            let (key, value) = (record.key.expect("a key"), record.value);
+            let key = record.key.expect("a key");
+            let value = record.value;
             let decoded = Record::decode(key.clone(), value.clone()).expect("it is understood");
             let encoded = decoded.encode().expect("it is written");
             assert_eq!(encoded, (key, value), "offset {}", record.offset);

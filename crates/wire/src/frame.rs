@@ -35,9 +35,10 @@ pub fn frame_length(received: &[u8], length_max: usize) -> Result<Option<usize>,
     let Some(prefix) = received.first_chunk::<LENGTH_BYTES>() else { return Ok(None) };
     let length = i32::from_be_bytes(*prefix);
     let length = usize::try_from(length).map_err(|_| FrameError::Negative { length })?;
-    match length > length_max {
-        true => Err(FrameError::TooLarge { length, length_max }),
-        false => Ok(Some(length)),
+    if length > length_max {
+        Err(FrameError::TooLarge { length, length_max })
+    } else {
+        Ok(Some(length))
     }
 }
 

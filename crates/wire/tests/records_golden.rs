@@ -88,7 +88,8 @@ fn writes_uncompressed_batches_byte_for_byte_as_kafka_does() {
             ..BatchOptions::default()
         });
         for index in 0..4 {
-            let (key, value) = (format!("k{index}"), format!("v{index}"));
+            let key = format!("k{index}");
+            let value = format!("v{index}");
             builder
                 .append(NOW + index, Some(key.as_bytes()), Some(value.as_bytes()), &[])
                 .expect("a good record");

@@ -124,7 +124,8 @@ impl Descriptors {
 
     fn admit(&self, file: Arc<dyn File>) -> Arc<OpenFile> {
         let number = self.openings.fetch_add(1, Ordering::Relaxed);
-        let (used, placed) = (AtomicU64::new(number), AtomicU64::new(number));
+        let used = AtomicU64::new(number);
+        let placed = AtomicU64::new(number);
         let admitted = Arc::new(OpenFile { file, number, used, placed });
         // A quarter of the limit always remains, so that a slow reader cannot make every append reopen its files.
         let capacity = self.most.saturating_sub(self.count_pinned()).max(self.most.div_ceil(4));
@@ -188,7 +189,8 @@ mod tests {
     use crate::{Disk, OpenMode};
 
     fn opener(disk: &MemoryDisk, name: &str) -> impl Fn() -> io::Result<Arc<dyn File>> {
-        let (disk, path) = (disk.clone(), Path::new("/").join(name));
+        let disk = disk.clone();
+        let path = Path::new("/").join(name);
         move || disk.open(&path, OpenMode::Create)
     }
 

@@ -40,8 +40,10 @@ fn entries<T>(bytes: Vec<u8>, parse: impl Fn(&str) -> Option<T>) -> Result<Vec<T
         Some(VERSION) => {}
         Some(other) => return Err(format!("unrecognized version {other:?}")),
     }
-    let count = lines.next().and_then(|line| line.parse::<usize>().ok());
-    let count = count.ok_or("its second line is not an entry count")?;
+    let count = lines
+        .next()
+        .and_then(|line| line.parse::<usize>().ok())
+        .ok_or("its second line is not an entry count")?;
     let mut entries = Vec::new();
     for line in lines {
         entries.push(parse(line).ok_or_else(|| format!("malformed line {line:?}"))?);

@@ -21,7 +21,8 @@ impl SteadyClock {
     /// Creates a steady clock that starts at the current wall-clock time of `clock`.
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>) -> Self {
-        let (began_ms, began) = (clock.now_ms(), clock.monotonic());
+        let began_ms = clock.now_ms();
+        let began = clock.monotonic();
         Self { clock, began_ms, began }
     }
 

@@ -174,7 +174,8 @@ impl Browser {
         let request = request.body(body.into()).expect("a valid request");
         let runtime =
             runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-        let (tls, authority) = (self.tls.as_ref(), self.address.to_string());
+        let tls = self.tls.as_ref();
+        let authority = self.address.to_string();
         let answer = runtime.block_on(exchange_over(tls, &authority, request, ANSWER));
         let (head, body) = answer.expect("the console answers").into_parts();
         if let Some(cookie) = head.headers.get("Set-Cookie").and_then(|line| line.to_str().ok()) {

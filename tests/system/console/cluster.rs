@@ -262,7 +262,8 @@ fn a_user_and_an_acl_from_the_console_work_for_a_client() {
 
 #[test]
 fn an_aborted_transaction_lets_readers_go_on_and_fences_its_producer() {
-    let (runtime, setup) = (Runtime::new().expect("a runtime"), with_console(Setup::new()));
+    let runtime = Runtime::new().expect("a runtime");
+    let setup = with_console(Setup::new());
     let node = setup.start();
     let settings = records::at(&setup.address().to_string());
     let own = ("transactional.id".to_owned(), "pay/<b>".to_owned());
@@ -333,8 +334,8 @@ fn a_transaction_that_hangs_is_aborted_only_by_a_user_who_sees_all_transactional
         let arguments = [&[change, "--transactional-id", "*"][..], &others].concat();
         tools.run("acls", &arguments).expect("changed");
     };
-    let (mut browser, page) =
-        (Browser::new(address(&setup)), "/transactions?topic=payments&partition=0&offset=0");
+    let mut browser = Browser::new(address(&setup));
+    let page = "/transactions?topic=payments&partition=0&offset=0";
     acl("--add");
     browser.await_text("/transactions", "Describe on all transactional ids").lacks("payments-0");
     browser.get("/").says("Could not look at open transactions").lacks("holds back");

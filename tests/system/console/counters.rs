@@ -95,7 +95,8 @@ fn rates_and_notes_are_told_only_to_clients_that_ask() {
 fn activity_shows_changes_and_refusals_to_users_who_may_describe_the_cluster() {
     let setup = with_logins(with_console(Setup::new()));
     let node = setup.start();
-    let (admin, bob) = (tools_of(&setup, "admin"), tools_of(&setup, "bob"));
+    let admin = tools_of(&setup, "admin");
+    let bob = tools_of(&setup, "bob");
     admin.create_topic("orders").expect("created");
     node.says("resource=\"Topic:orders\" change=\"create, partitions: 1, replicas: 1\" principal=\"User:admin\"");
     admin

@@ -149,8 +149,8 @@ fn group_of_any_id_shows_its_lag_and_is_reset_and_deleted() {
     commit(&runtime, &setup, &groups, &TopicPartition::new("orders", 0), 7);
     assert!(await_status(&setup, 0, "All is well").contains("121 groups"));
 
-    let (mut browser, path) =
-        (Browser::new(address(&setup)), format!("/groups?id={}", escaped(ID)));
+    let mut browser = Browser::new(address(&setup));
+    let path = format!("/groups?id={}", escaped(ID));
     for list in ["/groups", "/topics/orders/groups"] {
         let page = browser.get(list);
         assert!(
@@ -273,8 +273,8 @@ fn a_broker_that_hangs_leaves_the_figures_of_the_others_on_the_pages() {
         "topics",
         &["--create", "--topic", "orders", "--replica-assignment", "1,3"],
     );
-    let (mut browser, page) =
-        (Browser::new(address(cluster.setup(1))), "/topics/orders/partitions");
+    let mut browser = Browser::new(address(cluster.setup(1)));
+    let page = "/topics/orders/partitions";
     assert!(browser.await_text(page, "1 broker 3 3 0 0").html.contains("/brokers?topic=orders"));
     cluster.signal(3, Signal::STOP);
     browser.get("/topics?sort=bytes").says("orders 2 0 0 B");

@@ -84,13 +84,15 @@ fn users_log_in_at_the_provider_and_only_by_their_own_state_verifier_and_a_valid
     let provider = Provider::start();
     let setup = with_provider(&provider);
     let node = setup.start();
-    let (mut alice, mut bob) = (Browser::new(address(&setup)), Browser::new(address(&setup)));
+    let mut alice = Browser::new(address(&setup));
+    let mut bob = Browser::new(address(&setup));
     let page = alice.get("/topics");
     page.says("Log in at 127.0.0.1").lacks("Password").lacks("Bearer token");
     assert!(page.html.contains("href=\"/login/openid?next=%2Ftopics\""), "{}", page.html);
     assert_eq!(provider.state().requests, 0);
 
-    let (first, second) = (alice.visit(&provider, "alice", 600), alice.visit(&provider, "", 0));
+    let first = alice.visit(&provider, "alice", 600);
+    let second = alice.visit(&provider, "", 0);
     assert_eq!(first.to, format!("http://{}/login/callback", address(&setup)));
     let code = format!("code={}", first.code);
     bob.get("/login");
@@ -132,7 +134,8 @@ fn sessions_behind_a_proxy_end_with_their_token_unless_the_provider_renews_it() 
     let provider = Provider::start();
     let setup = with_provider(&provider).set("ottla.console.url", "https://tools.example.org/k");
     let node = setup.start();
-    let (mut alice, mut bob) = (Browser::new(address(&setup)), Browser::new(address(&setup)));
+    let mut alice = Browser::new(address(&setup));
+    let mut bob = Browser::new(address(&setup));
     assert_eq!(alice.visit(&provider, "", 0).to, "https://tools.example.org/k/login/callback");
     alice.log_in_at(&provider, "alice", 8).says("alice Log out");
     bob.log_in_at(&provider, "bob", 8).says("bob Log out");
@@ -165,7 +168,8 @@ fn pasted_tokens_log_in_under_the_name_that_brokers_read() {
     let mut browser = Browser::new(address(&setup));
     browser.get("/topics").says("Bearer token").lacks("Password");
     let mut paste = |token: &str| browser.post("/login", "bearer", &[("bearer", token)]);
-    let (signed, unsigned) = (signed_token(), unsigned_token("alice", 600.0));
+    let signed = signed_token();
+    let unsigned = unsigned_token("alice", 600.0);
     let pasted = format!("Bearer {signed}\n");
     for wrong in [unsigned.as_str(), "no\u{1}token", "a\"b\\;"] {
         paste(wrong).says("The token is wrong, or has expired.").lacks(wrong);
@@ -192,7 +196,8 @@ fn delegation_tokens_log_in_over_https_with_the_permissions_of_their_owner() {
     let created = tools_of(&setup, "admin").run("delegation-tokens", &create).expect("a token");
     let row = created.lines().find(|line| line.contains("User:admin")).expect("a row");
     let mut words = row.split_whitespace();
-    let (id, hmac) = (words.next().expect("an id"), words.next().expect("a secret"));
+    let id = words.next().expect("an id");
+    let hmac = words.next().expect("a secret");
 
     let root = format!("{CERTIFICATES}/root.pem");
     // No certificate includes the nodes' addresses.

@@ -64,7 +64,8 @@ fn searched(browser: &mut Browser, path: &str) -> Page {
 
 /// Returns the order numbers from all pages of a search.
 fn all_pages(browser: &mut Browser, first: &str) -> Vec<i64> {
-    let (mut found, mut next) = (Vec::new(), Some(first.to_owned()));
+    let mut found = Vec::new();
+    let mut next = Some(first.to_owned());
     while let Some(path) = next {
         let page = searched(browser, &path);
         found.extend(numbers(&page.html));
@@ -79,7 +80,8 @@ fn events_until(setup: &Setup, path: &str, expected: &str) -> (String, String) {
     let mut stream = TcpStream::connect(address(setup)).expect("the console listens");
     stream.set_read_timeout(Some(Duration::from_secs(60))).expect("a timeout");
     write!(stream, "GET {path} HTTP/1.0\r\nHost: {}\r\n\r\n", address(setup)).expect("sent");
-    let (mut text, mut position) = (String::new(), String::new());
+    let mut text = String::new();
+    let mut position = String::new();
     for line in BufReader::new(stream).lines() {
         let line = line.expect("an event in time");
         position = line.strip_prefix("id: ").map_or(position, str::to_owned);
@@ -267,7 +269,8 @@ fn records_are_written_and_read_by_their_schemas() {
         ("protobuf", Schema::new(SchemaType::Protobuf, protobuf)),
         ("json", Schema::new(SchemaType::Json, json)),
     ] {
-        let (page, subject) = (format!("/topics/{topic}"), format!("{topic}-value"));
+        let page = format!("/topics/{topic}");
+        let subject = format!("{topic}-value");
         Client::to(node.address).create_topic(topic, 1, &[]);
         let id = until("the registry takes a schema", || {
             let registry = RegistryClient::new(RegistryClientConfig::new(&url)).expect("a client");

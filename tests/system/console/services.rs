@@ -86,7 +86,8 @@ fn a_sink_that_fails_on_a_record_shows_it_and_runs_again_after_the_mend() {
         .lacks("xyzzy");
     let stored = worker.told("GET", "/connectors/out%20%3Cb%3E/config", "");
     assert!(stored.contains("xyzzy") && stored.contains(r#""tasks.max":"2""#), "{stored}");
-    let (offsets, name) = (format!("{PAGE}&offsets="), [("confirmation", "out <b>")]);
+    let offsets = format!("{PAGE}&offsets=");
+    let name = [("confirmation", "out <b>")];
     browser.get(&offsets).says("\"kafka_offset\":3").says("while the connector is stopped");
     browser.post(PAGE, "stop", &[]);
     browser.await_text(PAGE, "STOPPED");
@@ -240,7 +241,8 @@ fn a_record_leads_to_those_that_came_of_it_and_no_reason_quotes_masked_fields() 
     let order = |after_ms: i64, value: &'static str| {
         ProducerRecord::new("orders", value).with_timestamp(start_ms + after_ms)
     };
-    let (large, small) = (r#"{"total":9}"#, r#"{"total":1}"#);
+    let large = r#"{"total":9}"#;
+    let small = r#"{"total":1}"#;
     write(
         &setup,
         [

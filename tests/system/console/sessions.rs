@@ -16,7 +16,8 @@ fn users_see_and_change_only_what_is_theirs() {
     let node = setup.start();
     let admin = tools_of(&setup, "admin");
     for (user, operation) in [("alice", "All"), ("bob", "DescribeConfigs"), ("bob", "Describe")] {
-        let (topic, principal) = (format!("of-{user}"), format!("User:{user}"));
+        let topic = format!("of-{user}");
+        let principal = format!("User:{user}");
         admin.run("topics", &["--create", "--if-not-exists", "--topic", &topic]).expect("created");
         let acl =
             ["--add", "--allow-principal", &principal, "--operation", operation, "--topic", &topic];
@@ -79,7 +80,8 @@ fn changes_need_the_origin_and_the_token_of_the_console() {
     let setup =
         with_console(Setup::new()).set("ottla.console.url", "https://tools.example.org/kafka");
     let _node = setup.start();
-    let (mut browser, mut other) = (Browser::new(address(&setup)), Browser::new(address(&setup)));
+    let mut browser = Browser::new(address(&setup));
+    let mut other = Browser::new(address(&setup));
     let page = browser.get("/kafka/topics");
     assert!(page.html.contains("href=\"/kafka/groups\""), "{}", page.html);
     let header = |name| page.headers[name].to_str().expect("text");

@@ -50,9 +50,11 @@ fn point_store(folder: &TempDir, target: &str) {
 /// Creates a diskless topic whose partition is on broker 2.
 #[track_caller]
 fn create(cluster: &Cluster, topic: &str, values: &[(&str, &str)]) {
-    let values = values.iter().chain([&DISKLESS]);
-    let values: Vec<String> =
-        values.map(|(key, value)| format!("--config={key}={value}")).collect();
+    let values: Vec<String> = values
+        .iter()
+        .chain([&DISKLESS])
+        .map(|(key, value)| format!("--config={key}={value}"))
+        .collect();
     let mut arguments =
         vec!["--create", "--if-not-exists", "--topic", topic, "--replica-assignment", "2"];
     arguments.extend(values.iter().map(String::as_str));
@@ -149,7 +151,8 @@ fn partition_waits_for_records_that_the_store_lacks_and_then_has_two_replicas() 
 #[test]
 fn transactions_compaction_and_remote_segments_come_along() {
     let (mut cluster, _store) = three_nodes(LONG_SESSION_MS);
-    let (runtime, settings) = (Runtime::new().expect("a runtime"), at(&cluster.bootstrap()));
+    let runtime = Runtime::new().expect("a runtime");
+    let settings = at(&cluster.bootstrap());
     let read = |topic| {
         let found = runtime.block_on(records::read(&settings, topic)).into_iter();
         found.map(|record| (text(record.key.as_ref()), text(record.value.as_ref())))
@@ -177,7 +180,8 @@ fn transactions_compaction_and_remote_segments_come_along() {
     });
     let servers = cluster.bootstrap();
     let (kept, dropped) = runtime.block_on(async {
-        let (kept, dropped) = (payer(&servers, "kept").await, payer(&servers, "dropped").await);
+        let kept = payer(&servers, "kept").await;
+        let dropped = payer(&servers, "dropped").await;
         pay(&kept, "committed").await.commit_transaction().await.expect("committed");
         pay(&dropped, "aborted").await.abort_transaction().await.expect("aborted");
         pay(&kept, "open, then committed").await;

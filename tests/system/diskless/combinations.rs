@@ -110,8 +110,8 @@ fn response_has_no_leader_hint_for_a_partition_without_a_leader() {
     scenario.deployment.stop(1);
     until_true("the partition has no leader", || scenario.partition().leader_id == -1);
     let request = produce_request(TOPIC, batch(&[STRAY.as_bytes()]));
-    let response = scenario.deployment.client(2).call(&request, PRODUCE_VERSION);
-    let response = response.expect("a response");
+    let response =
+        scenario.deployment.client(2).call(&request, PRODUCE_VERSION).expect("a response");
     let partition = &response.responses[0].partition_responses[0];
     assert_eq!(partition.error_code, ErrorCode::NotLeaderOrFollower.code());
     assert_eq!(partition.current_leader, Default::default());

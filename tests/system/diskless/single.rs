@@ -37,8 +37,8 @@ fn topic_is_switched_under_load_and_outlasts_its_disk() {
         let arguments = [&["--topic", TOPIC, "--alter"], change].concat();
         until("the topic is switched", || tools.run("configs", &arguments).ok());
     };
-    let (on, off) =
-        (["--add-config", "ottla.diskless.enable=true"], ["--delete-config", DISKLESS.0]);
+    let on = ["--add-config", "ottla.diskless.enable=true"];
+    let off = ["--delete-config", DISKLESS.0];
     let node = setup.start();
     Client::to(node.address).create_topic(TOPIC, 2, &[]);
     let writer = Writer::start(node.address.to_string(), TOPIC, 2);
@@ -51,7 +51,8 @@ fn topic_is_switched_under_load_and_outlasts_its_disk() {
     node.kill();
     let node = setup.start();
     let journal = || files(&store.join("wal"));
-    let (earlier, mut written) = (journal(), BTreeSet::new());
+    let earlier = journal();
+    let mut written = BTreeSet::new();
     switch(&on);
     until_true("the journal grows", || {
         written.extend(journal().difference(&earlier).cloned());

@@ -44,16 +44,20 @@ pub struct Acknowledged {
 impl Writer {
     /// Starts writing round-robin to the topic's partitions.
     pub fn start(servers: String, topic: &'static str, partitions: i32) -> Self {
-        let (count, is_over) = (Arc::new(AtomicI64::new(0)), Arc::new(AtomicBool::new(false)));
-        let (next, stops) = (Arc::clone(&count), Arc::clone(&is_over));
+        let count = Arc::new(AtomicI64::new(0));
+        let is_over = Arc::new(AtomicBool::new(false));
+        let next = Arc::clone(&count);
+        let stops = Arc::clone(&is_over);
         let writing = async move {
             let config = PATIENT.into_iter().chain([("bootstrap.servers", servers.as_str())]);
-            let producer = Producer::new(ProducerConfig::from_pairs(config).expect("valid"));
-            let (producer, mut numbers) = (producer.expect("a producer"), Numbers::new());
+            let producer = Producer::new(ProducerConfig::from_pairs(config).expect("valid"))
+                .expect("a producer");
+            let mut numbers = Numbers::new();
             let mut pace = interval(PACE);
             pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
             while !stops.load(SeqCst) {
-                let (first, mut deliveries) = (next.load(SeqCst), Vec::new());
+                let first = next.load(SeqCst);
+                let mut deliveries = Vec::new();
                 for (number, index) in
                     (first..first + RECORDS_PER_ROUND).zip((0..partitions).cycle())
                 {

@@ -34,7 +34,8 @@ impl Load {
     pub fn start(runtime: &Runtime, cluster: &Cluster) -> Load {
         let _inside = runtime.enter();
         let servers = cluster.bootstrap();
-        let (is_over, sent) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
+        let is_over = Arc::new(AtomicBool::new(false));
+        let sent = Arc::new(AtomicUsize::new(0));
         let write = write(servers.clone(), Arc::clone(&is_over), Arc::clone(&sent));
         let written = runtime.spawn(write);
         let read = runtime.spawn(read(servers.clone(), Arc::clone(&is_over), sent));
@@ -99,7 +100,8 @@ async fn in_order(servers: &str, count: usize) {
     ]);
     let mut consumer = Consumer::new(config.expect("good properties")).expect("a consumer");
     consumer.subscribe([COPY]).await.expect("subscribed");
-    let (mut next, begun) = (0, tokio::time::Instant::now());
+    let mut next = 0;
+    let begun = tokio::time::Instant::now();
     while next < count {
         for record in consumer.poll(Duration::from_millis(100)).await.expect("readable") {
             let value = record.value.expect("a value");
@@ -122,7 +124,8 @@ async fn write(servers: String, is_over: Arc<AtomicBool>, sent: Arc<AtomicUsize>
     let properties = properties.map(|(key, value)| (key.to_owned(), value.to_owned()));
     let config = ProducerConfig::from_properties(&BTreeMap::from(properties));
     let producer = Producer::new(config.expect("good properties").config).expect("a producer");
-    let (mut deliveries, mut pace) = (Vec::new(), tokio::time::interval(PACE));
+    let mut deliveries = Vec::new();
+    let mut pace = tokio::time::interval(PACE);
     while !is_over.load(Ordering::Relaxed) {
         let record = ProducerRecord::new(TOPIC, deliveries.len().to_string());
         deliveries.push(producer.send(record).await.expect("room"));

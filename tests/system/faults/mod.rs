@@ -146,15 +146,14 @@ fn faults_of_one_node_cost_no_record_and_little_time() {
     assert!(!faults.is_empty(), "the faults are {FAULTS:?}");
     let mut planned = faults.clone();
     while !planned.is_empty() || begun.elapsed() < duration {
-        let fault = match planned.is_empty() {
-            true => faults[random.below(faults.len())],
-            false => planned.remove(0),
-        };
+        let fault =
+            if planned.is_empty() { faults[random.below(faults.len())] } else { planned.remove(0) };
         if !means.allow(fault) {
             continue;
         }
         let silence = happen(&mut cluster, &probe, fault, &means);
-        let (at, silent_ms) = (begun.elapsed().as_secs_f64(), silence.as_millis());
+        let at = begun.elapsed().as_secs_f64();
+        let silent_ms = silence.as_millis();
         println!("{at:5.1} s: {fault:?}, silent for {silent_ms} ms");
         silences.entry(fault).or_default().push(silence);
     }
@@ -162,7 +161,8 @@ fn faults_of_one_node_cost_no_record_and_little_time() {
     load.finish(&runtime, &cluster);
     for (fault, mut silences) in silences {
         silences.sort();
-        let (median, longest) = (silences[silences.len() / 2], silences[silences.len() - 1]);
+        let median = silences[silences.len() / 2];
+        let longest = silences[silences.len() - 1];
         println!(
             "{fault:?}: {} times, silent for {} ms, at most {} ms",
             silences.len(),

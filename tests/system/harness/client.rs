@@ -256,8 +256,10 @@ impl Client {
         let end = self.end_offset(topic);
         let mut values = Vec::new();
         while (values.len() as i64) < end {
-            let next = self.fetch(topic, values.len() as i64).expect("an answer");
-            let next = next.unwrap_or_else(|code| panic!("{topic} gives error code {code}"));
+            let next = self
+                .fetch(topic, values.len() as i64)
+                .expect("an answer")
+                .unwrap_or_else(|code| panic!("{topic} gives error code {code}"));
             assert!(!next.is_empty(), "{topic} ends at {} and not at {end}", values.len());
             values.extend(next);
         }

@@ -94,7 +94,8 @@ impl Cluster {
     /// Starts an additional node that is not a voter, and returns its ID.
     #[track_caller]
     pub fn join(&mut self) -> i32 {
-        let (id, setup) = (self.setups.len() + 1, Setup::new());
+        let id = self.setups.len() + 1;
+        let setup = Setup::new();
         let file = configuration(id, &setup, &self.shared);
         let setup = setup.file(&file);
         format(&setup, &["--no-initial-controllers"]);
@@ -149,7 +150,8 @@ impl Cluster {
 
     fn try_tool_at(&self, id: i32, verb: &str, arguments: &[&str]) -> Result<String, String> {
         let mut command = self.setups[index(id)].command();
-        let (own, servers) = (&[verb][..], ["--bootstrap-server", &self.bootstrap()]);
+        let own = &[verb][..];
+        let servers = ["--bootstrap-server", &self.bootstrap()];
         // Kafka's cluster tool expects the servers after its subcommand, and the features tool
         // before it.
         let parts = match verb {
@@ -159,9 +161,10 @@ impl Cluster {
         command.args(parts.concat());
         let output = command.output().expect("the tool starts");
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        match output.status.success() {
-            true => Ok(text),
-            false => Err(text + &String::from_utf8_lossy(&output.stderr)),
+        if output.status.success() {
+            Ok(text)
+        } else {
+            Err(text + &String::from_utf8_lossy(&output.stderr))
         }
     }
 

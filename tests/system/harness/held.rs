@@ -20,8 +20,10 @@ impl Held {
         let is_named = |path: &Path| {
             fs::read_to_string(path.join("comm")).is_ok_and(|comm| comm.trim_end() == name)
         };
-        let path = threads.map(|thread| thread.path()).find(|path| is_named(path));
-        let path = path.expect("a thread of that name");
+        let path = threads
+            .map(|thread| thread.path())
+            .find(|path| is_named(path))
+            .expect("a thread of that name");
         let number = path.file_name().and_then(|name| name.to_str()?.parse().ok());
         let thread = Pid::from_raw(number.expect("threads are named by numbers"));
         // A thread that is suspended while busy might hold a lock that other threads need.

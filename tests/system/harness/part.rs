@@ -60,7 +60,8 @@ impl Part {
         let text = format!("listeners=http://{}\n{}", self.address, self.settings);
         let file = self.process.folder.join(&self.process.arguments[1]);
         fs::write(file, text).expect("a writable folder");
-        let (address, ready) = (self.address, self.ready);
+        let address = self.address;
+        let ready = self.ready;
         self.process
             .start(|_| ask(address, "GET", ready, "").is_some_and(|(status, _)| status == 200));
     }
@@ -87,9 +88,10 @@ impl Part {
         command.args(["sql", &format!("http://{}", self.address), "-o", "csv", "-e", statements]);
         let output = command.output().expect("the prompt starts");
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        match output.status.success() {
-            true => Ok(text(&output.stdout)),
-            false => Err(text(&output.stdout) + &text(&output.stderr)),
+        if output.status.success() {
+            Ok(text(&output.stdout))
+        } else {
+            Err(text(&output.stdout) + &text(&output.stderr))
         }
     }
 

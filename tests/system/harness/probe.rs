@@ -80,8 +80,7 @@ impl Probe {
         fault();
         self.settled(Instant::now());
         let acknowledged = self.shared.acknowledged.lock().expect("no panic");
-        let since = acknowledged.iter().filter(|at| **at >= begun).copied();
-        let since: Vec<Instant> = since.collect();
+        let since: Vec<Instant> = acknowledged.iter().filter(|at| **at >= begun).copied().collect();
         since.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default()
     }
 
@@ -139,7 +138,8 @@ impl Shared {
                 if let Some(stream) = leader.stream.take() {
                     let _ = stream.shutdown(Shutdown::Both);
                 }
-                (leader.epoch, leader.id) = (found.leader_epoch, found.leader_id);
+                leader.epoch = found.leader_epoch;
+                leader.id = found.leader_id;
             }
         }
         Ok(())

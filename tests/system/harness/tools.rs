@@ -30,10 +30,7 @@ impl<'a> Tools<'a> {
         let Output { status, stdout, stderr } =
             command.arg(path).args(arguments).output().expect("the tool starts");
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        match status.success() {
-            true => Ok(text(&stdout)),
-            false => Err(text(&stdout) + &text(&stderr)),
-        }
+        if status.success() { Ok(text(&stdout)) } else { Err(text(&stdout) + &text(&stderr)) }
     }
 
     /// Creates a topic.

@@ -96,8 +96,8 @@ impl Shop {
 
     /// Starts the application.
     fn work(&mut self) {
-        let (servers, state) =
-            (self.setup.address().to_string(), self.setup.folder().join("state"));
+        let servers = self.setup.address().to_string();
+        let state = self.setup.folder().join("state");
         self.application = Some(self.runtime.block_on(application::start(&servers, &state)));
     }
 

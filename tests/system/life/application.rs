@@ -132,8 +132,10 @@ fn runs_until_it_is_stopped() {
         println!("skipped: this is the entry point of a process that another test starts");
         return;
     };
-    let levels = std::env::var("OTTLA_LOG").ok().and_then(|levels| levels.parse::<Targets>().ok());
-    let levels = levels.unwrap_or_else(|| Targets::new().with_default(LevelFilter::INFO));
+    let levels = std::env::var("OTTLA_LOG")
+        .ok()
+        .and_then(|levels| levels.parse::<Targets>().ok())
+        .unwrap_or_else(|| Targets::new().with_default(LevelFilter::INFO));
     let lines = tracing_subscriber::fmt::layer().with_ansi(false);
     tracing_subscriber::registry().with(lines).with(levels).init();
     let registry = std::env::var(REGISTRY).expect("an address");

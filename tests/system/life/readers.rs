@@ -37,8 +37,8 @@ impl Reader {
         // With the consumer protocol, the broker controls these settings.
         let session = [("session.timeout.ms", "3000"), ("heartbeat.interval.ms", "500")];
         let session = session.into_iter().filter(|_| protocol == "classic");
-        let own = own.into_iter().chain(session);
-        let own = own.map(|(key, value)| (key.to_owned(), value.to_owned()));
+        let own =
+            own.into_iter().chain(session).map(|(key, value)| (key.to_owned(), value.to_owned()));
         let settings: Settings = settings.iter().cloned().chain(own).collect();
         let seen = Arc::default();
         let member = Member::start(runtime, &settings, &seen);
@@ -49,8 +49,10 @@ impl Reader {
     pub fn missing(&self, clicks: usize) -> Option<String> {
         assert!(!self.member.task.is_finished(), "the {} reader has ended", self.protocol);
         let seen = self.seen.lock().expect("no panic");
-        let missing = (0..clicks).map(|number| number.to_string());
-        let missing: Vec<String> = missing.filter(|number| !seen.contains(number)).collect();
+        let missing: Vec<String> = (0..clicks)
+            .map(|number| number.to_string())
+            .filter(|number| !seen.contains(number))
+            .collect();
         let first = missing.first()?;
         Some(format!("{} clicks from {first} on, by {}", missing.len(), self.protocol))
     }

@@ -31,7 +31,8 @@ impl Results {
     /// Reads up to the current end offsets.
     pub fn read_on(&mut self, runtime: &Runtime) {
         for record in runtime.block_on(read_on(&mut self.consumer, self.topic)) {
-            let (key, value) = (text(record.key.as_ref()), text(record.value.as_ref()));
+            let key = text(record.key.as_ref());
+            let value = text(record.value.as_ref());
             *self.each.entry(format!("{key} {value}")).or_default() += 1;
             self.latest.insert(key, value);
         }
@@ -73,10 +74,14 @@ pub fn difference<T: PartialEq + std::fmt::Debug>(
     found: &BTreeMap<String, T>,
     expected: &BTreeMap<String, T>,
 ) -> Option<String> {
-    let wrong = expected.iter().filter(|(key, value)| found.get(*key) != Some(value));
-    let wrong = wrong.map(|(key, value)| format!("{key}: {value:?}, not {:?}", found.get(key)));
-    let more = found.iter().filter(|(key, _)| !expected.contains_key(*key));
-    let more = more.map(|(key, value)| format!("{key}: {value:?} is too much"));
+    let wrong = expected
+        .iter()
+        .filter(|(key, value)| found.get(*key) != Some(value))
+        .map(|(key, value)| format!("{key}: {value:?}, not {:?}", found.get(key)));
+    let more = found
+        .iter()
+        .filter(|(key, _)| !expected.contains_key(*key))
+        .map(|(key, value)| format!("{key}: {value:?} is too much"));
     let all: Vec<String> = wrong.chain(more).collect();
     let shown = &all[..all.len().min(5)];
     (!all.is_empty()).then(|| format!("{what}, {} differ:\n  {}", all.len(), shown.join("\n  ")))

@@ -109,13 +109,15 @@ impl Writer {
 
     /// Writes until `is_over` is set, and waits for all acknowledgments.
     async fn write(mut self, is_over: Arc<AtomicBool>) -> Writer {
-        let (mut pace, mut others) = (tokio::time::interval(PACE), Vec::new());
+        let mut pace = tokio::time::interval(PACE);
+        let mut others = Vec::new();
         let mut sent: Vec<(Order, Delivery)> = Vec::new();
         while !is_over.load(Ordering::Relaxed) {
             pace.tick().await;
             let id = (self.orders.len() + sent.len()) as i64;
             // Consecutive orders have different customers and amounts.
-            let (customer, amount) = (format!("customer-{}", id * 7 % CUSTOMERS), 1 + id * 13 % 97);
+            let customer = format!("customer-{}", id * 7 % CUSTOMERS);
+            let amount = 1 + id * 13 % 97;
             self.last_ms = self.last_ms.max(now_ms());
             let value = self.value(id, amount).await;
             let record = ProducerRecord::new("orders", value).with_key(customer.clone());

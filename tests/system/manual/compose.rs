@@ -88,8 +88,8 @@ fn check_ports(file: &str, hosts: [Ipv4Addr; 3]) {
 
 #[test]
 fn the_nodes_of_the_compose_file_form_a_cluster_that_outlives_a_restart_and_one_of_them() {
-    let (file, folder) =
-        (read("packaging/docker-compose.yml"), tempfile::tempdir().expect("a folder"));
+    let file = read("packaging/docker-compose.yml");
+    let folder = tempfile::tempdir().expect("a folder");
     let hosts = NAMES.map(|_| own_host());
     let run = |script: &str| shell::run(folder.path(), script);
 

@@ -41,7 +41,8 @@ impl Scraped {
     /// Returns the metrics and labels in a query and its surrounding text that were not scraped.
     /// `name_*` matches a family of metrics.
     fn lacks(&self, query: &str) -> Vec<String> {
-        let (mut missing, mut known) = (Vec::new(), BTreeSet::new());
+        let mut missing = Vec::new();
+        let mut known = BTreeSet::new();
         for name in matches(r"\b((?:kafka|ottla)_\w+\*?)", query) {
             let fits = |found: &str| {
                 name.strip_suffix('*').map_or(found == name, |family| found.starts_with(family))

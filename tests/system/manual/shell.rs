@@ -19,10 +19,7 @@ pub fn attempt(folder: &Path, script: &str) -> Result<String, String> {
     command.env("PATH", search_path()).current_dir(folder);
     let Output { status, stdout, stderr } = command.output().expect("timeout can be started");
     let said = String::from_utf8_lossy(&stdout).into_owned();
-    match status.success() {
-        true => Ok(said),
-        false => Err(said + &String::from_utf8_lossy(&stderr)),
-    }
+    if status.success() { Ok(said) } else { Err(said + &String::from_utf8_lossy(&stderr)) }
 }
 
 /// Runs commands that must succeed.

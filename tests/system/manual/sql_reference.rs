@@ -34,8 +34,8 @@ fn formats() -> String {
                 support::check(&kind.into(), &[&Column::value("A", one.clone())], false).is_ok()
             })
         };
-        let (first, second) =
-            (Column::value("A", SqlType::String), Column::value("B", SqlType::String));
+        let first = Column::value("A", SqlType::String);
+        let second = Column::value("B", SqlType::String);
         let simple = [SqlType::Decimal(4, 2), SqlType::Boolean, SqlType::Date, SqlType::Timestamp];
         let nested =
             [SqlType::array(SqlType::String), SqlType::map(SqlType::String, SqlType::String)];
@@ -61,11 +61,14 @@ fn functions(all: &Functions, title: &str, is_listed: impl Fn(&str) -> bool) -> 
     let mut text = format!("\n## {title}\n\n| function | gives | takes |\n|---|---|---|\n");
     let names: BTreeSet<&str> = all.names().filter(|name| is_listed(name)).collect();
     for name in names {
-        let forms = all.forms(name).into_iter().map(|(signature, result)| match result {
-            Some(result) => format!("`({signature})` → `{result}`"),
-            None => format!("`({signature})`"),
-        });
-        let mut forms: Vec<String> = forms.collect();
+        let mut forms: Vec<String> = all
+            .forms(name)
+            .into_iter()
+            .map(|(signature, result)| match result {
+                Some(result) => format!("`({signature})` → `{result}`"),
+                None => format!("`({signature})`"),
+            })
+            .collect();
         forms.dedup();
         if forms.is_empty() {
             forms.push("[a lambda](#expressions)".to_owned());
@@ -98,8 +101,8 @@ fn the_reference_of_sql_is_current() {
 #[test]
 fn the_reference_of_sql_has_an_example_of_each_statement_and_names_each_property() {
     let page = read(&format!("docs/{PAGE}"));
-    let examples = script_as_written(&blocks(&page, "sql"), &mut HashMap::new());
-    let examples = examples.unwrap_or_else(|error| panic!("{error}"));
+    let examples = script_as_written(&blocks(&page, "sql"), &mut HashMap::new())
+        .unwrap_or_else(|error| panic!("{error}"));
     let shown: BTreeSet<&str> =
         examples.iter().filter_map(|example| example.text().split_whitespace().next()).collect();
     assert_eq!(shown, STATEMENTS.iter().copied().collect::<BTreeSet<&str>>());

@@ -16,7 +16,8 @@ use crate::tiered::stage::{QUICK, TIERED, TOPIC, offloaded, read, write};
 
 #[test]
 fn three_nodes_come_back_as_one_that_grows_again() {
-    let (bucket, folder) = (Bucket::start(), tempfile::tempdir().expect("a temporary directory"));
+    let bucket = Bucket::start();
+    let folder = tempfile::tempdir().expect("a temporary directory");
     let (store, url, endpoint) = match &bucket {
         Some(bucket) => (bucket.store("east"), format!("s3://{NAME}/east"), bucket.endpoint()),
         None => (store(folder.path()), url(folder.path()), String::new()),
@@ -58,13 +59,14 @@ fn three_nodes_come_back_as_one_that_grows_again() {
     let listeners = format!("listeners=PLAINTEXT://{host}:9092,CONTROLLER://{host}:9093");
     let own = [&listeners, "node.id=7", "controller.listener.names=CONTROLLER", "log.dirs=one,two"];
     let own = own.into_iter().chain(QUICK.lines()).flat_map(|line| ["--override", line]);
-    let said = run(&first, &["--from", &url].into_iter().chain(own).collect::<Vec<_>>());
-    let said = said.expect("restored");
+    let said = run(&first, &["--from", &url].into_iter().chain(own).collect::<Vec<_>>())
+        .expect("restored");
     has(&said, &["as node 7", "log.cleaner.backoff.ms of broker 2"]);
     let printed = said.lines().find(|line| line.contains(" start --")).expect("a command");
     let first = first.shell(&format!("{environment}\n[ $2 = start ] && exec {printed}"));
     let restored = first.start();
-    let (mut client, runtime) = (Client::to(restored.address), Runtime::new().expect("a runtime"));
+    let mut client = Client::to(restored.address);
+    let runtime = Runtime::new().expect("a runtime");
     write(&mut client, 205..305);
     offloaded(&mut client, 305);
     read(&mut client, 0..305);
@@ -72,7 +74,8 @@ fn three_nodes_come_back_as_one_that_grows_again() {
     assert_eq!(committed(&first, "readers", TOPIC), Some(150));
 
     let second = machine();
-    let (address, data) = (second.address(), second.data.display().to_string());
+    let address = second.address();
+    let data = second.data.display().to_string();
     let second = second.file(&format!(
         "process.roles=broker,controller\nnode.id=8\nlisteners=PLAINTEXT://{address},CONTROLLER://{}:9093\n\
          controller.listener.names=CONTROLLER\ncontroller.quorum.bootstrap.servers={host}:9093\n\

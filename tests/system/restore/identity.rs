@@ -56,7 +56,8 @@ fn is_acknowledged(client: &mut Client, topic: &str) -> bool {
 fn wrong_prefix_is_rejected_and_a_copy_of_the_bucket_is_accepted() {
     for lines in ["", NO_SNAPSHOTS] {
         let setup = stopped(lines);
-        let (bucket, other) = (folder(&setup), setup.folder().join("other"));
+        let bucket = folder(&setup);
+        let other = setup.folder().join("other");
         let setup = setup.set(URL, url(&other));
         has(&setup.fail().output, &["has no identity.json", REPLACE]);
         assert!(!other.exists(), "the node wrote to the wrong bucket");
@@ -88,7 +89,8 @@ fn directory_that_is_unmounted_under_a_running_node_is_not_written_to() {
     let running = setup.start();
     let mut client = Client::to(running.address);
     append(&mut client, "orders", &["second"]);
-    let (bucket, unmounted) = (folder(&setup), setup.folder().join("unmounted"));
+    let bucket = folder(&setup);
+    let unmounted = setup.folder().join("unmounted");
     fs::rename(&bucket, &unmounted).expect("moved");
     assert!(!is_acknowledged(&mut client, "orders"));
     running.says("has no identity.json");
@@ -110,7 +112,8 @@ fn directory_that_is_unmounted_under_a_running_node_is_not_written_to() {
 #[test]
 fn unreachable_bucket_holds_up_only_the_topics_that_need_it() {
     let setup = stopped("");
-    let (bucket, away) = (folder(&setup), setup.folder().join("away"));
+    let bucket = folder(&setup);
+    let away = setup.folder().join("away");
     fs::rename(&bucket, &away).expect("moved");
     fs::write(&bucket, "").expect("a file at which every request fails");
     let running = setup.start();
@@ -180,7 +183,8 @@ fn bucket_with_only_remote_segments_is_adopted() {
 #[test]
 fn broker_with_a_wrong_prefix_does_not_join_its_cluster() {
     let root = tempfile::tempdir().expect("a temporary directory");
-    let (bucket, other) = (root.path().join("bucket"), root.path().join("other"));
+    let bucket = root.path().join("bucket");
+    let other = root.path().join("other");
     let settings = format!("{QUICK}{OFTEN}{URL}={}\n", url(&bucket));
     let mut cluster = Cluster::start(3, Voters::InLog, &settings);
     cluster.client(1).create_replicated("orders", (1, 1), &[DISKLESS]);
@@ -199,7 +203,8 @@ fn broker_with_a_wrong_prefix_does_not_join_its_cluster() {
 fn iceberg_tables_are_not_written_to_a_wrong_prefix() {
     let setup = Setup::new();
     let listener = format!("{}:8181", setup.address().ip());
-    let (bucket, other) = (folder(&setup), setup.folder().join("other"));
+    let bucket = folder(&setup);
+    let other = setup.folder().join("other");
     let setup = setup.set("ottla.iceberg.listener", listener).set(URL, url(&bucket));
     let running = setup.start();
     Client::to(running.address).create_topic("events", 1, &[("ottla.iceberg.mode", "raw")]);

@@ -16,9 +16,12 @@ use crate::tiered::stage::{EARLIEST, TIERED, TOPIC, files, offloaded, offset_at,
 
 #[test]
 fn older_snapshots_are_made_to_fit_transactions_offsets_and_segments() {
-    let (setup, runtime) = (node(""), Runtime::new().expect("a runtime"));
-    let (lost, root) = (setup.start(), folder(&setup));
-    let (address, mut client) = (lost.address, Client::to(lost.address));
+    let setup = node("");
+    let runtime = Runtime::new().expect("a runtime");
+    let lost = setup.start();
+    let root = folder(&setup);
+    let address = lost.address;
+    let mut client = Client::to(lost.address);
     client.create_topic(TOPIC, 1, &TIERED);
     client.create_topic("ledger", 1, &[SNAPSHOTS]);
     let ids = [TOPIC, "ledger"].map(|topic| topic_id(address, topic));
@@ -77,7 +80,8 @@ fn diskless_topic_that_was_just_created_loses_nothing() {
     lost.kill();
     fs::remove_dir_all(&setup.data).expect("removed");
     restore(&setup, &[]).expect("restored");
-    let (restored, runtime) = (setup.start(), Runtime::new().expect("a runtime"));
+    let restored = setup.start();
+    let runtime = Runtime::new().expect("a runtime");
     assert_eq!(values(&runtime, restored.address, "orders"), ["acknowledged"]);
 }
 

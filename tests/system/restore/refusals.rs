@@ -75,13 +75,16 @@ fn restore_names_what_is_wrong_and_can_be_run_again() {
     has(&setup.fail().output, &["a restore into it has not ended"]);
     let segments = root.join(format!("{TOPIC}-{tiered}"));
     let second = chosen(&segments, |name, _| name.starts_with(&format!("0/{:020}", 20)));
-    let records = second.iter().find(|path| path.extension().is_some_and(|end| end == "log"));
-    let records = records.expect("a segment");
+    let records = second
+        .iter()
+        .find(|path| path.extension().is_some_and(|end| end == "log"))
+        .expect("a segment");
     fs::remove_file(records).expect("removed");
     has(&restore(&setup, &[]).expect_err("a hole"), &[&url(records), "--skip-damaged"]);
     let said = restore(&setup, &["--skip-damaged"]).expect("restored");
     has(&said, &[&url(records), "the offsets 20 to 39"]);
-    let (restored, runtime) = (setup.start(), Runtime::new().expect("a runtime"));
+    let restored = setup.start();
+    let runtime = Runtime::new().expect("a runtime");
     assert_eq!(values(&runtime, restored.address, "ledger"), ["kept"]);
     assert_eq!(values(&runtime, restored.address, TOPIC).len(), 105);
 }
@@ -89,7 +92,8 @@ fn restore_names_what_is_wrong_and_can_be_run_again() {
 #[test]
 fn nodes_of_other_histories_leave_a_store_alone() {
     let (lost, _) = stopped();
-    let (root, key) = (folder(&lost), "ottla.remote.storage.url");
+    let root = folder(&lost);
+    let key = "ottla.remote.storage.url";
     let before = objects(&root);
     let new = node("").set(key, url(&root));
     has(&new.fail().output, &["and this is cluster", "ottla storage restore --from"]);
@@ -143,12 +147,14 @@ fn running_cluster_is_restored_only_from_a_copy_of_its_bucket() {
     running.kill();
     copy(&folder(&living), &folder(&trial));
     let running = living.start();
-    let (identity, aside) = (folder(&trial).join("identity.json"), trial.folder().join("aside"));
+    let identity = folder(&trial).join("identity.json");
+    let aside = trial.folder().join("aside");
     fs::rename(&identity, &aside).expect("moved");
     has(&restore(&trial, &["--force"]).expect_err("a partial copy"), &["incomplete bucket"]);
     fs::rename(&aside, &identity).expect("moved");
     restore(&trial, &[]).expect("restored");
-    let (restored, runtime) = (trial.start(), Runtime::new().expect("a runtime"));
+    let restored = trial.start();
+    let runtime = Runtime::new().expect("a runtime");
     for (address, value) in [(restored.address, "trial"), (running.address, "second")] {
         append(&mut Client::to(address), "orders", &[value]);
         assert_eq!(values(&runtime, address, "orders"), ["first", value]);

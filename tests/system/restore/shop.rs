@@ -27,7 +27,8 @@ const RECORDS: [&str; 15] = [
 fn shop_goes_on_where_it_was_lost() {
     let mut shop = Shop::start(node(""));
     shop.begin();
-    let (names, snapshots) = (inventory::of(&shop), format!("{}={}", SNAPSHOTS.0, SNAPSHOTS.1));
+    let names = inventory::of(&shop);
+    let snapshots = format!("{}={}", SNAPSHOTS.0, SNAPSHOTS.1);
     shop.stop_work();
     shop.connect.process.stop();
     for topic in RECORDS.into_iter().chain(["SUMS", "TENS"]) {

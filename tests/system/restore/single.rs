@@ -47,7 +47,8 @@ fn secured() -> Setup {
          org.apache.kafka.common.security.scram.ScramLoginModule required;\n\
          authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\nsuper.users=User:ANONYMOUS",
     );
-    let (address, host) = (setup.address(), *setup.address().ip());
+    let address = setup.address();
+    let host = *setup.address().ip();
     setup.set("listeners", format!("PLAINTEXT://{address},LOGIN://{host}:{LOGIN}"))
 }
 
@@ -59,9 +60,11 @@ fn answers(setup: &Setup) -> Vec<String> {
 
 #[test]
 fn killed_node_comes_back_with_all_that_it_had_and_goes_on() {
-    let (setup, runtime) = (secured(), Runtime::new().expect("a runtime"));
+    let setup = secured();
+    let runtime = Runtime::new().expect("a runtime");
     let lost = setup.start();
-    let (address, mut client) = (lost.address, Client::to(lost.address));
+    let address = lost.address;
+    let mut client = Client::to(lost.address);
     client.create_topic(TOPIC, 1, &TIERED);
     client.create_topic("quiet", 1, &[("remote.storage.enable", "true")]);
     client.create_topic("table", 2, &[("cleanup.policy", "compact")]);
@@ -86,8 +89,8 @@ fn killed_node_comes_back_with_all_that_it_had_and_goes_on() {
     let open = runtime.block_on(async {
         let open = begin(address, "open", "ledger", "never committed").await;
         let offset = OffsetAndMetadata { offset: 99, ..OffsetAndMetadata::default() };
-        let (offsets, group) =
-            ([(TopicPartition::new(TOPIC, 0), offset)], GroupMetadata::new("readers"));
+        let offsets = [(TopicPartition::new(TOPIC, 0), offset)];
+        let group = GroupMetadata::new("readers");
         open.send_offsets_to_transaction(&offsets, &group).await.expect("taken");
         (open, begin(address, "diskless", "orders", "never committed").await)
     });

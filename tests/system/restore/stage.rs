@@ -59,7 +59,8 @@ pub fn run(setup: &Setup, arguments: &[&str]) -> Result<String, String> {
 
 /// Restores the data of a [`node`] from its bucket.
 pub fn restore(setup: &Setup, further: &[&str]) -> Result<String, String> {
-    let (url, data) = (url(&folder(setup)), format!("log.dirs={}", setup.data.display()));
+    let url = url(&folder(setup));
+    let data = format!("log.dirs={}", setup.data.display());
     run(setup, &[&["--from", &url, "--override", &data], further].concat())
 }
 
@@ -124,7 +125,8 @@ pub async fn begin(address: SocketAddr, id: &str, topic: &str, value: &str) -> P
 /// selects.
 #[track_caller]
 pub fn settle(store: &Arc<dyn ObjectStore>, address: SocketAddr, wanted: impl Fn(&str) -> bool) {
-    let (runtime, mut client) = (Runtime::new().expect("a runtime"), Client::to(address));
+    let runtime = Runtime::new().expect("a runtime");
+    let mut client = Client::to(address);
     // A metadata image that contains this topic also contains all earlier changes.
     let mark = format!("mark-{}", crate::harness::client::now_ms());
     client.create_topic(&mark, 1, &[]);

@@ -253,8 +253,11 @@ impl SqlNode {
             |topic: &str| topic.starts_with(&prefix) && !topic.ends_with("-changelog");
         let source_ends = self.end_offsets(is_source).await?;
         let is_idle = || async {
-            let committed = self.admin.list_group_offsets(&group, None).await.map_err(text)?;
-            let committed: BTreeMap<_, _> = committed
+            let committed: BTreeMap<_, _> = self
+                .admin
+                .list_group_offsets(&group, None)
+                .await
+                .map_err(text)?
                 .into_iter()
                 .filter_map(|(partition, offset)| Some((partition, offset.ok()??.offset)))
                 .collect();

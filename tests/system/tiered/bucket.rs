@@ -11,7 +11,8 @@ use crate::harness::wait::{until, until_true};
 #[test]
 fn segments_wait_on_disk_while_the_bucket_is_away() {
     let Some(mut bucket) = Bucket::start() else { return };
-    let (runtime, store) = (tokio::runtime::Runtime::new().expect("a runtime"), bucket.store(""));
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let store = bucket.store("");
     let objects =
         || until("a listing", || runtime.block_on(list_all(store.as_ref(), "east/archive-")).ok());
     assert_eq!(objects(), []);

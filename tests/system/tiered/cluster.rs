@@ -71,7 +71,8 @@ fn reassignment_copies_only_what_is_not_remote() {
     let former = cluster.leader(TOPIC, 0);
     let mut client = cluster.client(former);
     until_true("all closed segments are remote", || offset_at(&mut client, LATEST_TIERED) == 179);
-    let (objects, next) = (files(store.path()), former % 3 + 1);
+    let objects = files(store.path());
+    let next = former % 3 + 1;
     let plan = cluster.setup(1).folder().join("plan.json");
     let moved = format!(r#"{{"topic":"{TOPIC}","partition":0,"replicas":[{next}]}}"#);
     fs::write(&plan, format!(r#"{{"version":1,"partitions":[{moved}]}}"#)).expect("written");

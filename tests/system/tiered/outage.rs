@@ -128,8 +128,10 @@ struct Writer {
 
 impl Writer {
     fn start(servers: String) -> Self {
-        let (end, is_over) = (Arc::new(AtomicI64::new(RECORDS)), Arc::new(AtomicBool::new(false)));
-        let (next, stops) = (Arc::clone(&end), Arc::clone(&is_over));
+        let end = Arc::new(AtomicI64::new(RECORDS));
+        let is_over = Arc::new(AtomicBool::new(false));
+        let next = Arc::clone(&end);
+        let stops = Arc::clone(&is_over);
         let writing = async move {
             let producer = Producer::new(ProducerConfig::new(&servers)).expect("valid");
             let mut pace = tokio::time::interval(PACE);
@@ -149,7 +151,8 @@ impl Writer {
     #[track_caller]
     fn longest_silence(&self, time: Duration) -> Duration {
         let acknowledged = || {
-            let (begun, before) = (Instant::now(), self.end.load(SeqCst));
+            let begun = Instant::now();
+            let before = self.end.load(SeqCst);
             until_true("a record is acknowledged", || self.end.load(SeqCst) > before);
             begun.elapsed()
         };
@@ -217,8 +220,10 @@ impl Reader {
         command.stderr(File::create(&errors).expect("a writable folder"));
         let mut process = command.spawn().unwrap_or_else(|error| panic!("{name}: {error}"));
         let lines = BufReader::new(process.stdout.take().expect("piped")).lines();
-        let (allowed, read) = (Arc::new(AtomicI64::new(0)), Arc::new(AtomicI64::new(0)));
-        let (limit, count) = (Arc::clone(&allowed), Arc::clone(&read));
+        let allowed = Arc::new(AtomicI64::new(0));
+        let read = Arc::new(AtomicI64::new(0));
+        let limit = Arc::clone(&allowed);
+        let count = Arc::clone(&read);
         let thread = thread::spawn(move || {
             for (offset, line) in (0..).zip(lines.map_while(Result::ok)) {
                 while offset >= limit.load(SeqCst) {

@@ -33,10 +33,11 @@ async fn send(producer: &Producer, value: String) {
 async fn aborted_transactions_stay_hidden_in_remote_segments() {
     let setup = node_with_folder().0.set("transaction.state.log.num.partitions", 1);
     let node = setup.start();
-    let (mut client, settings) = (Client::to(node.address), at(&node.address.to_string()));
+    let mut client = Client::to(node.address);
+    let settings = at(&node.address.to_string());
     client.create_topic(TOPIC, 1, &TIERED);
-    let (long, short) =
-        (transactional(&settings, "long").await, transactional(&settings, "short").await);
+    let long = transactional(&settings, "long").await;
+    let short = transactional(&settings, "short").await;
     // This transaction's marker is several segments after its first record.
     long.begin_transaction().expect("begun");
     let mut committed = Vec::new();
@@ -86,7 +87,8 @@ async fn share_group_that_begins_by_time_gets_every_remote_record_once() {
     let config = ShareConsumerConfig::from_pairs(settings).expect("good properties");
     let mut member = ShareConsumer::new(config).expect("a consumer");
     member.subscribe([TOPIC]).await.expect("subscribed");
-    let (mut next, begun) = (0, Instant::now());
+    let mut next = 0;
+    let begun = Instant::now();
     while next < 200 {
         assert!(begun.elapsed() < 2 * PATIENCE, "no record at {next}: {}", node.output());
         for record in &member.poll(Duration::from_millis(100)).await.expect("records") {

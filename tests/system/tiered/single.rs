@@ -73,7 +73,8 @@ fn old_segments_leave_the_disk_and_are_read_from_the_store() {
     }
     assert_eq!(segments(&store), (0..180).step_by(20).collect::<Vec<_>>());
     let name = r"^archive-[\w-]{22}/0/\d{20}-[\w-]{22}\.(log|indexes|rsm-manifest)$";
-    let (name, objects) = (Regex::new(name).expect("a pattern"), files(&store));
+    let name = Regex::new(name).expect("a pattern");
+    let objects = files(&store);
     assert!(objects.len() == 27 && objects.iter().all(|key| name.is_match(key)), "{objects:#?}");
     let output = node.stop().output;
     let mut warnings = output.lines().filter(|line| line.contains("WARN"));

@@ -37,7 +37,8 @@ pub fn side_by_side(
     std::thread::scope(|scope| {
         let (ended, entries) = mpsc::channel();
         for _ in 0..jobs {
-            let (ended, next) = (ended.clone(), &next);
+            let ended = ended.clone();
+            let next = &next;
             scope.spawn(move || {
                 while let Some(lane) = next() {
                     let log = log_folder(root).join(format!("lane-{}.log", lane.name));

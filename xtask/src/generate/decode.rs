@@ -18,9 +18,10 @@ pub fn body(schema: &Schema<'_>, structure: &Structure) -> Result<String> {
     }
     let tagged = structure.tagged();
     if structure.has_tagged_section() {
-        let unknown = match tagged.is_empty() {
-            true => flexible.choose("reader.unknown_tagged_fields()?", "Vec::new()"),
-            false => "Vec::new()".to_owned(),
+        let unknown = if tagged.is_empty() {
+            flexible.choose("reader.unknown_tagged_fields()?", "Vec::new()")
+        } else {
+            "Vec::new()".to_owned()
         };
         writeln!(fields, "unknown_tagged_fields: {unknown},")?;
     }

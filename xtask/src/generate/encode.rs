@@ -15,13 +15,14 @@ pub fn body(structure: &Structure) -> Result<String> {
             Some(_) => String::new(),
             None => present_field(structure, field)?,
         };
-        let refuse = match field.ignorable {
-            true => String::new(),
-            false => format!(
+        let refuse = if field.ignorable {
+            String::new()
+        } else {
+            format!(
                 "if {} {{ return Err(EncodeError::UnsupportedField {{ field: {:?}, version }}); }}",
                 field.differs_from_default()?,
                 field.kafka_name
-            ),
+            )
         };
         let statement = match (&present, write.is_empty(), refuse.is_empty()) {
             (Condition::When(test), true, false) => {

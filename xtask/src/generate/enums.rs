@@ -105,10 +105,7 @@ fn api_key(definitions: &[&Definition]) -> Result<String> {
 
 fn flexible_from(definition: &Definition) -> Result<String> {
     let flexible = definition.flexible()?;
-    Ok(match flexible.is_empty() {
-        true => "None".to_owned(),
-        false => format!("Some({})", flexible.first),
-    })
+    Ok(if flexible.is_empty() { "None".to_owned() } else { format!("Some({})", flexible.first) })
 }
 
 fn capital(word: &str) -> String {

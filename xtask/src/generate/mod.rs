@@ -101,9 +101,10 @@ fn render(root: &Path, check: bool) -> Result<Vec<String>> {
     }
     let files = files.into_iter().map(|(name, content)| (format!("{MESSAGES}/{name}"), content));
     for (path, content) in files.chain([(TEST_TABLE.to_owned(), table)]) {
-        let differs = match check {
-            true => fs::read_to_string(root.join(&path)).ok().as_deref() != Some(&content),
-            false => write_if_changed(&root.join(&path), &content)?,
+        let differs = if check {
+            fs::read_to_string(root.join(&path)).ok().as_deref() != Some(&content)
+        } else {
+            write_if_changed(&root.join(&path), &content)?
         };
         if differs {
             stale.push(path);
@@ -145,8 +146,9 @@ fn format(root: &Path, files: BTreeMap<String, String>) -> Result<BTreeMap<Strin
         bail!("rustfmt refused the generated code in {}", folder.display());
     }
     let names = files.into_keys();
-    let formatted = names.map(|name| Ok((name.clone(), fs::read_to_string(folder.join(&name))?)));
-    let formatted = formatted.collect::<Result<_>>()?;
+    let formatted = names
+        .map(|name| Ok((name.clone(), fs::read_to_string(folder.join(&name))?)))
+        .collect::<Result<_>>()?;
     fs::remove_dir_all(&folder)?;
     Ok(formatted)
 }

@@ -210,13 +210,16 @@ fn default(code: &mut String, structure: &Structure) -> Result<()> {
 
 fn message(code: &mut String, schema: &Schema<'_>, bodies: [&str; 3]) -> Result<()> {
     let [decode, encode, tree] = bodies;
-    let (definition, valid) = (schema.definition, schema.definition.valid()?);
+    let definition = schema.definition;
+    let valid = schema.definition.valid()?;
     let flexible = definition.flexible()?.intersect(valid);
-    let flexible_from = match flexible.is_empty() {
-        true => "None".to_owned(),
-        false => format!("Some({})", definition.flexible()?.first),
+    let flexible_from = if flexible.is_empty() {
+        "None".to_owned()
+    } else {
+        format!("Some({})", definition.flexible()?.first)
     };
-    let (reader, writer) = (parameter("reader", decode), parameter("writer", encode));
+    let reader = parameter("reader", decode);
+    let writer = parameter("writer", encode);
     let version = parameter("version", tree);
     writeln!(
         code,
@@ -259,8 +262,10 @@ fn parameter(name: &str, body: &str) -> String {
 
 fn part(code: &mut String, structure: &Structure, bodies: [&str; 3]) -> Result<()> {
     let [decode, encode, tree] = bodies;
-    let (reader, decode_version) = (parameter("reader", decode), parameter("version", decode));
-    let (writer, encode_version) = (parameter("writer", encode), parameter("version", encode));
+    let reader = parameter("reader", decode);
+    let decode_version = parameter("version", decode);
+    let writer = parameter("writer", encode);
+    let encode_version = parameter("version", encode);
     let version = parameter("version", tree);
     writeln!(
         code,

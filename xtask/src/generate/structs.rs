@@ -151,7 +151,9 @@ impl Structure {
 impl StructField {
     fn new(field: &Field) -> Result<StructField> {
         let shape = Shape::parse(&field.type_name)?;
-        let (versions, nullable, tagged) = (field.versions()?, field.nullable()?, field.tagged()?);
+        let versions = field.versions()?;
+        let nullable = field.nullable()?;
+        let tagged = field.tagged()?;
         ensure!(
             field.tag.is_some() != tagged.is_empty() && (tagged.is_empty() || tagged == versions),
             "a field has to be tagged in all of its versions or in none"
@@ -176,9 +178,10 @@ impl StructField {
     }
 
     pub fn rust_type(&self) -> String {
-        match self.optional {
-            true => format!("Option<{}>", self.shape.rust_type()),
-            false => self.shape.rust_type(),
+        if self.optional {
+            format!("Option<{}>", self.shape.rust_type())
+        } else {
+            self.shape.rust_type()
         }
     }
 

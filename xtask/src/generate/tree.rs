@@ -34,9 +34,10 @@ pub fn body(structure: &Structure) -> Result<String> {
         if field.tag.is_some() {
             conditions.push(field.differs_from_default()?);
         }
-        match conditions.is_empty() {
-            true => writeln!(body, "{push}")?,
-            false => writeln!(body, "if {} {{ {push} }}", conditions.join(" && "))?,
+        if conditions.is_empty() {
+            writeln!(body, "{push}")?
+        } else {
+            writeln!(body, "if {} {{ {push} }}", conditions.join(" && "))?
         }
     }
     Ok(body + "Tree::Struct(fields)")

@@ -143,8 +143,8 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
     let folder = root.join("target").join(&options.folder);
     let earlier = options.upgrade_from.as_deref().map(|path| outside(path, &folder)).transpose()?;
     // A missing emulator is reported before the first long build.
-    let runners = targets.iter().map(|target| Runner::install(root, *target));
-    let runners = runners.collect::<Result<Vec<_>>>()?;
+    let runners =
+        targets.iter().map(|target| Runner::install(root, *target)).collect::<Result<Vec<_>>>()?;
     if folder.exists() {
         fs::remove_dir_all(&folder)?;
     }

@@ -113,7 +113,8 @@ fn of_image(mut machine: Machine, built: &Built<'_>) -> Result<()> {
     let path = instruction("ENV")?.trim_start_matches("PATH=").trim_end_matches(":$PATH");
     machine.programs = machine.inside(path);
     let (user, group) = instruction("USER")?.split_once(':').context("USER")?;
-    let (user, group) = (user.parse()?, group.parse()?);
+    let user = user.parse()?;
+    let group = group.parse()?;
     let home = machine.inside(instruction("WORKDIR")?);
     fs::create_dir_all(&home)?;
     std::os::unix::fs::chown(&home, Some(user), Some(group))?;

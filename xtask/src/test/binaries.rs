@@ -91,7 +91,8 @@ pub fn run(binaries: Vec<Binary>) -> Result<Results> {
     std::thread::scope(|scope| {
         let (ended, outcomes) = mpsc::channel();
         for _ in 0..JOBS {
-            let (ended, next) = (ended.clone(), &next);
+            let ended = ended.clone();
+            let next = &next;
             scope.spawn(move || {
                 while let Some(binary) = next() {
                     // The receiver lives as long as the scope.
@@ -124,8 +125,10 @@ fn run_one(binary: &Binary) -> Result<(String, Results)> {
 fn run_command(mut command: Command, name: &str) -> Result<(String, Results)> {
     command.args(["--quiet", "--show-output"]).env_remove("RUST_TEST_NOCAPTURE");
     let begun = std::time::Instant::now();
-    let done = command.stdin(Stdio::null()).output();
-    let done = done.with_context(|| format!("cannot run {}", command.get_program().display()))?;
+    let done = command
+        .stdin(Stdio::null())
+        .output()
+        .with_context(|| format!("cannot run {}", command.get_program().display()))?;
     let mut output = format!("{name}, {:.1} s\n", begun.elapsed().as_secs_f64());
     let (stdout, skipped) = skips::extract(name, &String::from_utf8_lossy(&done.stdout));
     output.push_str(&stdout);
@@ -158,7 +161,8 @@ mod tests {
 {"reason":"build-script-executed","package_id":"x"}
 {"reason":"build-finished","success":true}"#;
         let name = "disk".to_owned();
-        let (folder, path) = (PathBuf::from("/p/log"), PathBuf::from("/t/disk-1"));
+        let folder = PathBuf::from("/p/log");
+        let path = PathBuf::from("/t/disk-1");
         let source = PathBuf::from("/p/log/disk.rs");
         assert_eq!(listed(output).expect("messages"), [Binary { name, folder, path, source }]);
     }

@@ -34,7 +34,8 @@ impl fmt::Display for Size {
 /// Runs benchmark M4.
 pub fn partitions(suite: &mut Suite) -> Result<()> {
     let sizes = [Size::Whole, Size::Fifth];
-    let (of_topic, in_all) = (suite.scaled(9_000), suite.scaled(1_000_000));
+    let of_topic = suite.scaled(9_000);
+    let in_all = suite.scaled(1_000_000);
     let case = format!("{} partitions on three nodes, beside a fifth", of_topic * TOPICS);
     suite.compare(&case, sizes, |suite, size| on_disks(suite, of_topic / size as u64))?;
     let case = format!("{in_all} partitions without disks, beside a fifth");
@@ -48,7 +49,8 @@ fn on_disks(suite: &Suite, partitions: u64) -> Result<Figures> {
     let resident = |trio: &Trio| -> Result<f64> {
         trio.processes.iter().flatten().map(Process::resident_mb).sum()
     };
-    let (before, count) = (resident(&trio)?, partitions.to_string());
+    let before = resident(&trio)?;
+    let count = partitions.to_string();
     let topics: Vec<String> = (0..TOPICS).map(|topic| format!("many-{topic}")).collect();
     let begun = Instant::now();
     for topic in &topics {

@@ -32,7 +32,8 @@ const TABLE: &str = "CREATE DATABASE shop CHARACTER SET utf8mb4;
 
 /// Runs benchmark K2.
 pub fn table(suite: &mut Suite) -> Result<()> {
-    let (rows, changes) = (suite.scaled(1_000_000), suite.scaled(100_000));
+    let rows = suite.scaled(1_000_000);
+    let changes = suite.scaled(100_000);
     let mut home = Home::prepare(&suite.tools, Side::Ottla)?;
     let stage = Stage { node: home.start()?, database: MariaDb::start(&suite.tools)? };
     let all = row("seq");
@@ -56,7 +57,9 @@ fn row(id: &str) -> String {
 /// Returns a statement that makes `changes` row changes and leaves the table's set of keys
 /// unchanged.
 fn transactions(changes: u64) -> String {
-    let (last, first, second) = (changes / CHANGED - 1, row("n * 10 + 7"), row("n * 10 + 8"));
+    let last = changes / CHANGED - 1;
+    let first = row("n * 10 + 7");
+    let second = row("n * 10 + 8");
     format!(
         "USE shop $$ FOR n IN 0..{last} DO
             START TRANSACTION;
@@ -82,10 +85,12 @@ impl Stage {
         let topic = format!("{name}.shop.orders");
         self.tool(tools, &["topics", "--create", "--topic", &topic, "--partitions", "1"])?;
         let worker = self.worker(tools, side, &name)?;
-        let (begun, idle_cpu) = (Instant::now(), worker.cpu_seconds()?);
+        let begun = Instant::now();
+        let idle_cpu = worker.cpu_seconds()?;
         worker::request(&worker, &format!("PUT /connectors/{name}/config"), &self.config(&name))?;
         self.await_records(tools, &topic, rows, &worker)?;
-        let (seconds, copied_cpu) = (begun.elapsed().as_secs_f64(), worker.cpu_seconds()?);
+        let seconds = begun.elapsed().as_secs_f64();
+        let copied_cpu = worker.cpu_seconds()?;
         self.database.run(&transactions(changes))?;
         let all = rows + changes / CHANGED * RECORDS;
         self.await_records(tools, &topic, all, &worker)?;

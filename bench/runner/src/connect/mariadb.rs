@@ -29,7 +29,8 @@ pub struct MariaDb {
 impl MariaDb {
     /// Starts an empty server and waits until it responds.
     pub fn start(tools: &Tools) -> Result<MariaDb> {
-        let (folder, port) = (tools.folder.join("mariadb"), free_port()?);
+        let folder = tools.folder.join("mariadb");
+        let port = free_port()?;
         fs::create_dir_all(&folder)?;
         let socket = folder.join("socket");
         let program = |name: &str| {

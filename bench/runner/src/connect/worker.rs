@@ -27,7 +27,8 @@ pub fn start(
     connectors: &[PathBuf],
 ) -> Result<Process> {
     let address = format!("127.0.0.1:{}", free_port()?);
-    let (file, offsets) = (folder.join("worker.properties"), folder.join("offsets"));
+    let file = folder.join("worker.properties");
+    let offsets = folder.join("offsets");
     let own =
         format!("listeners=http://{address}\noffset.storage.file.filename={}\n", offsets.display());
     fs::write(&file, own + settings)?;
@@ -64,7 +65,8 @@ pub fn request(worker: &Process, request: &str, json: &str) -> Result<()> {
         json.len()
     );
     stream.write_all(whole.as_bytes())?;
-    let (mut reader, mut answer) = (BufReader::new(stream), String::new());
+    let mut reader = BufReader::new(stream);
+    let mut answer = String::new();
     reader.read_line(&mut answer)?;
     let is_success = answer.starts_with("HTTP/1.1 2");
     if !is_success {

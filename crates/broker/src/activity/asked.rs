@@ -68,9 +68,10 @@ impl Asked {
             }
             RequestBody::IncrementalAlterConfigs(request) => {
                 for one in request.resources.iter().take(CHANGES_MAX) {
-                    let keys = one.configs.iter();
-                    let keys =
-                        keys.map(|config| edit(&config.name, config.config_operation == DELETE));
+                    let keys = one
+                        .configs
+                        .iter()
+                        .map(|config| edit(&config.name, config.config_operation == DELETE));
                     self.add(&configuration(one.resource_type, &one.resource_name), &listed(keys));
                 }
             }
@@ -131,8 +132,10 @@ impl Asked {
                 }
             }
             RequestBody::UpdateFeatures(request) => {
-                let levels = request.feature_updates.iter();
-                let levels = levels.map(|one| format!("{}={}", one.feature, one.max_version_level));
+                let levels = request
+                    .feature_updates
+                    .iter()
+                    .map(|one| format!("{}={}", one.feature, one.max_version_level));
                 self.add("", &format!("set the features {}", listed(levels)));
             }
             RequestBody::UnregisterBroker(request) => {

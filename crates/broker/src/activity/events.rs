@@ -53,9 +53,10 @@ impl Events {
 
 /// Truncates a string to `TEXT_BYTES_MAX`.
 pub(super) fn cut(text: &str) -> String {
-    match text.len() <= TEXT_BYTES_MAX {
-        true => text.to_owned(),
-        false => format!("{}{}", &text[..text.floor_char_boundary(TEXT_BYTES_MAX)], Event::CUT),
+    if text.len() <= TEXT_BYTES_MAX {
+        text.to_owned()
+    } else {
+        format!("{}{}", &text[..text.floor_char_boundary(TEXT_BYTES_MAX)], Event::CUT)
     }
 }
 

@@ -15,7 +15,8 @@ fn table() -> String {
     let mut table = "| key | API | versions |\n|--:|---|---|\n".to_owned();
     for api in apis {
         let versions = api.stable_versions();
-        let (first, last) = (*versions.start(), *versions.end());
+        let first = *versions.start();
+        let last = *versions.end();
         let range = if first == last { format!("{first}") } else { format!("{first}-{last}") };
         let _ = writeln!(table, "| {} | {api} | {range} |", api.number());
     }

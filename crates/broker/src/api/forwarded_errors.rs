@@ -91,7 +91,8 @@ pub(crate) fn refuse(request: &RequestBody, version: i16, code: ErrorCode) -> Op
         ErrorCode::SecurityDisabled => Some(NO_AUTHORIZER.to_owned()),
         code => Some(code.message().to_owned()),
     };
-    let (error_code, error_message) = (code.code(), message);
+    let error_code = code.code();
+    let error_message = message;
     Some(match request {
         RequestBody::CreateTopics(request) => create_topics(request, error_code, error_message),
         RequestBody::DeleteTopics(request) => delete_topics(request, error_code, error_message),
@@ -172,13 +173,16 @@ fn create_topics(
     error_code: i16,
     error_message: Option<String>,
 ) -> ResponseBody {
-    let topics = request.topics.iter().map(|topic| CreatableTopicResult {
-        name: topic.name.clone(),
-        error_code,
-        error_message: error_message.clone(),
-        ..CreatableTopicResult::default()
-    });
-    let topics = topics.collect();
+    let topics = request
+        .topics
+        .iter()
+        .map(|topic| CreatableTopicResult {
+            name: topic.name.clone(),
+            error_code,
+            error_message: error_message.clone(),
+            ..CreatableTopicResult::default()
+        })
+        .collect();
     CreateTopicsResponse { topics, ..CreateTopicsResponse::default() }.into()
 }
 
@@ -205,13 +209,16 @@ fn create_partitions(
     error_code: i16,
     error_message: Option<String>,
 ) -> ResponseBody {
-    let results = request.topics.iter().map(|topic| CreatePartitionsTopicResult {
-        name: topic.name.clone(),
-        error_code,
-        error_message: error_message.clone(),
-        ..CreatePartitionsTopicResult::default()
-    });
-    let results = results.collect();
+    let results = request
+        .topics
+        .iter()
+        .map(|topic| CreatePartitionsTopicResult {
+            name: topic.name.clone(),
+            error_code,
+            error_message: error_message.clone(),
+            ..CreatePartitionsTopicResult::default()
+        })
+        .collect();
     CreatePartitionsResponse { results, ..CreatePartitionsResponse::default() }.into()
 }
 

@@ -136,8 +136,11 @@ async fn repeated_partitions_are_refused_once() {
     let other = ListOffsetsPartition { partition_index: 1, ..again.clone() };
     request.topics[0].partitions.extend([other, again]);
     let response = list_offsets(&fixture.broker, &context(10), request).await;
-    let found = response.topics[0].partitions.iter();
-    let found: Vec<_> = found.map(|each| (each.partition_index, each.error_code)).collect();
+    let found: Vec<_> = response.topics[0]
+        .partitions
+        .iter()
+        .map(|each| (each.partition_index, each.error_code))
+        .collect();
     assert_eq!(found, [(0, ErrorCode::InvalidRequest.code()), (1, 0)]);
 }
 

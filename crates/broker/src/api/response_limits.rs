@@ -22,9 +22,10 @@ pub(crate) fn check_duplicates<Name: Hash + Eq>(
 ) -> Result<(), String> {
     let mut seen = HashSet::new();
     let again = names.into_iter().filter_map(|name| (!seen.insert(name)).then_some(())).count();
-    match again > DUPLICATES_MAX {
-        true => Err(format!("a request with {again} duplicate entries")),
-        false => Ok(()),
+    if again > DUPLICATES_MAX {
+        Err(format!("a request with {again} duplicate entries"))
+    } else {
+        Ok(())
     }
 }
 

@@ -142,7 +142,8 @@ mod tests {
 
     #[test]
     fn repeated_refusals_are_written_once_a_second() {
-        let (audit, begun) = (AuditLog::default(), Instant::now());
+        let audit = AuditLog::default();
+        let begun = Instant::now();
         let at = |refusal, millis| audit.take(refusal, begun + Duration::from_millis(millis));
         assert_eq!((at(1, 0), at(1, 1), at(1, 999)), (Some(0), None, None));
         assert_eq!(at(2, 999), Some(0), "another refusal");

@@ -31,7 +31,8 @@ impl RequestContext {
         topic: &str,
         count: usize,
     ) -> bool {
-        let (resource, name) = (ResourceType::Topic, topic);
+        let resource = ResourceType::Topic;
+        let name = topic;
         let action = Action { operation, resource, name, count, is_asked_for: true };
         broker.permissions.allows(self.client(), action)
     }
@@ -76,7 +77,8 @@ impl RequestContext {
     /// Returns true if the client may write to at least one topic, whether or not that topic
     /// exists.
     pub(crate) fn may_write_somewhere(&self, broker: &Broker) -> bool {
-        let (operation, resource) = (Operation::Write, ResourceType::Topic);
+        let operation = Operation::Write;
+        let resource = ResourceType::Topic;
         broker.permissions.allows_some(self.client(), operation, resource)
     }
 
@@ -95,9 +97,10 @@ impl RequestContext {
     /// Like [`RequestContext::authorized_operations`], but for the cluster. The set is empty if the
     /// client may not describe the cluster.
     pub(crate) fn operations_on_cluster(&self, broker: &Broker) -> i32 {
-        match self.is_allowed_on_cluster(broker, Operation::Describe) {
-            true => self.authorized_operations(broker, ResourceType::Cluster, CLUSTER_NAME),
-            false => 0,
+        if self.is_allowed_on_cluster(broker, Operation::Describe) {
+            self.authorized_operations(broker, ResourceType::Cluster, CLUSTER_NAME)
+        } else {
+            0
         }
     }
 
@@ -106,7 +109,8 @@ impl RequestContext {
         let Some(authorizer) = broker.permissions.authorizer() else {
             return VisibleTopics::default();
         };
-        let (principal, address) = (self.connection.principal.clone(), self.connection.peer);
+        let principal = self.connection.principal.clone();
+        let address = self.connection.peer;
         VisibleTopics::new(move |topic| {
             let caller = Caller { principal: principal.as_str(), address };
             authorizer.authorize(caller, Operation::Describe, ResourceType::Topic, topic).is_allowed

@@ -85,9 +85,10 @@ impl Gate {
     #[must_use]
     pub fn operations(&self, requester: Requester<'_>) -> i32 {
         let sender = self.sender(ApiKey::DescribeCluster, requester);
-        match sender.is_allowed(Operation::Describe, ResourceType::Cluster, CLUSTER_NAME) {
-            true => self.permissions.operations(sender.client, ResourceType::Cluster, CLUSTER_NAME),
-            false => 0,
+        if sender.is_allowed(Operation::Describe, ResourceType::Cluster, CLUSTER_NAME) {
+            self.permissions.operations(sender.client, ResourceType::Cluster, CLUSTER_NAME)
+        } else {
+            0
         }
     }
 

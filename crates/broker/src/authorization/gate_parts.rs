@@ -112,7 +112,8 @@ fn single<Key: Ord>(keys: impl Iterator<Item = Key>) -> impl Iterator<Item = Key
 
 fn create_topics(sender: &Sender<'_>, request: &mut CreateTopicsRequest) -> Refusals {
     let may_create_all = sender.may(Operation::Create, ResourceType::Cluster, CLUSTER_NAME);
-    let (mut refused_names, mut without_configs) = (BTreeSet::new(), BTreeSet::new());
+    let mut refused_names = BTreeSet::new();
+    let mut without_configs = BTreeSet::new();
     let names = single(request.topics.iter().map(|topic| topic.name.as_str()));
     for name in names.filter(|name| *name != CLUSTER_METADATA) {
         let is_allowed =
@@ -157,7 +158,8 @@ fn delete_topics(
     };
     let is_named = |topic: &&DeleteTopicState| topic.topic_id.is_zero();
     let named = request.topics.iter().filter(is_named).filter_map(|topic| topic.name.as_deref());
-    let (mut names, mut ids) = (BTreeSet::new(), BTreeSet::new());
+    let mut names = BTreeSet::new();
+    let mut ids = BTreeSet::new();
     let mut refusals = Vec::new();
     for name in single(request.topic_names.iter().map(String::as_str).chain(named)) {
         let code = match (may(Operation::Describe, name), has_topic(name)) {
@@ -194,10 +196,10 @@ fn delete_topics(
 
 fn create_partitions(sender: &Sender<'_>, request: &mut CreatePartitionsRequest) -> Refusals {
     let names = single(request.topics.iter().map(|topic| topic.name.as_str()));
-    let refused = names
+    let refused: BTreeSet<String> = names
         .filter(|name| !sender.is_allowed(Operation::Alter, ResourceType::Topic, name))
-        .map(str::to_owned);
-    let refused: BTreeSet<String> = refused.collect();
+        .map(str::to_owned)
+        .collect();
     request.topics.retain(|topic| !refused.contains(&topic.name));
     let answers = refused.into_iter().map(|name| CreatePartitionsTopicResult {
         name,
@@ -208,9 +210,11 @@ fn create_partitions(sender: &Sender<'_>, request: &mut CreatePartitionsRequest)
 }
 
 fn alter_configs(sender: &Sender<'_>, request: &mut AlterConfigsRequest) -> Refusals {
-    let (mut allowed, mut refused) = (Vec::new(), Vec::new());
+    let mut allowed = Vec::new();
+    let mut refused = Vec::new();
     for (at, resource) in std::mem::take(&mut request.resources).into_iter().enumerate() {
-        let (kind, name) = (resource.resource_type, resource.resource_name.as_str());
+        let kind = resource.resource_type;
+        let name = resource.resource_name.as_str();
         let Some(code) = alteration_refusal(sender, kind, name) else {
             allowed.push(resource);
             continue;
@@ -232,9 +236,11 @@ fn incremental_alter_configs(
     sender: &Sender<'_>,
     request: &mut IncrementalAlterConfigsRequest,
 ) -> Refusals {
-    let (mut allowed, mut refused) = (Vec::new(), Vec::new());
+    let mut allowed = Vec::new();
+    let mut refused = Vec::new();
     for (at, resource) in std::mem::take(&mut request.resources).into_iter().enumerate() {
-        let (kind, name) = (resource.resource_type, resource.resource_name.as_str());
+        let kind = resource.resource_type;
+        let name = resource.resource_name.as_str();
         let Some(code) = alteration_refusal(sender, kind, name) else {
             allowed.push(resource);
             continue;

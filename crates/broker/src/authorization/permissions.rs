@@ -110,7 +110,8 @@ impl Permissions {
     /// Applies the cluster's current ACLs. Must not be called concurrently.
     pub fn publish(&self, security: &Security) {
         let Some(rules) = &self.rules else { return };
-        let (known, nothing) = (rules.load_full(), Security::default());
+        let known = rules.load_full();
+        let nothing = Security::default();
         let (mut authorizer, changes) = match &known.source {
             Source::Awaited(authorizer) => {
                 (Authorizer::clone(authorizer), nothing.acl_changes(security))

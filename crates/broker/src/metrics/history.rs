@@ -67,7 +67,8 @@ impl Broker {
     pub fn mark_traffic(&self, now_ms: i64) {
         let is_point_due = self.history.lock().is_point_due;
         let point = is_point_due.then(|| {
-            let (stored_bytes, free_bytes) = (self.stored_bytes(), self.free_bytes());
+            let stored_bytes = self.stored_bytes();
+            let free_bytes = self.free_bytes();
             Point { stored_bytes, free_bytes, ..self.point(now_ms) }
         });
         for partition in self.replicas.all() {

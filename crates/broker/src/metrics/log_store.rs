@@ -38,7 +38,8 @@ pub(crate) fn write(metrics: &mut Families<'_>, replicas: &ReplicaManager) -> fm
     for (name, help, count) in COUNTERS {
         metrics.counter(name, help, count(&report.counts))?;
     }
-    let (help, time) = ("Time spent on journal uploads", report.counts.upload_time);
+    let help = "Time spent on journal uploads";
+    let time = report.counts.upload_time;
     metrics.counter("ottla_diskless_upload_seconds", help, time.as_secs_f64())?;
     let values = |value: fn(&StoredTopicReport) -> u64| {
         report.by_topic.iter().map(move |(topic, one)| (&**topic, value(one)))

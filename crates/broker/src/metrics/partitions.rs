@@ -63,7 +63,8 @@ pub(crate) fn write(
         total += counts;
         *by_topic.entry(Arc::clone(partition.topic())).or_default() += counts;
         if let Some(usage) = partition.usage() {
-            let (topic, index) = (Arc::clone(partition.topic()), partition.index());
+            let topic = Arc::clone(partition.topic());
+            let index = partition.index();
             seen.push(Seen { topic, index, usage });
         }
     }

@@ -36,7 +36,8 @@ pub(crate) fn write(metrics: &mut Families<'_>, quotas: &Quotas, now: Duration) 
         }
         let series = kinds.iter().flat_map(|(resource, clients)| {
             clients.iter().map(move |client| {
-                let (user, client_id) = (client.user.as_str(), client.client_id.as_str());
+                let user = client.user.as_str();
+                let client_id = client.client_id.as_str();
                 ([("resource", *resource), ("user", user), ("clientId", client_id)], value(client))
             })
         });

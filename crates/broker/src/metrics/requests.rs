@@ -304,8 +304,10 @@ mod tests {
     use super::*;
 
     fn value(text: &str, line: &str) -> f64 {
-        let found = text.lines().find_map(|each| each.strip_prefix(line));
-        let found = found.unwrap_or_else(|| panic!("{line} is not in\n{text}"));
+        let found = text
+            .lines()
+            .find_map(|each| each.strip_prefix(line))
+            .unwrap_or_else(|| panic!("{line} is not in\n{text}"));
         found.trim().parse().expect("a number")
     }
 

@@ -117,9 +117,10 @@ mod tests {
                 ResponseBody::decode(*api, &mut Reader::new(&bytes), version).ok()
             };
             let (first, last) = api.versions().into_inner();
-            let response =
-                decode(0, first).or_else(|| decode(1, first)).or_else(|| decode(1, last));
-            let mut response = response.unwrap_or_else(|| panic!("no bytes for {api}"));
+            let mut response = decode(0, first)
+                .or_else(|| decode(1, first))
+                .or_else(|| decode(1, last))
+                .unwrap_or_else(|| panic!("no bytes for {api}"));
             assert_eq!(throttle_time_mut(&mut response).is_none(), without.contains(api), "{api}");
         }
     }

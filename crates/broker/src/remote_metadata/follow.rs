@@ -56,7 +56,8 @@ pub(super) async fn run(
         let leaders = by_leader(&topic);
         job.retain(|failing| leaders.keys().any(|leader| subject(*leader) == failing));
         for (leader, partitions) in leaders {
-            let (broker, progress) = (Arc::clone(&broker), Arc::clone(&progress));
+            let broker = Arc::clone(&broker);
+            let progress = Arc::clone(&progress);
             let follower = Follower {
                 broker,
                 progress,
@@ -91,7 +92,8 @@ pub(super) fn partition_count(topic: &TopicImage) -> i32 {
 
 /// Waits until the topic exists, creating it once any topic has tiered storage enabled.
 async fn created(broker: &Broker) -> Arc<TopicImage> {
-    let (mut trouble, mut attempt_due) = (Trouble::default(), Instant::now());
+    let mut trouble = Trouble::default();
+    let mut attempt_due = Instant::now();
     // Offset of the last metadata image that had no tiered topics.
     let mut untiered_at = None;
     let job = broker.replicas.jobs().job(&REMOTE_METADATA);

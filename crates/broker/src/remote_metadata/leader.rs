@@ -81,8 +81,11 @@ impl<'a> Leader<'a> {
             ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..Default::default() };
         let response =
             self.call("ends of remote metadata", &request, LIST_OFFSETS_VERSIONS).await?;
-        let found = response.topics.first().and_then(|topic| topic.partitions.first());
-        let found = found.ok_or(ErrorCode::UnknownServerError)?;
+        let found = response
+            .topics
+            .first()
+            .and_then(|topic| topic.partitions.first())
+            .ok_or(ErrorCode::UnknownServerError)?;
         succeeded(found.error_code).map(|()| found.offset)
     }
 
@@ -156,8 +159,12 @@ impl<'a> Leader<'a> {
         request: &R,
         versions: RangeInclusive<i16>,
     ) -> Result<R::Response, ErrorCode> {
-        let connections = self.broker.replicas.broker_connections().filter(|_| self.id >= 0);
-        let connections = connections.ok_or(ErrorCode::LeaderNotAvailable)?;
+        let connections = self
+            .broker
+            .replicas
+            .broker_connections()
+            .filter(|_| self.id >= 0)
+            .ok_or(ErrorCode::LeaderNotAvailable)?;
         let failed = |error: &dyn std::fmt::Display| {
             tracing::debug!(broker = self.id, %error, "a leader of {METADATA_TOPIC} is not responding");
             ErrorCode::NetworkException

@@ -169,7 +169,8 @@ mod tests {
     /// Returns a segment's events up to the state `last`.
     fn events(number: u8, last: SegmentState, leader_epoch: i32) -> Vec<Event> {
         use SegmentState::{CopyFinished, DeleteFinished, DeleteStarted};
-        let (segment_id, offset) = (Uuid::from_bytes([number; 16]), i64::from(number));
+        let segment_id = Uuid::from_bytes([number; 16]);
+        let offset = i64::from(number);
         let segment = RemoteSegment {
             id: segment_id,
             start_offset: offset,

@@ -75,7 +75,8 @@ impl MetadataTopic {
     async fn send(&self, event: &Event, batch: &Bytes) -> Result<(), ErrorCode> {
         let broker = self.broker.upgrade().ok_or(ErrorCode::BrokerNotAvailable)?;
         let place = place_of(&broker, &event.partition).await?;
-        let (topic, partition) = (METADATA_TOPIC.to_owned(), place.partition.index);
+        let topic = METADATA_TOPIC.to_owned();
+        let partition = place.partition.index;
         let parcel = Parcel { topic, partition, batch: batch.clone() };
         self.producer.send(place.leader, parcel, broker.clock.now_ms()).await
     }
@@ -111,7 +112,8 @@ async fn retried<T, F>(attempt: impl Fn() -> F) -> Result<T, MetadataError>
 where
     F: Future<Output = Result<T, ErrorCode>>,
 {
-    let (deadline, mut pause) = (Instant::now() + RETRY_TIME, FIRST_PAUSE);
+    let deadline = Instant::now() + RETRY_TIME;
+    let mut pause = FIRST_PAUSE;
     loop {
         match attempt().await {
             Ok(done) => return Ok(done),

@@ -87,7 +87,8 @@ struct Call<'a> {
 impl Call<'_> {
     /// Dispatches the request. An error is the reason for closing the connection.
     async fn route(&self, reader: &mut Reader<'_>) -> Result<Answer, String> {
-        let (broker, context) = (self.broker, self.context);
+        let broker = self.broker;
+        let context = self.context;
         Ok(Answer::Now(match self.api {
             ApiKey::Produce => {
                 let mut appended = records::produce(broker, context, self.read(reader)?).await;
@@ -347,12 +348,14 @@ impl Call<'_> {
     /// Records a produce request against its quotas and returns the throttle time. `acks=0`
     /// requests are exempt from the request time quota.
     fn throttle_producer(&self, is_acknowledged: bool) -> i32 {
-        let (broker, context) = (self.broker, self.context);
+        let broker = self.broker;
+        let context = self.context;
         let of_time = if is_acknowledged { broker.count_request_time(context) } else { 0 };
         let quota = &broker.quotas.produced_bytes;
-        let of_bytes = match quota.is_set() {
-            true => quota.record(context, self.frame_bytes as f64, broker.monotonic()),
-            false => 0,
+        let of_bytes = if quota.is_set() {
+            quota.record(context, self.frame_bytes as f64, broker.monotonic())
+        } else {
+            0
         };
         broker.throttle(context, self.api, of_time.max(of_bytes))
     }

@@ -138,11 +138,13 @@ fn batches(
     aborted: Vec<AbortedTransaction>,
 ) -> Result<(Vec<LogBatch>, Vec<SliceBatch>), ErrorCode> {
     let mut transactions = Transactions::new(aborted);
-    let (mut borders, mut places) = (Vec::new(), Vec::new());
+    let mut borders = Vec::new();
+    let mut places = Vec::new();
     let mut found = 0;
     for batch in slice.batches().take(BATCHES_MAX) {
         let batch = batch.map_err(unreadable)?;
-        let (first_offset, last_offset) = (batch.header.base_offset, batch.header.last_offset());
+        let first_offset = batch.header.base_offset;
+        let last_offset = batch.header.last_offset();
         let has_records = !transactions.hide(&batch);
         if last_offset < fetch_offset {
             continue;

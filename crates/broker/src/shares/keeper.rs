@@ -66,7 +66,8 @@ impl Keeper {
                 Err(LoadError::Partition(code)) => return Err(code),
                 Err(LoadError::Coordinator(code)) => code,
             };
-            let (topic, partition) = (leader.partition().topic(), leader.id().1);
+            let topic = leader.partition().topic();
+            let partition = leader.id().1;
             let group = leader.group_id();
             tracing::warn!(%topic, partition, %group, code = code.name(), "cannot load a share partition");
             let is_wanted =

@@ -29,7 +29,8 @@ pub(super) fn read_keys(
     else {
         return Ok(records.start_offset() > wanted.first_offset);
     };
-    let (mut keys, mut end) = (Vec::new(), wanted.first_offset);
+    let mut keys = Vec::new();
+    let mut end = wanted.first_offset;
     for (batch, place) in borders.iter().zip(&places) {
         end = batch.last_offset + 1;
         if !batch.has_records {

@@ -516,10 +516,7 @@ fn answer(waiting: Vec<Waiting>, code: ErrorCode) {
 }
 
 fn isolation(config: &ShareGroupConfig) -> Isolation {
-    match config.reads_committed {
-        true => Isolation::TransactionCommitted,
-        false => Isolation::HighWatermark,
-    }
+    if config.reads_committed { Isolation::TransactionCommitted } else { Isolation::HighWatermark }
 }
 
 fn limits(config: &ShareGroupConfig) -> Limits {

@@ -169,13 +169,15 @@ mod tests {
 
     fn request(epoch: i32, added: &[i32], forgotten: &[i32]) -> SessionRequest {
         let ids = |indexes: &[i32]| indexes.iter().map(|index| (Uuid::ZERO, *index)).collect();
-        let (added, forgotten) = (ids(added), ids(forgotten));
+        let added = ids(added);
+        let forgotten = ids(forgotten);
         SessionRequest { epoch, connection: 1, added, forgotten, acknowledges: false }
     }
 
     #[test]
     fn sessions_count_their_requests_and_rotate_their_partitions() {
-        let (mut sessions, member) = (Sessions::default(), member("a"));
+        let mut sessions = Sessions::default();
+        let member = member("a");
         let mut fetch = |epoch, added: &[i32], forgotten: &[i32]| {
             let opened = sessions.fetch(&member, request(epoch, added, forgotten), 2)?;
             Ok(opened.partitions.into_iter().map(|(_, index)| index).collect::<Vec<i32>>())

@@ -48,8 +48,11 @@ impl StateStore<'_> {
         };
         let read_at = Instant::now();
         let response = self.persister.read(request).await;
-        let result = response.results.first().and_then(|topic| topic.partitions.first());
-        let result = result.ok_or(ErrorCode::UnknownServerError)?;
+        let result = response
+            .results
+            .first()
+            .and_then(|topic| topic.partitions.first())
+            .ok_or(ErrorCode::UnknownServerError)?;
         check(result.error_code)?;
         let batches: Option<Vec<_>> = result.state_batches.iter().map(state_batch).collect();
         let batches = batches.ok_or(ErrorCode::UnknownServerError)?;
@@ -71,8 +74,11 @@ impl StateStore<'_> {
             ..Default::default()
         };
         let response = self.persister.read_summary(request).await;
-        let result = response.results.first().and_then(|topic| topic.partitions.first());
-        let result = result.ok_or(ErrorCode::UnknownServerError)?;
+        let result = response
+            .results
+            .first()
+            .and_then(|topic| topic.partitions.first())
+            .ok_or(ErrorCode::UnknownServerError)?;
         check(result.error_code).map(|()| result.leader_epoch)
     }
 

@@ -32,8 +32,10 @@ pub(super) fn candidates(before: &[String], word: &str, line: &[String]) -> Opti
     // A group ID may contain any character. A newline would split the name, and an escape sequence
     // could control the terminal.
     let names = names.filter(|name| !name.is_empty() && !name.contains(char::is_control));
-    let words = names.map(|name| format!("{option}{name}"));
-    let mut words: Vec<String> = words.filter(|whole| whole.starts_with(word)).collect();
+    let mut words: Vec<String> = names
+        .map(|name| format!("{option}{name}"))
+        .filter(|whole| whole.starts_with(word))
+        .collect();
     words.sort_unstable();
     words.dedup();
     Some(words)

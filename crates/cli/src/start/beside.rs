@@ -68,8 +68,10 @@ fn check_callers<P: HttpPart>(
             P::TITLE
         );
     }
-    let remote = open.iter().find(|address| !is_loopback(&address.authority));
-    let remote = remote.filter(|_| !own_client::is_open_to_others(node.config, node.listening));
+    let remote = open
+        .iter()
+        .find(|address| !is_loopback(&address.authority))
+        .filter(|_| !own_client::is_open_to_others(node.config, node.listening));
     let (address, reason) = match remote {
         _ if own_client::has_login(values, P::CLIENT) => {
             (first, "access Kafka with its credentials")
@@ -95,8 +97,9 @@ pub(super) fn settings<P: Part>(
     let file = key::<P>("config");
     let mut given = Values::new();
     if let Some(path) = node.config.text(&file).filter(|path| !path.is_empty()) {
-        let read = files::properties(path).map_err(anyhow::Error::from);
-        let read = read.and_then(http_part::with_variables);
+        let read = files::properties(path)
+            .map_err(anyhow::Error::from)
+            .and_then(http_part::with_variables);
         given = read.with_context(|| format!("invalid value for {file}"))?;
     }
     let listener_key = key::<P>("listener");
@@ -106,9 +109,11 @@ pub(super) fn settings<P: Part>(
         );
     }
     java_options::add_login_file(&mut given, P::OPTIONS);
-    let of_client =
-        given.iter().filter_map(|(key, value)| Some((key.strip_prefix(P::CLIENT)?, value)));
-    let of_client = of_client.map(|(key, value)| (key.to_owned(), value.clone())).collect();
+    let of_client = given
+        .iter()
+        .filter_map(|(key, value)| Some((key.strip_prefix(P::CLIENT)?, value)))
+        .map(|(key, value)| (key.to_owned(), value.clone()))
+        .collect();
     let client =
         own_client::settings(node.config, node.listening, &of_client).with_context(|| {
             format!(
@@ -124,8 +129,8 @@ pub(super) fn settings<P: Part>(
         // Unprefixed TLS settings in the file belong to the service's Kafka clients, unless those
         // clients have their own prefix.
         let is_replaced = |key: &str| !P::CLIENT.is_empty() && has_store_of(&given, key);
-        let tls = own_client::tls(node.config, P::NAME).into_iter();
-        let tls = tls.filter(|(key, _)| !is_replaced(key));
+        let tls =
+            own_client::tls(node.config, P::NAME).into_iter().filter(|(key, _)| !is_replaced(key));
         values.extend(tls.map(|(key, value)| (format!("listener.name.https.{key}"), value)));
     }
     values.extend(client.into_iter().map(|(key, value)| (format!("{}{key}", P::CLIENT), value)));

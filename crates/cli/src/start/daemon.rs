@@ -33,14 +33,14 @@ pub(super) fn start(arguments: &[String]) -> Result<(), Stop> {
     let directory = std::path::absolute(&directory).unwrap_or_else(|_| directory.into());
     let path = directory.join("server.log");
     let log = fs::create_dir_all(&directory)
-        .and_then(|()| File::options().create(true).append(true).open(&path));
-    let log = log.map_err(|error| {
-        Stop::refused(format_args!(
-            "error: cannot write {}: {error}\n  hint: set LOG_DIR to another directory for the \
+        .and_then(|()| File::options().create(true).append(true).open(&path))
+        .map_err(|error| {
+            Stop::refused(format_args!(
+                "error: cannot write {}: {error}\n  hint: set LOG_DIR to another directory for the \
              log",
-            path.display()
-        ))
-    })?;
+                path.display()
+            ))
+        })?;
     let known = log.metadata().map_or(0, |log| log.len());
     let node = spawn(arguments, log).map_err(|error| {
         Stop::refused(format_args!("error: cannot start in the background: {error}"))
@@ -66,15 +66,18 @@ fn spawn(arguments: &[String], log: File) -> io::Result<Child> {
 
 /// Prints the outcome of the startup. `known` is the size of the log before the node started.
 fn report(mut node: Child, path: &Path, known: u64) -> Result<(), Stop> {
-    let (begun, log) = (Instant::now(), path.display());
+    let begun = Instant::now();
+    let log = path.display();
     // Several nodes may share a log, so identify this node's startup message by its process ID.
     let last_line = format!("{SERVES}   kill {}\n", node.id());
     while begun.elapsed() < PATIENCE {
         let has_ended = node.try_wait().is_ok_and(|status| status.is_some());
         let said = format!("\n{}", said_since(path, known));
         if has_ended {
-            let error = said.rsplit_once("\nerror: ").map(|(_, error)| error.trim_end());
-            let error = error.unwrap_or("the node exited");
+            let error = said
+                .rsplit_once("\nerror: ")
+                .map(|(_, error)| error.trim_end())
+                .unwrap_or("the node exited");
             return Err(Stop::refused(format_args!("error: {error}\n  log: {log}")));
         }
         let before = said.split_once(&last_line).map(|(before, _)| before);

@@ -54,9 +54,10 @@ where
         event: &Event<'_>,
     ) -> fmt::Result {
         let metadata = event.metadata();
-        let turn = match *metadata.level() > Level::INFO {
-            true => Permit::Written,
-            false => self.take(metadata.callsite()),
+        let turn = if *metadata.level() > Level::INFO {
+            Permit::Written
+        } else {
+            self.take(metadata.callsite())
         };
         if matches!(turn, Permit::Withheld) {
             return Ok(());
@@ -158,9 +159,10 @@ impl fmt::Write for Cut<'_, '_> {
                 return Err(fmt::Error);
             }
             self.left -= bytes;
-            match character.is_control() {
-                true => write!(self.writer, "{}", character.escape_default())?,
-                false => self.writer.write_char(character)?,
+            if character.is_control() {
+                write!(self.writer, "{}", character.escape_default())?
+            } else {
+                self.writer.write_char(character)?
             }
         }
         Ok(())

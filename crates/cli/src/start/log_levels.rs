@@ -52,8 +52,9 @@ pub struct Levels {
 /// Starts logging to standard error at the levels in `OTTLA_LOG`, such as
 /// `warn,ottla_broker=debug`. The default is `info`.
 pub(crate) fn begin(output: &Output) -> Levels {
-    let asked = std::env::var("OTTLA_LOG").ok();
-    let asked = asked.and_then(|filter| present_filter(&filter).parse::<Targets>().ok());
+    let asked = std::env::var("OTTLA_LOG")
+        .ok()
+        .and_then(|filter| present_filter(&filter).parse::<Targets>().ok());
     let targets = asked.unwrap_or_else(|| Targets::new().with_default(LevelFilter::INFO));
     let own = levels_of(&targets);
     let (filter, handle) = reload::Layer::<Targets, Registry>::new(targets);
@@ -109,8 +110,10 @@ impl LogLevels for Levels {
     fn all(&self) -> BTreeMap<String, String> {
         let own = self.own();
         let effective = |target: &str| {
-            let nearest = own.iter().filter(|(known, _)| target.starts_with(known.as_str()));
-            let nearest = nearest.max_by_key(|(known, _)| known.len());
+            let nearest = own
+                .iter()
+                .filter(|(known, _)| target.starts_with(known.as_str()))
+                .max_by_key(|(known, _)| known.len());
             nearest.or_else(|| own.get_key_value(ROOT)).map(|(_, level)| level.clone())
         };
         let mut all = own.clone();

@@ -54,9 +54,12 @@ impl Output {
         error: impl Write + Send + 'static,
     ) -> io::Result<Self> {
         let (queue, messages) = channel();
-        let (queued, dropped) = (Arc::<AtomicUsize>::default(), Arc::<AtomicU64>::default());
-        let (mut out, mut error) = (Sink::new(out), Sink::new(error));
-        let (waiting, lost) = (Arc::clone(&queued), Arc::clone(&dropped));
+        let queued = Arc::<AtomicUsize>::default();
+        let dropped = Arc::<AtomicU64>::default();
+        let mut out = Sink::new(out);
+        let mut error = Sink::new(error);
+        let waiting = Arc::clone(&queued);
+        let lost = Arc::clone(&dropped);
         let work = move || write_messages(&messages, &waiting, &lost, &mut out, &mut error);
         thread::Builder::new().name("output".to_owned()).spawn(work)?;
         Ok(Self { queue, queued, dropped })

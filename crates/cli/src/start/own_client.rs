@@ -121,9 +121,10 @@ impl<'n> Listener<'n> {
         let advertised = self.address.split_once(" (advertised as ");
         match advertised.and_then(|(_, address)| address.strip_suffix(')')?.rsplit_once(':')) {
             Some((host, port)) if self.protocol != SecurityProtocol::Plaintext => {
-                match host.contains(':') {
-                    true => format!("[{host}]:{port}"),
-                    false => format!("{host}:{port}"),
+                if host.contains(':') {
+                    format!("[{host}]:{port}")
+                } else {
+                    format!("{host}:{port}")
                 }
             }
             _ => reachable(self.address),
@@ -181,8 +182,9 @@ pub(super) fn warn_of_open_server(
 
 /// Returns true if the client settings under `prefix` authenticate with SASL or a certificate.
 pub(super) fn has_login(values: &Values, prefix: &str) -> bool {
-    let protocol = values.get(&format!("{prefix}security.protocol"));
-    let protocol = protocol.and_then(|name| SecurityProtocol::of_name(name));
+    let protocol = values
+        .get(&format!("{prefix}security.protocol"))
+        .and_then(|name| SecurityProtocol::of_name(name));
     let certificate = format!("{prefix}ssl.keystore.");
     protocol.is_some_and(|protocol| {
         protocol.has_login()
@@ -253,8 +255,8 @@ pub(super) fn for_users(
         let fails_provider = has_provider && !mechanisms.contains(&BEARER);
         (!one.asks_for_login(), fails_provider, one.is_for_brokers, mechanisms == [BEARER])
     })?;
-    let (mut values, mechanisms) =
-        (listener.settings(&Values::new()), listener.mechanisms_for_users());
+    let mut values = listener.settings(&Values::new());
+    let mechanisms = listener.mechanisms_for_users();
     if listener.asks_for_login() {
         values.insert("sasl.mechanism".to_owned(), mechanisms.join(","));
     }
@@ -298,9 +300,11 @@ fn given(
     listener: &str,
     keys: &[&'static str],
 ) -> impl Iterator<Item = (String, String)> + use<> {
-    let pairs =
-        keys.iter().filter_map(|key| Some(((*key).to_owned(), value(config, listener, key)?)));
-    let pairs: Vec<_> = pairs.filter(|(_, value)| !value.trim().is_empty()).collect();
+    let pairs: Vec<_> = keys
+        .iter()
+        .filter_map(|key| Some(((*key).to_owned(), value(config, listener, key)?)))
+        .filter(|(_, value)| !value.trim().is_empty())
+        .collect();
     pairs.into_iter()
 }
 

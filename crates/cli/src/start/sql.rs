@@ -36,7 +36,8 @@ pub(crate) const OPTIONS: [&str; 2] = ["--queries-file", "--help"];
 
 /// Runs the subcommand.
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
-    let (mut file, mut queries) = (None, None);
+    let mut file = None;
+    let mut queries = None;
     let mut rest = arguments.iter();
     let refused = |problem: &str| end(Err(Stop::with_usage(USAGE, problem)));
     while let Some(argument) = rest.next() {

@@ -42,7 +42,8 @@ impl Tables {
         registry: Option<&RegistryServer>,
     ) -> Self {
         let text = |key| around.config.text(key).filter(|text| !text.trim().is_empty());
-        let (listener, is_asked) = (text(LISTENER), text(LISTENER).or(text(FILE)).is_some());
+        let listener = text(LISTENER);
+        let is_asked = text(LISTENER).or(text(FILE)).is_some();
         // A node with invalid object storage settings would not have started.
         let store = ottla_node::store_settings(around.config).ok().flatten();
         if !is_asked {
@@ -88,8 +89,8 @@ async fn catalog(
     store: StoreSettings,
 ) -> Result<CatalogServer> {
     let started = async {
-        let users = own_client::for_users(node.config, node.listening, false);
-        let users = users.context(own_client::NO_USERS)?;
+        let users = own_client::for_users(node.config, node.listening, false)
+            .context(own_client::NO_USERS)?;
         let config = CatalogConfig::from_properties(values, store, users)?;
         let catalog = CatalogServer::start(config).await?;
         let address = node.config.text(LISTENER).and_then(|text| Address::parse(text.trim()));

@@ -69,7 +69,8 @@ impl Format {
         let mut named: Vec<String> =
             paths.iter().map(|path| path.to_string_lossy().into_owned()).collect();
         sort_as_hash_map(&mut named, |name| name);
-        let (mut formatted, mut new) = (Vec::new(), Vec::new());
+        let mut formatted = Vec::new();
+        let mut new = Vec::new();
         for path in named.into_iter().map(PathBuf::from) {
             let properties = MetaProperties::read(&RealDisk, &path)
                 .map_err(|error| Stop::refused(format!("{}: {error}", path.display())))?;

@@ -30,9 +30,10 @@ pub(super) fn restore(arguments: &Arguments) -> Result<(), Stop> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let report = runtime.map_err(Stop::refused)?.block_on(restore.run()).map_err(Stop::refused)?;
     output::text(summary(&report, is_dry_run))?;
-    output::line(match is_dry_run {
-        true => "Nothing was written. After a run without --dry-run:",
-        false => "Next steps:",
+    output::line(if is_dry_run {
+        "Nothing was written. After a run without --dry-run:"
+    } else {
+        "Next steps:"
     })?;
     output::text(next_steps(&options))
 }
@@ -78,7 +79,9 @@ fn summary(report: &RestoreReport, is_dry_run: bool) -> String {
         format!("as of {}, its last change in object storage", time(report.metadata_ms)),
     );
     if let Some((oldest, newest)) = report.snapshots_ms {
-        let (count, oldest, newest) = (report.snapshots, time(oldest), time(newest));
+        let count = report.snapshots;
+        let oldest = time(oldest);
+        let newest = time(newest);
         row(
             "records",
             format!("as of {oldest} to {newest}, the last changes in {count} snapshots"),
@@ -91,7 +94,8 @@ fn summary(report: &RestoreReport, is_dry_run: bool) -> String {
     row("topics", format!("{}, with {} partitions", report.topics, report.partitions));
     row("remote", format!("{} segments, which remain in object storage", report.remote_segments));
     row("access", format!("{} SCRAM credentials, {} ACLs", report.credentials, report.acls));
-    let (committed, aborted) = (report.committed_transactions, report.aborted_transactions);
+    let committed = report.committed_transactions;
+    let aborted = report.aborted_transactions;
     if committed + aborted > 0 {
         row(
             "transactions",
@@ -146,8 +150,9 @@ fn listed(names: &[String]) -> String {
 
 /// Quotes a word for a shell, if necessary.
 fn quoted(word: &str) -> String {
-    match word.chars().all(|one| one.is_ascii_alphanumeric() || "=:/.,_-@+".contains(one)) {
-        true => word.to_owned(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
+    if word.chars().all(|one| one.is_ascii_alphanumeric() || "=:/.,_-@+".contains(one)) {
+        word.to_owned()
+    } else {
+        format!("'{}'", word.replace('\'', r"'\''"))
     }
 }

@@ -21,8 +21,10 @@ pub(super) fn credentials(
     arguments: &[String],
     version: MetadataVersion,
 ) -> Result<Vec<UserScramCredentialRecord>, Stop> {
-    let records = arguments.iter().map(|argument| credential(argument).map_err(Stop::refused));
-    let records: Vec<_> = records.collect::<Result<_, Stop>>()?;
+    let records: Vec<_> = arguments
+        .iter()
+        .map(|argument| credential(argument).map_err(Stop::refused))
+        .collect::<Result<_, Stop>>()?;
     if !records.is_empty() && version < FIRST_VERSION {
         let message = "SCRAM is only supported in metadata.version 3.5-IV2 or later.";
         return Err(Stop::refused(message));
@@ -55,15 +57,19 @@ fn record(
     mut parts: BTreeMap<&str, &str>,
 ) -> Result<UserScramCredentialRecord, String> {
     let user = parts.remove("name").ok_or("You must supply 'name' to add-scram")?;
-    let salt = parts.remove("salt").map(|text| {
-        BASE64.decode(text).map_err(|_| format!("Failed to decode given salt: {text}"))
-    });
-    let salt = salt.transpose()?;
-    let iterations = parts.remove("iterations").map(|text| {
-        text.parse::<i32>().map_err(|_| format!("Failed to parse iterations count: {text}"))
-    });
-    let iterations = iterations.transpose()?.unwrap_or(ITERATIONS_DEFAULT);
-    let (password, salted) = (parts.remove("password"), parts.remove("saltedpassword"));
+    let salt = parts
+        .remove("salt")
+        .map(|text| BASE64.decode(text).map_err(|_| format!("Failed to decode given salt: {text}")))
+        .transpose()?;
+    let iterations = parts
+        .remove("iterations")
+        .map(|text| {
+            text.parse::<i32>().map_err(|_| format!("Failed to parse iterations count: {text}"))
+        })
+        .transpose()?
+        .unwrap_or(ITERATIONS_DEFAULT);
+    let password = parts.remove("password");
+    let salted = parts.remove("saltedpassword");
     let salted = match (password, salted) {
         (Some(_), _) => None,
         (None, None) => {

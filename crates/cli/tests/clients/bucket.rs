@@ -34,7 +34,8 @@ impl Bucket {
         let mut settings =
             StoreSettings::new(&format!("s3://{NAME}/{prefix}"), Environment::default());
         settings.endpoint = Some(self.endpoint());
-        let (key_id, secret) = (KEY_ID.to_owned(), Secret(SECRET.to_owned()));
+        let key_id = KEY_ID.to_owned();
+        let secret = Secret(SECRET.to_owned());
         settings.credentials = Some(Credentials { key_id, secret, session_token: None });
         settings.open().expect("valid settings")
     }

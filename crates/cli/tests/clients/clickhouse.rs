@@ -34,9 +34,12 @@ impl ClickHouse {
     /// Starts a server, or returns `None` if ClickHouse is not installed.
     fn start() -> Option<ClickHouse> {
         let program = program("clickhouse-server", "apt-get install clickhouse-server")?;
-        let (mut server, secure) = (Server::prepare(), Server::prepare());
-        let (port, secure_port) = (server.port, secure.port);
-        let (chain, key) = (fixture("chain.pem"), fixture("key.pem"));
+        let mut server = Server::prepare();
+        let secure = Server::prepare();
+        let port = server.port;
+        let secure_port = secure.port;
+        let chain = fixture("chain.pem");
+        let key = fixture("key.pem");
         let config = format!(
             "<yandex><logger><console>1</console><level>warning</level></logger><path>./</path>
             <listen_host>127.0.0.1</listen_host><http_port>{port}</http_port><https_port>{secure_port}</https_port>

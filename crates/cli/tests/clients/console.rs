@@ -12,7 +12,9 @@ const EXPECTED: &str = include_str!("../../../../tests/golden/cli/console/expect
 #[test]
 fn console_tools_output_equals_apaches() {
     let node = Node::start();
-    let (mut topic, mut stdin, mut found) = ("", Vec::new(), String::new());
+    let mut topic = "";
+    let mut stdin = Vec::new();
+    let mut found = String::new();
     for line in CASES.lines().filter(|line| !line.is_empty()) {
         if let Some(name) = line.strip_prefix("== ") {
             topic = name;

@@ -217,9 +217,10 @@ async fn offsets_of_revoked_partitions_are_committed_before_a_member_leaves() {
             second.poll(Duration::from_millis(20)).await.expect("readable");
             first.poll(Duration::ZERO).await.expect("readable");
         }
-        match leaves {
-            true => first.close(POLL).await.expect("closed"),
-            false => first.unsubscribe().await,
+        if leaves {
+            first.close(POLL).await.expect("closed")
+        } else {
+            first.unsubscribe().await
         }
         let committed = node.admin().list_group_offsets("g", None).await.expect("answered");
         let offsets = committed.into_iter().filter_map(|(_, offset)| offset.expect("known"));

@@ -56,7 +56,8 @@ fn certificate() -> [String; 4] {
 
 /// Writes a JAAS file whose context has one module with these users.
 fn login_file(folder: &Path, context: &str, class: &str, users: &str) -> String {
-    let (jaas, file) = (folder.join("jaas.conf"), folder.join("users"));
+    let jaas = folder.join("jaas.conf");
+    let file = folder.join("users");
     std::fs::write(&file, users).expect("written");
     let text = format!("{context} {{ {class} required file=\"{}\"; }};", file.display());
     std::fs::write(&jaas, text).expect("written");
@@ -107,8 +108,10 @@ fn metrics_are_served_over_https() {
 /// extension.
 #[test]
 fn workers_of_connect_know_users_and_certificates() {
-    let (node, folder) = (Node::start(), TempDir::new().expect("a folder"));
-    let (public, admin) = (free_address(), free_address());
+    let node = Node::start();
+    let folder = TempDir::new().expect("a folder");
+    let public = free_address();
+    let admin = free_address();
     let class = "org.apache.kafka.connect.rest.basic.auth.extension.PropertyFileLoginModule";
     let mut settings = stores("listeners.https.");
     settings.extend([
@@ -158,10 +161,12 @@ fn workers_of_connect_know_users_and_certificates() {
 
 #[test]
 fn workers_of_a_group_hand_requests_on_over_https() {
-    let (node, folder) = (Node::start(), TempDir::new().expect("a folder"));
+    let node = Node::start();
+    let folder = TempDir::new().expect("a folder");
     let join = |name: &str| {
         let mut settings = stores("listeners.https.");
-        let (plain, secure) = (free_address(), free_address());
+        let plain = free_address();
+        let secure = free_address();
         settings.push(format!("listeners=http://{plain},https://{secure}"));
         settings.push("rest.advertised.listener=https".to_owned());
         let settings: Vec<&str> = settings.iter().map(String::as_str).collect();
@@ -188,7 +193,8 @@ fn workers_of_a_group_hand_requests_on_over_https() {
 
 #[test]
 fn registries_know_users_and_hand_changes_on_over_https() {
-    let (node, folder) = (Node::start(), TempDir::new().expect("a folder"));
+    let node = Node::start();
+    let folder = TempDir::new().expect("a folder");
     let users = "alice: secret,admin\nbob: MD5:5ebe2294ecd0e0f08eab7690d2a6ee69,guest\n";
     let class = "org.eclipse.jetty.jaas.spi.PropertyFileLoginModule";
     let login = login_file(folder.path(), "Registry", class, users);
@@ -253,7 +259,8 @@ fn registries_know_users_and_hand_changes_on_over_https() {
 
 #[test]
 fn sql_is_served_over_https_to_users() {
-    let (node, folder) = (Node::start(), TempDir::new().expect("a folder"));
+    let node = Node::start();
+    let folder = TempDir::new().expect("a folder");
     let class = "org.eclipse.jetty.jaas.spi.PropertyFileLoginModule";
     let address = free_address();
     let mut lines = stores("");

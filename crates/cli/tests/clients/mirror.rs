@@ -78,7 +78,8 @@ async fn a_signal_during_the_start_stops_the_flows_that_have_started() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn topics_and_groups_are_replicated_over_a_crash() {
-    let (a, b) = (Node::start(), Node::start());
+    let a = Node::start();
+    let b = Node::start();
     a.create("orders", 2).await;
     a.write("orders", 0, 0..300).await;
     let producer = Producer::new(ProducerConfig::new(&a.address)).expect("valid");
@@ -130,7 +131,8 @@ async fn topics_and_groups_are_replicated_over_a_crash() {
 
 #[test]
 fn committed_records_are_replicated_once_while_workers_are_killed() {
-    let (a, b) = (Node::start(), Node::start_with(&["group.min.session.timeout.ms=100"]));
+    let a = Node::start();
+    let b = Node::start_with(&["group.min.session.timeout.ms=100"]);
     let folder = TempDir::new().expect("a temporary directory");
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let start = |number: u32| {

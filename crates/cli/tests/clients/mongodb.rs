@@ -252,7 +252,8 @@ fn connectors_find_the_primary_and_follow_it_when_it_steps_down() {
     let Some(first) = Mongo::primary() else { return };
     let second = Mongo::start(&["--replSet", "rs0", "--oplogSize", "50"]).expect("installed");
     let platform = Platform::start(&["d.a"]);
-    let (one, other) = (first.address(), second.address());
+    let one = first.address();
+    let other = second.address();
     let members = format!("[{{_id: 0, host: '{one}'}}, {{_id: 1, host: '{other}'}}]");
     let set = format!(
         "_id: 'rs0', version: 9, members: {members}, settings: {{heartbeatIntervalMillis: 200}}"
@@ -296,7 +297,8 @@ fn writes_go_over_tls_with_logins_that_no_answer_shows() {
     let deep = format!("{}1{}", "{a: ".repeat(210), "}".repeat(210));
     platform.write("t", ["{n: 1}", "{to: 'a$b'}", &deep, "{n: 2}"].map(|value| ("key", value)));
     let sink = |name: &str, login: &str, more: &str| {
-        let (keys, trusted) = (fixture("keystore.p12"), fixture("truststore.jks"));
+        let keys = fixture("keystore.p12");
+        let trusted = fixture("truststore.jks");
         let lines = format!(
             "{SINK}\n{TEXTS}\ntopics=t\ndatabase=d\ncollection={name}\nmongo.errors.tolerance=data
             connection.uri=mongodb://{login}{}/d?tls=true{}

@@ -92,7 +92,9 @@ fn texts(numbers: Range<u32>) -> impl Iterator<Item = String> {
 fn quick_starts_work_as_pasted_and_over_tls() {
     let second = Server::prepare();
     let port = second.port;
-    let (root, chain, key) = (fixture("root.pem"), fixture("chain.pem"), fixture("key.pem"));
+    let root = fixture("root.pem");
+    let chain = fixture("chain.pem");
+    let key = fixture("key.pem");
     let listener = format!(
         "listener {port} 127.0.0.1\ncafile {root}\ncertfile {chain}\nkeyfile {key}\nrequire_certificate true"
     );

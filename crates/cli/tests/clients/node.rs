@@ -42,7 +42,8 @@ impl Node {
         let address = free.local_addr().expect("bound").to_string();
         drop(free);
         let child = Node::launch(&address, &folder, options, settings);
-        let (options, settings) = (options.to_owned(), settings.iter().map(|s| (*s).to_owned()));
+        let options = options.to_owned();
+        let settings = settings.iter().map(|s| (*s).to_owned());
         Node { child, address, folder, options, settings: settings.collect() }
     }
 
@@ -93,7 +94,8 @@ impl Node {
     }
 
     pub async fn create(&self, topic: &str, partitions: i32) {
-        let (name, partitions) = (topic.to_owned(), Some(partitions));
+        let name = topic.to_owned();
+        let partitions = Some(partitions);
         let topic = NewTopic { name, partitions, ..NewTopic::default() };
         let created = self.admin().create_topics(&[topic], CreateTopicsOptions::default()).await;
         for (name, outcome) in created.expect("answered") {

@@ -14,7 +14,8 @@ use crate::bucket::{self, Bucket};
 /// Simulates an instance metadata service, which serves a token, the role and the role's
 /// credentials for the bucket.
 fn serve_role(listener: &TcpListener) {
-    let (key_id, secret) = (bucket::KEY_ID, bucket::SECRET);
+    let key_id = bucket::KEY_ID;
+    let secret = bucket::SECRET;
     let key = format!(
         r#"{{"AccessKeyId":"{key_id}","SecretAccessKey":"{secret}","Token":"","Expiration":"2999-01-01T00:00:00Z"}}"#
     );
@@ -29,7 +30,8 @@ fn serve_role(listener: &TcpListener) {
 #[tokio::test]
 async fn a_bucket_keeps_the_contract_and_names_what_is_wrong() {
     let Some(mut bucket) = Bucket::start() else { return };
-    let (store, begun) = (bucket.store("below/this"), Instant::now());
+    let store = bucket.store("below/this");
+    let begun = Instant::now();
     while let Err(error) = store.list("", None).await {
         assert!(begun.elapsed() < Duration::from_secs(120), "{error}\n{}", bucket.server.log());
     }

@@ -156,7 +156,8 @@ fn quick_starts(scene: &Scene) {
         let value =
             |text: &str| typed(&[json!({"field": "f1", "type": "string"})], json!({"f1": text}));
         scene.write(topic, vec![(None, value("value1")), (None, value("value2"))]);
-        let (first, second) = (format!("{topic}+0+0"), format!("{topic}+0+1"));
+        let first = format!("{topic}+0+0");
+        let second = format!("{topic}+0+1");
         scene.expect(topic, &json!({first: {"f1": "value1"}, second: {"f1": "value2"}}));
         assert_eq!(scene.type_of(topic, "f1"), "text");
     }

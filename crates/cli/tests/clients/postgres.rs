@@ -70,7 +70,8 @@ impl Database {
         chown(folder.path(), Some(owner.0), Some(owner.1)).expect("changed");
         let secret = folder.path().join("password");
         std::fs::write(&secret, PASSWORD).expect("written");
-        let (port, settings) = (5432, Vec::new());
+        let port = 5432;
+        let settings = Vec::new();
         let mut database = Database { folder, programs, owner, port, settings, process: None };
         let data = database.folder.path().join("data");
         let mut create = database.program("initdb");
@@ -168,8 +169,12 @@ impl Database {
 
     /// Runs a SQL file from the golden directory.
     fn run(&self, database: &str, file: &str) {
-        let output = self.psql(database).arg("-f").arg(Path::new(GOLDEN).join(file)).output();
-        let output = output.expect("psql runs");
+        let output = self
+            .psql(database)
+            .arg("-f")
+            .arg(Path::new(GOLDEN).join(file))
+            .output()
+            .expect("psql runs");
         assert!(output.status.success(), "{file}: {output:?}");
     }
 
@@ -234,11 +239,11 @@ fn comparable(json: &Json) -> Json {
         Json::Object(members) => {
             let is_source = members.iter().any(|(name, _)| name == "sequence");
             let is_event = members.iter().any(|(name, _)| name == "op");
-            let members = members
+            let mut members: Vec<(String, Json)> = members
                 .iter()
-                .filter(|(name, _)| !(is_source || is_event) || !VOLATILE.contains(&name.as_str()));
-            let mut members: Vec<(String, Json)> =
-                members.map(|(name, value)| (name.clone(), comparable(value))).collect();
+                .filter(|(name, _)| !(is_source || is_event) || !VOLATILE.contains(&name.as_str()))
+                .map(|(name, value)| (name.clone(), comparable(value)))
+                .collect();
             members.sort_by(|left, right| left.0.cmp(&right.0));
             Json::Object(members)
         }
@@ -255,15 +260,17 @@ async fn events_are_those_of_debezium() {
     database.query("postgres", "CREATE DATABASE golden");
     database.run("golden", "tables.sql");
     let worker = Worker::start(&node, folder.path(), &[], &[&database.source("golden", "")]);
-    let golden = std::fs::read_to_string(Path::new(GOLDEN).join("events.jsonl"));
-    let golden = golden.expect("the golden events");
+    let golden =
+        std::fs::read_to_string(Path::new(GOLDEN).join("events.jsonl")).expect("the golden events");
     let expected: Vec<Json> =
         golden.lines().map(|line| Json::parse(line.as_bytes()).expect("JSON")).collect();
     let stage = |name: &str| {
         let is_in = |event: &&Json| event.get("stage").and_then(Json::as_str) == Some(name);
         expected.iter().filter(is_in).count()
     };
-    let (mut consumer, mut records, mut count) = (events(&node), Vec::new(), 0);
+    let mut consumer = events(&node);
+    let mut records = Vec::new();
+    let mut count = 0;
     for name in ["tables", "changes", "later", "last"] {
         if name != "tables" {
             database.run("golden", &format!("{name}.sql"));
@@ -436,7 +443,8 @@ async fn queried_rows_come_once_while_database_and_worker_restart() {
     let sources = [sources[0].as_str(), &sources[1]];
     insert(&database, 1);
     let worker = Worker::start(&node, folder.path(), &[], &sources);
-    let (mut consumer, mut records) = (events(&node), Vec::new());
+    let mut consumer = events(&node);
+    let mut records = Vec::new();
     read(&mut consumer, &mut records, 200).await;
     database.crash();
     database.resume();
@@ -466,7 +474,8 @@ fn connections_are_encrypted_as_sslmode_says() {
     let folder = TempDir::new().expect("a temporary directory");
     database.query("postgres", "CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)");
     let fixtures = std::path::absolute(FIXTURES).expect("a path").display().to_string();
-    let (port, roots) = (database.port, format!("{fixtures}/root.pem"));
+    let port = database.port;
+    let roots = format!("{fixtures}/root.pem");
     let jdbc = |name: &str, options: &str| {
         format!(
             "name={name}\nconnector.class=JdbcSource\nmode=bulk\ntopic.prefix={name}-\npoll.interval.ms=100\n\

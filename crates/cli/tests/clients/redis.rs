@@ -145,8 +145,10 @@ fn hashes_follow_their_topic_over_crashes_bad_records_and_new_fields() {
 #[test]
 fn transactions_go_over_tls_with_a_login_that_no_answer_shows() {
     let second = Server::prepare();
-    let (port, root) = (second.port, fixture("root.pem"));
-    let (chain, key) = (fixture("chain.pem"), fixture("key.pem"));
+    let port = second.port;
+    let root = fixture("root.pem");
+    let chain = fixture("chain.pem");
+    let key = fixture("key.pem");
     let config = format!(
         "tls-port {port}\ntls-cert-file {chain}\ntls-key-file {key}\ntls-ca-cert-file {root}\nuser ann on >xyzzy@1 ~t:ok* +@all"
     );

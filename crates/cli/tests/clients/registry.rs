@@ -378,10 +378,8 @@ async fn descriptors_are_answered_as_they_were_sent() {
 #[tokio::test]
 async fn instances_elect_a_writer_that_all_changes_go_to() {
     let node = Node::start();
-    let (first, second) = (
-        Registry::start(&node, &[]).expect("started"),
-        Registry::start(&node, &[]).expect("started"),
-    );
+    let first = Registry::start(&node, &[]).expect("started");
+    let second = Registry::start(&node, &[]).expect("started");
     for number in 0..6 {
         let asked = if number % 2 == 0 { &first } else { &second };
         let body = schema_named(number);
@@ -445,8 +443,12 @@ async fn registration_whose_client_hangs_up_is_made_or_not() {
             continue;
         }
         let name = format!("F{number}\\\"");
-        let id = found.split("\"id\":").nth(1).and_then(|rest| rest.split(',').next());
-        let id = id.unwrap_or_else(|| panic!("no id in {found}")).to_owned();
+        let id = found
+            .split("\"id\":")
+            .nth(1)
+            .and_then(|rest| rest.split(',').next())
+            .unwrap_or_else(|| panic!("no id in {found}"))
+            .to_owned();
         let by_id = registry.ask("GET", &format!("/schemas/ids/{id}"), "").await;
         assert!(found.contains(&name) && by_id.contains(&name), "{found} {by_id}");
         assert!(ids.insert(id), "given twice: {found}");
@@ -479,8 +481,10 @@ async fn topic_that_would_lose_schemas_is_refused_with_the_command_that_mends_it
     let node = Node::start();
     node.create("_schemas", 1).await;
     let refusal = Registry::start(&node, &[]).map(drop).expect_err("not compacted");
-    let command = refusal.lines().find_map(|line| line.trim().strip_prefix("hint: ottla "));
-    let command = command.unwrap_or_else(|| panic!("no command in {refusal}"));
+    let command = refusal
+        .lines()
+        .find_map(|line| line.trim().strip_prefix("hint: ottla "))
+        .unwrap_or_else(|| panic!("no command in {refusal}"));
     let mended = run(&command.split_whitespace().collect::<Vec<_>>(), "");
     assert!(mended.status.success(), "{mended:?}");
     Registry::start(&node, &[]).expect("started");

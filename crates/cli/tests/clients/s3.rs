@@ -44,7 +44,8 @@ fn expect(
     summary: impl Fn(&BTreeMap<String, Vec<u8>>) -> String,
     expected: &str,
 ) -> BTreeMap<String, Vec<u8>> {
-    let (runtime, store) = (Runtime::new().expect("a runtime"), bucket.store(folder));
+    let runtime = Runtime::new().expect("a runtime");
+    let store = bucket.store(folder);
     let read = async || {
         let mut objects = BTreeMap::new();
         for object in list_all(&*store, "").await? {

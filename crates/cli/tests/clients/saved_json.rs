@@ -53,7 +53,8 @@ async fn malformed_connector_json_is_reported_with_line_and_column() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_server_reads_json_in_every_encoding() {
-    let (node, folder) = (Node::start(), TempDir::new().expect("a folder"));
+    let node = Node::start();
+    let folder = TempDir::new().expect("a folder");
     let registry = Registry::start(&node, &[]).expect("it starts");
     let worker = Worker::start(&node, folder.path(), &[], &[]);
     let server = Server::start_with(&node, &folder, &free_address(), &[]);

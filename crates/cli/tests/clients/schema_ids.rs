@@ -43,8 +43,8 @@ async fn serializers_put_ids_into_headers_and_find_them_there() {
     {
         let settings = WriterSettings::from(SerializerConfig::new(Field::Value));
         let serializer = |place| {
-            let (schema, settings) =
-                (Schema::new(format, schema), settings.clone().with_ids(place));
+            let schema = Schema::new(format, schema);
+            let settings = settings.clone().with_ids(place);
             let serializer = Serializer::with_settings(registry.client(), schema, settings);
             if format == SchemaType::Protobuf {
                 serializer.with_message("Order")
@@ -52,10 +52,14 @@ async fn serializers_put_ids_into_headers_and_find_them_there() {
                 serializer
             }
         };
-        let (order, topic) = (serde_json::json!({ "id": 7 }), format.name());
-        let (with_header, mut headers) = (serializer(IdPlace::Header), Vec::new());
-        let bytes = with_header.serialize_with_headers(topic, &mut headers, &order).await;
-        let bytes = bytes.expect("serialized");
+        let order = serde_json::json!({ "id": 7 });
+        let topic = format.name();
+        let with_header = serializer(IdPlace::Header);
+        let mut headers = Vec::new();
+        let bytes = with_header
+            .serialize_with_headers(topic, &mut headers, &order)
+            .await
+            .expect("serialized");
         let prefixed =
             serializer(IdPlace::Prefix).serialize(topic, &order).await.expect("serialized");
         assert!(prefixed.ends_with(&bytes) && prefixed.len() > bytes.len() + 4, "{format}");
@@ -111,8 +115,8 @@ fn tools_and_connectors_read_and_write_ids_in_headers() {
     std::fs::write(&input, "one\n").expect("written");
     for (format, schema, converter) in FORMATS {
         let common = ["--bootstrap-server", &node.address, "--topic", format, "--property", &url];
-        let (verb, schema) =
-            (format!("{format}-console-producer"), format!("value.schema={schema}"));
+        let verb = format!("{format}-console-producer");
+        let schema = format!("value.schema={schema}");
         let settings = ["--property", &schema, "--property", &format!("value.{HEADERS}")];
         let written = run(&[&[verb.as_str()], &common[..], &settings].concat(), "{\"id\":7}\n");
         assert!(written.status.success(), "{written:?}");

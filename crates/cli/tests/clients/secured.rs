@@ -139,7 +139,8 @@ fn issuer() -> String {
     thread::spawn(move || {
         for stream in listener.incoming() {
             let mut reader = BufReader::new(stream.expect("a client"));
-            let (mut head, mut length) = (String::new(), 0);
+            let mut head = String::new();
+            let mut length = 0;
             while !head.ends_with("\r\n\r\n") {
                 let begin = head.len();
                 reader.read_line(&mut head).expect("a request");
@@ -183,8 +184,10 @@ async fn records_go_through_every_way_in() {
     let node = Secured::start();
     node.add_bob().await;
     let token = NewDelegationToken { owner: None, renewers: Vec::new(), lifetime_max_ms: -1 };
-    let token = admin(&node.login, &plain("secret")).create_delegation_token(&token).await;
-    let token = token.expect("alice may have one");
+    let token = admin(&node.login, &plain("secret"))
+        .create_delegation_token(&token)
+        .await
+        .expect("alice may have one");
     assert_eq!(token.owner.name(), "alice");
     let ways = [
         (&node.encrypted, trusting()),

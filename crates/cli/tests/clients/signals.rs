@@ -84,8 +84,10 @@ impl<'a> Source<'a> {
             "{settings}\nsnapshot.mode=no_data\nsignal.data.collection={signal_table}\n\
              incremental.snapshot.chunk.size=7\n"
         );
-        let (node, folder) = (Node::start(), TempDir::new().expect("a temporary directory"));
-        let (runtime, last_number) = (Runtime::new().expect("a runtime"), Cell::new(100));
+        let node = Node::start();
+        let folder = TempDir::new().expect("a temporary directory");
+        let runtime = Runtime::new().expect("a runtime");
+        let last_number = Cell::new(100);
         Source { sql, schema, signal_table, settings, node, folder, runtime, last_number }
     }
 
@@ -131,7 +133,8 @@ impl<'a> Source<'a> {
             for (partition, end) in consumer.end_offsets(&partitions).await.expect("answered") {
                 while consumer.position(&partition).await.expect("known") < end {
                     for record in consumer.poll(Duration::from_millis(50)).await.expect("read") {
-                        let (key, value) = (json(record.key_str()), json(record.value_str()));
+                        let key = json(record.key_str());
+                        let value = json(record.value_str());
                         events.push((key.expect("JSON"), value.expect("JSON")));
                     }
                 }
@@ -159,7 +162,8 @@ impl<'a> Source<'a> {
     /// row, the trigger also prevents new windows from opening once the signaling table has 30
     /// rows.
     pub fn reads_a_table_that_is_added_later(&self, example: &str, large: usize) {
-        let (schema, sql) = (self.schema, self.sql);
+        let schema = self.schema;
+        let sql = self.sql;
         sql(&format!("INSERT INTO {schema}.table1 VALUES (1, 'blue'), (2, 'red'), (3, 'blue')"));
         let row = |row: u32| {
             format!("({}, 'k''{}', 0, 'secret', 1, repeat('x', {large}))", row / 10, row % 10)
@@ -201,7 +205,8 @@ impl<'a> Source<'a> {
     /// Waits for an offset while changing rows of `table2` other than the first ten. Rows change
     /// only when the snapshot has advanced, so that changes never outpace the connector.
     fn change_until(&self, worker: &Worker, is_reached: impl Fn(&str) -> bool) {
-        let (table, last) = (format!("{}.table2", self.schema), Cell::new(String::new()));
+        let table = format!("{}.table2", self.schema);
+        let last = Cell::new(String::new());
         until_offset(worker, |offset| {
             let key = offset.split(LAST_KEY).nth(1).unwrap_or_default();
             if last.replace(key.to_owned()) != key {
@@ -233,21 +238,23 @@ impl<'a> Source<'a> {
                 continue;
             }
             assert_eq!([text(&event, "after.secret"), text(&event, "after.hidden")], ["***", ""]);
-            let (row, large) = (rows.entry(key).or_default(), text(&event, "after.large"));
+            let row = rows.entry(key).or_default();
+            let large = text(&event, "after.large");
             row.0 = text(&event, "after.n");
             if large != "__debezium_unavailable_value" {
                 row.1 = large.len();
             }
         }
-        let ours = rows.iter().map(|(key, (n, large))| format!("{key} {n} {large}"));
-        let ours: Vec<String> = ours.collect();
+        let ours: Vec<String> =
+            rows.iter().map(|(key, (n, large))| format!("{key} {n} {large}")).collect();
         let select = "SELECT concat_ws(' ', a, b, n, length(large))";
         let table = (self.sql)(&format!("{select} FROM {}.table2", self.schema));
-        let missing = table.lines().filter(|row| !ours.iter().any(|ours| ours == row));
-        let missing: Vec<&str> = missing.collect();
-        match missing.is_empty() && ours.len() == table.lines().count() {
-            true => Ok(()),
-            false => Err(format!("{} rows in events, which lack {missing:?}", ours.len())),
+        let missing: Vec<&str> =
+            table.lines().filter(|row| !ours.iter().any(|ours| ours == row)).collect();
+        if missing.is_empty() && ours.len() == table.lines().count() {
+            Ok(())
+        } else {
+            Err(format!("{} rows in events, which lack {missing:?}", ours.len()))
         }
     }
 
@@ -255,7 +262,8 @@ impl<'a> Source<'a> {
     /// `ordered` uses the database's most difficult types, and its column `n` numbers the rows in
     /// key order.
     pub fn takes_signals_from_a_topic(&self, more: &str) {
-        let (schema, sql) = (self.schema, self.sql);
+        let schema = self.schema;
+        let sql = self.sql;
         sql(&format!(
             "CREATE TABLE {schema}.keyless (n int, same int, missing int, name varchar(9)); \
              INSERT INTO {schema}.keyless VALUES (2, 0, 1, 'two'), (1, 0, NULL, 'one'); \

@@ -78,9 +78,10 @@ impl Server {
             .args(["sql", &url, "-o", "csv", "-e", statements])
             .output()
             .expect("the binary starts");
-        match output.status.success() {
-            true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
-            false => Err(String::from_utf8_lossy(&output.stderr).into_owned()),
+        if output.status.success() {
+            Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+        } else {
+            Err(String::from_utf8_lossy(&output.stderr).into_owned())
         }
     }
 
@@ -227,8 +228,10 @@ async fn paused_query_stands_still_and_its_table_can_be_read() {
     server.run(&visit.repeat(3));
     server.run_until("SELECT n FROM paused;", |rows| rows == "N\n3\n");
     let queries = server.run("SHOW QUERIES;");
-    let id = queries.split([',', '\n']).find(|word| word.starts_with("CTAS_PAUSED"));
-    let id = id.unwrap_or_else(|| panic!("{queries}"));
+    let id = queries
+        .split([',', '\n'])
+        .find(|word| word.starts_with("CTAS_PAUSED"))
+        .unwrap_or_else(|| panic!("{queries}"));
     server.run(&format!("PAUSE {id};"));
     assert!(server.run("SHOW QUERIES;").contains("PAUSED"));
     server.run(&visit.repeat(2));
@@ -242,7 +245,8 @@ async fn paused_query_stands_still_and_its_table_can_be_read() {
 #[tokio::test(flavor = "multi_thread")]
 async fn table_of_a_failed_query_says_why_it_cannot_be_read() {
     let node = Node::start_with(&["group.min.session.timeout.ms=100"]);
-    let (state, address) = (TempDir::new().expect("a folder"), free_address());
+    let state = TempDir::new().expect("a folder");
+    let address = free_address();
     let server = Server::start(&node, &state, &address);
     server.run(
         "CREATE STREAM visits (page STRING) WITH (KAFKA_TOPIC='visits', VALUE_FORMAT='JSON', PARTITIONS=1);\
@@ -315,7 +319,8 @@ async fn dropped_push_queries_leave_nothing_behind() {
     let server = Server::start(&node, &state, &free_address());
     server
         .run("CREATE STREAM s (a INT) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON', PARTITIONS=1);");
-    let (before, open) = (left(&node).await, descriptors(&server));
+    let before = left(&node).await;
+    let open = descriptors(&server);
     let body = r#"{"sql": "SELECT a, COUNT(*) AS n FROM s GROUP BY a EMIT CHANGES;"}"#;
     for _ in 0..QUERIES {
         let mut socket = TcpStream::connect(&server.address).expect("it listens");

@@ -30,8 +30,8 @@ async fn post(
 ) -> Result<String, String> {
     let request = Request::builder().method(Method::POST).uri(path);
     let request = request.body(body.into()).expect("a request");
-    let answer = exchange(&server.address, request, timeout).await;
-    let answer = answer.map_err(|error| error.to_string())?;
+    let answer =
+        exchange(&server.address, request, timeout).await.map_err(|error| error.to_string())?;
     let text = String::from_utf8_lossy(answer.body()).into_owned();
     if answer.status().is_success() { Ok(text) } else { Err(text) }
 }
@@ -176,7 +176,8 @@ async fn topics_that_go_with_a_table_do_not_come_back() {
     ];
     let (servers, _) = share(&node, &folders, &settings).await;
     servers[0].run("DROP TABLE t DELETE TOPIC;");
-    let (admin, begun) = (node.admin(), Instant::now());
+    let admin = node.admin();
+    let begun = Instant::now();
     let is_own = |name: &str| name.contains("query_CTAS_T_");
     loop {
         let (groups, _) = admin.list_groups(&Default::default()).await.expect("answered");
@@ -194,7 +195,8 @@ async fn topics_that_go_with_a_table_do_not_come_back() {
 #[tokio::test(flavor = "multi_thread")]
 async fn inserted_rows_are_answered_in_their_order() {
     const ROWS: usize = 3000;
-    let (node, state) = (Node::start(), TempDir::new().expect("a folder"));
+    let node = Node::start();
+    let state = TempDir::new().expect("a folder");
     let server = Server::start_with(&node, &state, &free_address(), &[]);
     server
         .run("CREATE STREAM s (v INT) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON', PARTITIONS=1);");

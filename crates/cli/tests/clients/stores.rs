@@ -109,7 +109,8 @@ impl Platform {
             let mut consumer = Consumer::new(config).expect("valid");
             let partitions = consumer.partitions_of(topic).await.expect("answered");
             consumer.assign(&partitions).await.expect("possible");
-            let (mut records, begun) = (Vec::<ConsumerRecord>::new(), Instant::now());
+            let mut records = Vec::<ConsumerRecord>::new();
+            let begun = Instant::now();
             while !is_complete(&records) {
                 let values: Vec<_> = records.iter().map(ConsumerRecord::value_str).collect();
                 assert!(begun.elapsed() < PATIENCE, "{topic} has only {values:?}");
@@ -122,8 +123,11 @@ impl Platform {
 
 /// Converts configuration lines to a JSON request body. The last value of a setting wins.
 pub fn json(name: &str, lines: &str) -> String {
-    let pairs = lines.lines().filter_map(|line| line.trim().split_once('='));
-    let pairs: std::collections::BTreeMap<&str, &str> = pairs.chain([("name", name)]).collect();
+    let pairs: std::collections::BTreeMap<&str, &str> = lines
+        .lines()
+        .filter_map(|line| line.trim().split_once('='))
+        .chain([("name", name)])
+        .collect();
     Json::object(pairs.into_iter().map(|(key, value)| (key, Json::from(value)))).to_string()
 }
 

@@ -47,8 +47,8 @@ impl Lake {
     /// Starts the node. `file` is the content of the `ottla.iceberg.config` file.
     fn start(catalog: String, settings: &[String], file: &str) -> Lake {
         let folder = TempDir::new().expect("a temporary directory");
-        let (url, path) =
-            (format!("file://{}/store", folder.path().display()), folder.path().join("c"));
+        let url = format!("file://{}/store", folder.path().display());
+        let path = folder.path().join("c");
         std::fs::write(&path, file).expect("written");
         let own = [
             format!("ottla.remote.storage.url={url}"),
@@ -105,7 +105,8 @@ impl Lake {
 
     /// Waits until a table has at least `count` rows.
     async fn rows(&self, topic: &str, login: &str, count: usize) -> Vec<Row> {
-        let (begun, mut ticks) = (Instant::now(), tokio::time::interval(Duration::from_millis(50)));
+        let begun = Instant::now();
+        let mut ticks = tokio::time::interval(Duration::from_millis(50));
         loop {
             let (status, mut answer) = self.ask(&format!("GET {TABLES}/{topic}"), login, "").await;
             if status == 200 {
@@ -233,8 +234,10 @@ async fn records_wait_for_a_registry_that_is_away_and_unknown_schemas_make_bad_o
     let url = format!("http://{registry}");
     let client = RegistryClient::new(RegistryClientConfig::new(&url)).expect("valid");
     let text = r#"{"type": "record", "name": "R", "fields": [{"name": "n", "type": "int"}]}"#;
-    let id = client.register("t-value", &Schema::new(SchemaType::Avro, text), false).await;
-    let id = id.expect("registered");
+    let id = client
+        .register("t-value", &Schema::new(SchemaType::Avro, text), false)
+        .await
+        .expect("registered");
     other.stop();
 
     let lake = Lake::start(catalog, &[], &format!("schema.registry.url={url}"));

@@ -33,7 +33,9 @@ fn cluster_tools_output_equals_apaches() {
     let folder = tempfile::tempdir().expect("a directory");
     std::fs::write(folder.path().join("nothing.properties"), "").expect("written");
     let mut expected = EXPECTED.split("== ").skip(1);
-    let (mut stdin, mut background, mut wrong) = (String::new(), Vec::new(), Vec::new());
+    let mut stdin = String::new();
+    let mut background = Vec::new();
+    let mut wrong = Vec::new();
     for line in CASES.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
         if let Some(text) = line.strip_prefix("stdin: ") {
             stdin = text.replace("\\n", "\n");

@@ -73,7 +73,8 @@ async fn stored(node: &Node, topic: &str, isolation: IsolationLevel) -> Vec<u32>
     let keys = [TopicPartition::new(topic, 0), TopicPartition::new(topic, 1)];
     consumer.assign(&keys).await.expect("possible");
     let ends = consumer.end_offsets(&keys).await.expect("answered");
-    let (mut found, since) = (Vec::new(), Instant::now());
+    let mut found = Vec::new();
+    let since = Instant::now();
     for (key, end) in ends {
         while consumer.position(&key).await.expect("known") < end {
             assert!(since.elapsed() < POLL, "{key} is not read up to {end}: {found:?}");
@@ -136,7 +137,8 @@ async fn offsets_are_committed_with_the_transaction() {
     let node = Node::start();
     for version in VERSIONS {
         set_transaction_version(&node, version).await;
-        let (source, target) = (format!("in{version}"), format!("out{version}"));
+        let source = format!("in{version}");
+        let target = format!("out{version}");
         node.create(&source, 1).await;
         node.create(&target, 2).await;
         node.write(&source, 0, 0..5).await;
@@ -160,14 +162,19 @@ async fn offsets_are_committed_with_the_transaction() {
             send(&producer, &target, 0..3).await;
             let sent = producer.send_offsets_to_transaction(&offsets(offset), &member).await;
             sent.expect("accepted");
-            match is_committed {
-                true => producer.commit_transaction().await.expect("committed"),
-                false => producer.abort_transaction().await.expect("aborted"),
+            if is_committed {
+                producer.commit_transaction().await.expect("committed")
+            } else {
+                producer.abort_transaction().await.expect("aborted")
             }
             // Unlike the admin client, the consumer waits for pending transactional offsets (KIP-447).
-            let found = consumer.committed(std::slice::from_ref(&key)).await.expect("answered");
-            let found: Vec<Option<i64>> =
-                found.into_iter().map(|(_, committed)| Some(committed?.offset)).collect();
+            let found: Vec<Option<i64>> = consumer
+                .committed(std::slice::from_ref(&key))
+                .await
+                .expect("answered")
+                .into_iter()
+                .map(|(_, committed)| Some(committed?.offset))
+                .collect();
             let expected = if is_committed { offset } else { 2 };
             assert_eq!(found, [Some(expected)], "transaction.version {version}");
         }

@@ -42,7 +42,8 @@ fn settings(file: &str, folder: &str) -> Vec<(String, String)> {
 fn cases(file: &str) -> Vec<Case> {
     let text = fs::read_to_string(golden().join(file)).expect("a captured file");
     let mut cases: Vec<Case> = Vec::new();
-    let (mut files, mut given) = (Vec::new(), String::new());
+    let mut files = Vec::new();
+    let mut given = String::new();
     for line in text.lines().filter(|line| !line.starts_with(['#', '@'])) {
         if let Some(file) = line.strip_prefix("> ") {
             let (name, text) = file.split_once(' ').expect("a name and a text");
@@ -50,8 +51,11 @@ fn cases(file: &str) -> Vec<Case> {
         } else if let Some(text) = line.strip_prefix("< ") {
             given = text.replace("\\n", "\n");
         } else if let Some(line) = line.strip_prefix("$ ") {
-            let (out, err, code) = (Vec::new(), Vec::new(), String::new());
-            let (files, given) = (std::mem::take(&mut files), std::mem::take(&mut given));
+            let out = Vec::new();
+            let err = Vec::new();
+            let code = String::new();
+            let files = std::mem::take(&mut files);
+            let given = std::mem::take(&mut given);
             cases.push(Case { line: line.to_owned(), files, given, out, err, code });
         } else if let Some(case) = cases.last_mut() {
             match line.split_at(2) {
@@ -131,7 +135,8 @@ fn without_own(tool: &str, lines: Vec<String>) -> Vec<String> {
     if !lines.iter().any(|line| line.starts_with("--help ")) {
         return lines;
     }
-    let (mut is_own, mut found) = (false, 0);
+    let mut is_own = false;
+    let mut found = 0;
     let mut kept = Vec::new();
     for line in lines {
         if line.starts_with("--") {
@@ -227,7 +232,8 @@ fn compare(file: &str) {
         fs::copy(entry.path(), directory.join(entry.file_name())).expect("copied");
     }
     let mut node: Option<Node> = None;
-    let (mut secret, tokens) = (String::new(), pattern(HMAC));
+    let mut secret = String::new();
+    let tokens = pattern(HMAC);
     let mut differences = String::new();
     let cases = cases(file);
     assert!(!cases.is_empty(), "{file} has no cases");

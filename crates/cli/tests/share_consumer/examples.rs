@@ -28,8 +28,8 @@ async fn pool_of_workers_does_each_job_once() {
 #[tokio::test]
 async fn jobs_that_fail_for_good_become_dead_letters() {
     let node = start_node().await;
-    let letters = timeout(PATIENCE, retries::run(&node.address)).await.expect("in time");
-    let mut letters = letters.expect("done");
+    let mut letters =
+        timeout(PATIENCE, retries::run(&node.address)).await.expect("in time").expect("done");
     letters.sort();
     assert_eq!(letters, ["eve@down.example", "no address"]);
 }

@@ -110,7 +110,8 @@ async fn record_limit_splits_batches_and_markers_of_transactions_are_passed() {
         }
         producer.commit_transaction().await.expect("committed");
     }
-    let (acquire_mode, poll_records_max) = (AcquireMode::RecordLimit, 2);
+    let acquire_mode = AcquireMode::RecordLimit;
+    let poll_records_max = 2;
     let config = ShareConsumerConfig { acquire_mode, poll_records_max, ..implicit(&node) };
     let mut consumer = subscribed(config).await;
     let mut offsets = Vec::new();

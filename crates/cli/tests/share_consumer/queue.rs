@@ -24,7 +24,8 @@ pub async fn start_node() -> Node {
         "log.retention.ms=-1",
         "share.coordinator.state.topic.num.partitions=1",
     ]);
-    let (admin, feature) = (node.admin(), "share.version".to_owned());
+    let admin = node.admin();
+    let feature = "share.version".to_owned();
     let finalized = admin.describe_features(None).await.expect("answered").finalized;
     if !finalized.iter().any(|(name, levels)| *name == feature && levels.max > 0) {
         let update = FeatureUpdate { feature, level: 1, upgrade: FeatureUpgrade::Upgrade };
@@ -54,7 +55,8 @@ pub async fn configure(node: &Node, key: &str, value: &str) {
 
 /// Waits until the group's persisted lag equals `lag`.
 pub async fn await_lag(node: &Node, lag: i64) {
-    let (admin, started) = (node.admin(), Instant::now());
+    let admin = node.admin();
+    let started = Instant::now();
     loop {
         let listed = admin.list_share_group_offsets(GROUP, None).await.expect("answered");
         let own = listed.into_iter().find(|(key, _)| &*key.topic == TOPIC);

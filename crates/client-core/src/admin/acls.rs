@@ -93,7 +93,8 @@ impl Admin {
 
 fn described(response: DescribeAclsResponse) -> Vec<AccessControlEntryRecord> {
     let entries = response.resources.into_iter().flat_map(|resource| {
-        let (name, acls) = (resource.resource_name, resource.acls);
+        let name = resource.resource_name;
+        let acls = resource.acls;
         acls.into_iter().map(move |acl| AccessControlEntryRecord {
             resource_type: resource.resource_type,
             resource_name: name.clone(),

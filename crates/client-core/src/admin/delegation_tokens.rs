@@ -88,8 +88,8 @@ impl Admin {
         let response = self.ask_controller(least, &request, codes).await?;
         ApiError::check(response.error_code, None)?;
         let owner = Principal::new(&response.principal_type, &response.principal_name);
-        let (kind, name) =
-            (response.token_requester_principal_type, response.token_requester_principal_name);
+        let kind = response.token_requester_principal_type;
+        let name = response.token_requester_principal_name;
         Ok(DelegationToken {
             token_id: response.token_id,
             hmac: response.hmac,
@@ -153,10 +153,12 @@ impl Admin {
 
 fn described(token: DescribedDelegationToken) -> DelegationToken {
     let owner = Principal::new(&token.principal_type, &token.principal_name);
-    let renewers = token.renewers.iter();
-    let renewers =
-        renewers.map(|renewer| Principal::new(&renewer.principal_type, &renewer.principal_name));
-    let (kind, name) = (token.token_requester_principal_type, token.token_requester_principal_name);
+    let renewers = token
+        .renewers
+        .iter()
+        .map(|renewer| Principal::new(&renewer.principal_type, &renewer.principal_name));
+    let kind = token.token_requester_principal_type;
+    let name = token.token_requester_principal_name;
     DelegationToken {
         token_id: token.token_id,
         hmac: token.hmac,

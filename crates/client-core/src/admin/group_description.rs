@@ -149,8 +149,7 @@ impl Admin {
             response.groups.first().map_or(0, |group| group.error_code)
         };
         let (response, _) = self.ask_coordinator(group, &build, code).await?;
-        let answer = response.groups.into_iter().next();
-        let answer = answer.ok_or(ErrorCode::UnknownServerError)?;
+        let answer = response.groups.into_iter().next().ok_or(ErrorCode::UnknownServerError)?;
         ApiError::check(answer.error_code, answer.error_message.clone())?;
         let coordinator = self.coordinator_of(group).await?;
         modern(answer, coordinator)
@@ -163,9 +162,10 @@ impl Admin {
     ) -> Result<GroupDescription, Error> {
         let build = |version| DescribeGroupsRequest {
             groups: vec![group.to_owned()],
-            unknown_tagged_fields: match DescribeGroupsRequest::is_flexible(version) {
-                true => asked.to_vec(),
-                false => Vec::new(),
+            unknown_tagged_fields: if DescribeGroupsRequest::is_flexible(version) {
+                asked.to_vec()
+            } else {
+                Vec::new()
             },
             ..DescribeGroupsRequest::default()
         };
@@ -173,8 +173,7 @@ impl Admin {
             response.groups.first().map_or(0, |group| group.error_code)
         };
         let (response, _) = self.ask_coordinator(group, &build, code).await?;
-        let answer = response.groups.into_iter().next();
-        let answer = answer.ok_or(ErrorCode::UnknownServerError)?;
+        let answer = response.groups.into_iter().next().ok_or(ErrorCode::UnknownServerError)?;
         ApiError::check(answer.error_code, answer.error_message.clone())?;
         // Before version 6 a group that does not exist is described as dead.
         if answer.group_state == "Dead" {
@@ -262,8 +261,8 @@ fn classic(
     let is_consumer = matches!(group.protocol_type.as_str(), "consumer" | "");
     let member = |member: classic_response::DescribedGroupMember| {
         let assignment = is_consumer.then(|| members::assignment(&member.member_assignment));
-        let subscription = is_consumer.then(|| members::subscription(&member.member_metadata));
-        let subscription = subscription.flatten();
+        let subscription =
+            is_consumer.then(|| members::subscription(&member.member_metadata)).flatten();
         GroupMember {
             member_id: member.member_id,
             instance_id: member.group_instance_id,

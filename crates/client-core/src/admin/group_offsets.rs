@@ -65,8 +65,11 @@ impl Admin {
         let versions = 2..=NAMES_UP_TO;
         let mut retry = self.cluster().retry("OffsetFetch");
         loop {
-            let attempt = self.cluster().attempt(&target, &versions, &build, None).await;
-            let attempt = attempt.map_err(|error| refused_lookup(&target, error));
+            let attempt = self
+                .cluster()
+                .attempt(&target, &versions, &build, None)
+                .await
+                .map_err(|error| refused_lookup(&target, error));
             match attempt.and_then(|(response, version)| fetched_offsets(response, version)) {
                 Ok(offsets) => return Ok(offsets),
                 Err(error) => {
@@ -106,8 +109,11 @@ impl Admin {
         let build = |_| request.clone();
         let mut retry = self.cluster().retry("OffsetCommit");
         loop {
-            let attempt = self.cluster().attempt(&target, &(2..=NAMES_UP_TO), &build, None).await;
-            let attempt = attempt.map_err(|error| refused_lookup(&target, error));
+            let attempt = self
+                .cluster()
+                .attempt(&target, &(2..=NAMES_UP_TO), &build, None)
+                .await
+                .map_err(|error| refused_lookup(&target, error));
             let checked = attempt.and_then(|(response, _)| {
                 let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
                 let mut codes = partitions.map(|one| ErrorCode::from_code(one.error_code));
@@ -139,12 +145,11 @@ impl Admin {
         partitions: &[TopicPartition],
     ) -> Result<Result<PerItem<TopicPartition, ()>, ApiError>, Error> {
         let keys = partitions.iter().map(|key| (key.clone(), ()));
-        let topics =
-            by_topic(keys, |partition_index, ()| OffsetDeleteRequestPartition { partition_index });
-        let topics: Vec<OffsetDeleteRequestTopic> = topics
-            .into_iter()
-            .map(|(name, partitions)| OffsetDeleteRequestTopic { name, partitions })
-            .collect();
+        let topics: Vec<OffsetDeleteRequestTopic> =
+            by_topic(keys, |partition_index, ()| OffsetDeleteRequestPartition { partition_index })
+                .into_iter()
+                .map(|(name, partitions)| OffsetDeleteRequestTopic { name, partitions })
+                .collect();
         let build = |_| OffsetDeleteRequest { group_id: group.to_owned(), topics: topics.clone() };
         let code = |response: &OffsetDeleteResponse| response.error_code;
         let (response, _) = self.ask_coordinator(group, &build, code).await?;
@@ -234,7 +239,8 @@ pub fn fetched_offsets(
         for topic in response.topics {
             let name: Arc<str> = topic.name.into();
             for p in topic.partitions {
-                let (offset, epoch) = (p.committed_offset, p.committed_leader_epoch);
+                let offset = p.committed_offset;
+                let epoch = p.committed_leader_epoch;
                 add(&name, p.partition_index, p.error_code, offset, epoch, p.metadata);
             }
         }
@@ -245,7 +251,8 @@ pub fn fetched_offsets(
     for topic in group.topics {
         let name: Arc<str> = topic.name.into();
         for p in topic.partitions {
-            let (offset, epoch) = (p.committed_offset, p.committed_leader_epoch);
+            let offset = p.committed_offset;
+            let epoch = p.committed_leader_epoch;
             add(&name, p.partition_index, p.error_code, offset, epoch, p.metadata);
         }
     }

@@ -80,7 +80,9 @@ impl Admin {
             DescribeLogDirsRequest { topics: wanted, ..DescribeLogDirsRequest::default() };
         let mut asked = JoinSet::new();
         for broker in brokers {
-            let (cluster, request, broker) = (self.cluster().clone(), request.clone(), *broker);
+            let cluster = self.cluster().clone();
+            let request = request.clone();
+            let broker = *broker;
             asked.spawn(async move {
                 let answered = cluster.send(&Target::Node(broker), &request).await;
                 (broker, answered.and_then(directories))

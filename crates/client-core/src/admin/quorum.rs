@@ -123,10 +123,12 @@ impl Admin {
 fn quorum(response: DescribeQuorumResponse) -> Result<QuorumInfo, Error> {
     ApiError::check(response.error_code, response.error_message)?;
     let topic = response.topics.into_iter().find(|topic| topic.topic_name == METADATA_TOPIC);
-    let partition = topic.and_then(|topic| topic.partitions.into_iter().next());
-    let partition = partition.ok_or_else(|| Error::Misuse {
-        detail: "the cluster did not describe its metadata partition".to_owned(),
-    })?;
+    let partition =
+        topic.and_then(|topic| topic.partitions.into_iter().next()).ok_or_else(|| {
+            Error::Misuse {
+                detail: "the cluster did not describe its metadata partition".to_owned(),
+            }
+        })?;
     ApiError::check(partition.error_code, partition.error_message)?;
     let nodes = response.nodes.into_iter().map(|node| {
         let endpoints = node.listeners.into_iter().map(|listener| QuorumEndpoint {

@@ -87,7 +87,8 @@ impl Admin {
     ) -> Result<PerItem<String, ()>, Error> {
         let mut request = AlterUserScramCredentialsRequest::default();
         for alteration in alterations {
-            let (name, mechanism) = (alteration.user.clone(), alteration.mechanism.code());
+            let name = alteration.user.clone();
+            let mechanism = alteration.mechanism.code();
             let Some(password) = &alteration.password else {
                 let deletion = ScramCredentialDeletion {
                     name,

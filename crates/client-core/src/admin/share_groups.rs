@@ -62,8 +62,7 @@ impl Admin {
             response.groups.first().map_or(0, |group| group.error_code)
         };
         let (response, _) = self.ask_coordinator(group, &build, code).await?;
-        let answer = response.groups.into_iter().next();
-        let answer = answer.ok_or(ErrorCode::UnknownServerError)?;
+        let answer = response.groups.into_iter().next().ok_or(ErrorCode::UnknownServerError)?;
         ApiError::check(answer.error_code, answer.error_message.clone())?;
         Ok(described(answer, self.coordinator_of(group).await?))
     }
@@ -78,13 +77,13 @@ impl Admin {
     ) -> Result<PerItem<TopicPartition, Option<SharePartitionOffset>>, Error> {
         let topics = partitions.map(|partitions| {
             let keys = partitions.iter().map(|key| (key.clone(), ()));
-            let topics = by_topic(keys, |partition, ()| partition).into_iter();
-            let topics =
-                topics.map(|(topic_name, partitions)| DescribeShareGroupOffsetsRequestTopic {
+            let topics = by_topic(keys, |partition, ()| partition).into_iter().map(
+                |(topic_name, partitions)| DescribeShareGroupOffsetsRequestTopic {
                     topic_name,
                     partitions,
                     ..DescribeShareGroupOffsetsRequestTopic::default()
-                });
+                },
+            );
             topics.collect()
         });
         let group_request = DescribeShareGroupOffsetsRequestGroup {
@@ -100,8 +99,7 @@ impl Admin {
             response.groups.first().map_or(0, |group| group.error_code)
         };
         let (response, _) = self.ask_coordinator(group, &build, code).await?;
-        let answer = response.groups.into_iter().next();
-        let answer = answer.ok_or(ErrorCode::UnknownServerError)?;
+        let answer = response.groups.into_iter().next().ok_or(ErrorCode::UnknownServerError)?;
         ApiError::check(answer.error_code, answer.error_message)?;
         let mut offsets = Vec::new();
         for topic in answer.topics {

@@ -150,13 +150,16 @@ impl Admin {
         let build = |version| deletion(version, topics, self.request_timeout_ms());
         let least = if by_id { TOPIC_IDS_FROM } else { 0 };
         let response = self.ask_controller_versioned(least, &build, codes).await?;
-        let results = response.responses.into_iter().map(|answer| {
-            let outcome = ApiError::check(answer.error_code, answer.error_message);
-            let by_name = answer.name.map(TopicRef::Name);
-            let asked_by_name = by_name.filter(|name| topics.contains(name));
-            (asked_by_name.unwrap_or(TopicRef::Id(answer.topic_id)), outcome)
-        });
-        let results = results.collect();
+        let results = response
+            .responses
+            .into_iter()
+            .map(|answer| {
+                let outcome = ApiError::check(answer.error_code, answer.error_message);
+                let by_name = answer.name.map(TopicRef::Name);
+                let asked_by_name = by_name.filter(|name| topics.contains(name));
+                (asked_by_name.unwrap_or(TopicRef::Id(answer.topic_id)), outcome)
+            })
+            .collect();
         Ok(in_order_of(topics.iter().cloned(), results))
     }
 

@@ -113,12 +113,17 @@ impl Admin {
         let versions = <DescribeTransactionsRequest as Message>::VERSIONS;
         let mut retry = self.cluster().retry("DescribeTransactions");
         loop {
-            let attempt =
-                self.cluster().attempt(&target, &versions, &|_| request.clone(), None).await;
-            let attempt = attempt.map_err(|error| refused_lookup(&target, error));
+            let attempt = self
+                .cluster()
+                .attempt(&target, &versions, &|_| request.clone(), None)
+                .await
+                .map_err(|error| refused_lookup(&target, error));
             let checked = attempt.and_then(|(response, _)| {
-                let state = response.transaction_states.into_iter().next();
-                let state = state.ok_or(ErrorCode::UnknownServerError)?;
+                let state = response
+                    .transaction_states
+                    .into_iter()
+                    .next()
+                    .ok_or(ErrorCode::UnknownServerError)?;
                 ApiError::check(state.error_code, None)?;
                 Ok(state)
             });

@@ -87,11 +87,15 @@ fn find(version: i16, key_type: i8, key: &str) -> FindCoordinatorRequest {
 fn found(response: FindCoordinatorResponse, version: i16, key: &str) -> Result<Node, Error> {
     if version < BATCHED_FROM {
         ApiError::check(response.error_code, response.error_message)?;
-        let (id, port) = (response.node_id, response.port);
+        let id = response.node_id;
+        let port = response.port;
         return Ok(Node { id, host: response.host, port, rack: None });
     }
-    let answer = response.coordinators.into_iter().find(|answer| answer.key == key);
-    let answer = answer.ok_or(ottla_wire::ErrorCode::CoordinatorNotAvailable)?;
+    let answer = response
+        .coordinators
+        .into_iter()
+        .find(|answer| answer.key == key)
+        .ok_or(ottla_wire::ErrorCode::CoordinatorNotAvailable)?;
     ApiError::check(answer.error_code, answer.error_message)?;
     Ok(Node { id: answer.node_id, host: answer.host, port: answer.port, rack: None })
 }

@@ -136,8 +136,9 @@ impl MetadataImage {
         if let Some(code) = self.refused.get(&partition.topic) {
             return Err(refusal(*code, &[&partition.topic]));
         }
-        let known = self.partition(&partition.topic, partition.partition);
-        let known = known.ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let known = self
+            .partition(&partition.topic, partition.partition)
+            .ok_or(ErrorCode::UnknownTopicOrPartition)?;
         let leader = known.leader.and_then(|id| self.nodes.get(&id));
         leader.cloned().ok_or_else(|| ErrorCode::LeaderNotAvailable.into())
     }

@@ -95,8 +95,10 @@ impl Pool {
         random: Arc<dyn Random>,
         network: Arc<dyn Network>,
     ) -> Self {
-        let (closed, admitted) = (AtomicBool::new(false), AtomicBool::new(false));
-        let (slots, telemetry) = (Mutex::default(), Arc::default());
+        let closed = AtomicBool::new(false);
+        let admitted = AtomicBool::new(false);
+        let slots = Mutex::default();
+        let telemetry = Arc::default();
         Self { config, random, network, slots, closed, admitted, telemetry }
     }
 
@@ -125,7 +127,8 @@ impl Pool {
         let dialer = &mut dialing.dialer;
         match Connection::dial(dialer, &*self.network, &self.config, &options).await {
             Ok(connection) => {
-                (dialing.failures, dialing.not_before) = (0, None);
+                dialing.failures = 0;
+                dialing.not_before = None;
                 self.admitted.store(true, Ordering::Release);
                 let connection = self.telemetry.measured(connection);
                 *slot.open.lock() = Some(connection.clone());

@@ -303,8 +303,10 @@ impl Cluster {
         let requests: Arc<[_]> = versions.clone().map(|version| request(version, topics)).collect();
         let mut asked = JoinSet::new();
         for id in &further {
-            let (cluster, node) = (self.clone(), Target::Node(*id));
-            let (versions, requests) = (versions.clone(), Arc::clone(&requests));
+            let cluster = self.clone();
+            let node = Target::Node(*id);
+            let versions = versions.clone();
+            let requests = Arc::clone(&requests);
             asked.spawn(async move {
                 let build = |version| requests[(version - versions.start()) as usize].clone();
                 cluster.attempt(&node, &versions, &build, Some(FURTHER_ANSWERS_TIMEOUT)).await

@@ -76,8 +76,10 @@ impl Cluster {
             return;
         }
         let rack = [("client_rack", Some(config.rack.as_str()).filter(|rack| !rack.is_empty()))];
-        let attributes = attributes.iter().chain(&rack);
-        let attributes = attributes.filter_map(|(key, value)| Some((*key, (*value)?.to_owned())));
+        let attributes = attributes
+            .iter()
+            .chain(&rack)
+            .filter_map(|(key, value)| Some((*key, (*value)?.to_owned())));
         let cluster = Arc::downgrade(&self.inner);
         let telemetry = &self.inner.pool.telemetry;
         telemetry
@@ -134,7 +136,8 @@ impl Telemetry {
     /// Enables request metrics on a connection.
     pub(super) fn measured(&self, connection: Connection) -> Connection {
         let Some(owner) = self.owner.get() else { return connection };
-        let (recorder, address) = (Arc::clone(&self.recorder), connection.address().to_owned());
+        let recorder = Arc::clone(&self.recorder);
+        let address = connection.address().to_owned();
         connection.measured_by(RequestMeter { recorder, client: owner.kind, address })
     }
 

@@ -85,9 +85,12 @@ async fn respond_to_all(
             let state = simulated.state.lock();
             (state.faults, state.slowest)
         };
-        let delay = |chances| match dice.in_thousand(chances) {
-            true => dice.millis(0, slowest.as_millis() as u64),
-            false => dice.millis(0, 2),
+        let delay = |chances| {
+            if dice.in_thousand(chances) {
+                dice.millis(0, slowest.as_millis() as u64)
+            } else {
+                dice.millis(0, 2)
+            }
         };
         pass(delay(faults.delay)).await;
         let is_dropped = is_closed.load(Ordering::Relaxed) && !faults.serves_closed_connections;
@@ -242,11 +245,12 @@ fn decode<R: Request>(start: &RequestStart, reader: &mut Reader<'_>) -> R {
 }
 
 fn respond<R: Request>(start: &RequestStart, response: &R::Response) -> Option<Bytes> {
-    let (version, id) = (start.header.request_api_version, start.header.correlation_id);
+    let version = start.header.request_api_version;
+    let id = start.header.correlation_id;
     let mut header = Writer::contiguous(64);
     encode_response_header(&mut header, R::API_KEY, version, id).expect("a small header");
-    let (header, body) = (header.into_bytes(), response.encode_to_bytes(version));
-    let body = body.expect("what the version can carry");
+    let header = header.into_bytes();
+    let body = response.encode_to_bytes(version).expect("what the version can carry");
     let mut bytes = BytesMut::new();
     bytes.put_i32(i32::try_from(header.len() + body.len()).expect("small"));
     bytes.put(header);
@@ -390,7 +394,9 @@ fn write(
     index: i32,
     batch: &BatchView<'_>,
 ) -> (ErrorCode, i64) {
-    let (dice, faults, bytes_max) = (&simulated.dice, state.faults, state.batch_bytes_max);
+    let dice = &simulated.dice;
+    let faults = state.faults;
+    let bytes_max = state.batch_bytes_max;
     let partition = &mut state.partitions[index as usize];
     if let Some(finding) = partition.check_sequences(batch) {
         state.findings.push(format!("partition {index}: {finding}"));

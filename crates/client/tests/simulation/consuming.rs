@@ -52,9 +52,10 @@ impl ConsumerScenario {
         config.poll_interval_max = dice.millis(1500, 6000);
         config.poll_records_max = dice.between(1, 20) as usize;
         config.fetch_wait_max = dice.millis(0, 200);
-        config.auto_commit = match assigns_itself || dice.in_thousand(400) {
-            true => None,
-            false => Some(dice.millis(10, 2000)),
+        config.auto_commit = if assigns_itself || dice.in_thousand(400) {
+            None
+        } else {
+            Some(dice.millis(10, 2000))
         };
         config.group_protocol = dice.pick(&[GroupProtocol::Classic, GroupProtocol::Consumer]);
         config.assignors = match dice.below(4) {
@@ -92,7 +93,9 @@ async fn simulate(dice: Dice) -> Vec<String> {
     simulated.state.lock().uses_consumer_protocol =
         scenario.config.group_protocol == GroupProtocol::Consumer;
     let faults_task = {
-        let (simulated, pace, dice) = (Arc::clone(&simulated), scenario.pace, dice.clone());
+        let simulated = Arc::clone(&simulated);
+        let pace = scenario.pace;
+        let dice = dice.clone();
         tokio::spawn(async move {
             let fill = async {
                 loop {
@@ -192,7 +195,9 @@ impl MemberRun {
         end: Instant,
     ) -> MemberRun {
         let owned = Arc::default();
-        let (simulated, scenario, dice) = (Arc::clone(simulated), scenario.clone(), dice.clone());
+        let simulated = Arc::clone(simulated);
+        let scenario = scenario.clone();
+        let dice = dice.clone();
         MemberRun { simulated, scenario, dice, number, end, owned }
     }
 
@@ -288,7 +293,8 @@ impl MemberRun {
         let mut owned = self.owned.lock();
         let mut state = self.simulated.state.lock();
         for record in records {
-            let (index, offset) = (record.partition, record.offset);
+            let index = record.partition;
+            let offset = record.offset;
             let partition = &mut state.partitions[index as usize];
             let finding = match owned.next.get(&index) {
                 None => Some("which is not owned".to_owned()),

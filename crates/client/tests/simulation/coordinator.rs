@@ -86,7 +86,8 @@ pub async fn join(
         let rebalance_timeout =
             Duration::from_millis(request.rebalance_timeout_ms.min(3000) as u64);
         let generation = state.group.generation;
-        let (kind, protocols) = (&request.protocol_type, protocols.collect());
+        let kind = &request.protocol_type;
+        let protocols = protocols.collect();
         let joined = state.group.join(&id, kind, protocols, session, rebalance_timeout);
         if let Err(code) = joined {
             return failed(code, id);
@@ -177,7 +178,8 @@ pub fn heartbeat(
         Some(code) => Err(code),
         None => {
             let mut state = simulated.state.lock();
-            let (id, instance_id) = (&request.member_id, request.group_instance_id.as_ref());
+            let id = &request.member_id;
+            let instance_id = request.group_instance_id.as_ref();
             let checked = state.group.check_instance(instance_id, id);
             checked.and_then(|()| state.group.check(id, request.generation_id))
         }
@@ -242,7 +244,8 @@ pub fn commit(
 ) -> OffsetCommitResponse {
     let refused = refusal(simulated, node);
     let mut state = simulated.state.lock();
-    let (id, epoch) = (&request.member_id, request.generation_id_or_member_epoch);
+    let id = &request.member_id;
+    let epoch = request.generation_id_or_member_epoch;
     let allowed = match refused {
         Some(code) => Err(code),
         None if state.uses_consumer_protocol => state.group.may_commit_in_epoch(id, epoch),
@@ -257,7 +260,8 @@ pub fn commit(
         let mut partitions = Vec::new();
         for one in &topic.partitions {
             if allowed.is_ok() {
-                let (index, offset) = (one.partition_index, one.committed_offset);
+                let index = one.partition_index;
+                let offset = one.committed_offset;
                 state.group.committed.insert(index, offset);
                 state.group.committed_epochs.insert(index, one.committed_leader_epoch);
                 let finding = state.partitions[index as usize].check_commit(offset);

@@ -71,13 +71,12 @@ pub fn fetch(
     for (index, asked) in &session.asked {
         let code = dice.in_thousand(state.faults.retriable_error / 4);
         let partition = &state.partitions[*index as usize];
-        let data = match code {
-            true => failed(*index, ErrorCode::KafkaStorageError),
-            false => {
-                let is_up = |id: &i32| state.nodes.get(id).is_some_and(|node| node.is_up);
-                let read_replica = partition.read_replica.filter(|id| has_rack && is_up(id));
-                read(partition, node, asked, read_replica, dice.between(1, 3) as usize)
-            }
+        let data = if code {
+            failed(*index, ErrorCode::KafkaStorageError)
+        } else {
+            let is_up = |id: &i32| state.nodes.get(id).is_some_and(|node| node.is_up);
+            let read_replica = partition.read_replica.filter(|id| has_rack && is_up(id));
+            read(partition, node, asked, read_replica, dice.between(1, 3) as usize)
         };
         if is_full || has_news(&data) {
             partitions.push(data);
@@ -120,7 +119,8 @@ fn read(
     read_replica: Option<i32>,
     batches: usize,
 ) -> PartitionData {
-    let (index, epoch) = (asked.partition, asked.current_leader_epoch);
+    let index = asked.partition;
+    let epoch = asked.current_leader_epoch;
     let Some(end) = partition.end_on(node) else {
         return failed(index, ErrorCode::NotLeaderOrFollower);
     };

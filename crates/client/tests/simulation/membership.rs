@@ -38,8 +38,8 @@ impl GroupProtocolHandler for Names {
             .collect();
         names.sort_unstable();
         let all = Bytes::from(names.join(" "));
-        let assignments = members.iter().map(|peer| (peer.member_id.clone(), all.clone()));
-        let assignments = assignments.collect();
+        let assignments =
+            members.iter().map(|peer| (peer.member_id.clone(), all.clone())).collect();
         Box::pin(async move { Ok(assignments) })
     }
 }
@@ -85,8 +85,8 @@ async fn assigned(member: &mut GroupMember, names: &str) -> Vec<GroupEvent> {
 fn second_member_makes_the_first_rebalance() {
     in_virtual_time(async {
         let simulated = simulated();
-        let (mut one, mut other) =
-            (member(&simulated, "one", None), member(&simulated, "other", None));
+        let mut one = member(&simulated, "one", None);
+        let mut other = member(&simulated, "other", None);
         let first = next(&mut one).await.expect("joined");
         let GroupEvent::Assigned { protocol, leader_id, metadata, assignment } = first else {
             panic!("{first:?}");

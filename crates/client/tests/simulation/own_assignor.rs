@@ -127,7 +127,8 @@ fn user_data_travels_to_the_leader_and_back() {
 fn assignors_know_the_new_membership_before_partitions_are_revoked() {
     in_virtual_time(async {
         let simulated = simulated();
-        let (wish, log) = (Arc::new(Mutex::new("012")), Arc::new(Mutex::new(Vec::new())));
+        let wish = Arc::new(Mutex::new("012"));
+        let log = Arc::new(Mutex::new(Vec::new()));
         let assignor = Wishes { wish: Arc::clone(&wish), log: Arc::clone(&log) };
         let mut consumer = over(&simulated).assigned_by(Arc::new(assignor)).expect("classic");
         consumer

@@ -160,10 +160,10 @@ impl Partition {
         let base_offset = self.next_offset();
         let records = batch.records(1 << 20).expect("the client's own batch");
         let value = |record: &[u8]| String::from_utf8_lossy(record).into_owned();
-        let values = records.views().map(|record| {
-            value(record.expect("the client's own record").value.unwrap_or_default())
-        });
-        let values = values.collect();
+        let values = records
+            .views()
+            .map(|record| value(record.expect("the client's own record").value.unwrap_or_default()))
+            .collect();
         let mut bytes = batch.bytes().to_vec();
         let mut placed = BatchMut::first(&mut bytes).expect("a batch");
         placed.set_base_offset(base_offset);

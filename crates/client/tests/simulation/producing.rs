@@ -111,7 +111,8 @@ async fn simulate(dice: Dice) -> Vec<String> {
         } else {
             Damage::UncleanElections
         };
-        let (simulated, pace) = (Arc::clone(&simulated), scenario.pace);
+        let simulated = Arc::clone(&simulated);
+        let pace = scenario.pace;
         tokio::spawn(async move { simulated.inject_faults(pace, kind).await })
     };
     let mut run =

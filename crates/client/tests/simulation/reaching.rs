@@ -224,9 +224,10 @@ impl Network for Names {
     }
 
     fn resolve<'a>(&'a self, address: &'a str) -> Resolving<'a> {
-        let found = match self.are_known {
-            true => Ok(vec!["silent".to_owned(), address.to_owned()]),
-            false => Err(io::Error::other("no such name")),
+        let found = if self.are_known {
+            Ok(vec!["silent".to_owned(), address.to_owned()])
+        } else {
+            Err(io::Error::other("no such name"))
         };
         Box::pin(std::future::ready(found))
     }

@@ -70,8 +70,10 @@ pub fn heartbeat(
     if let Some(code) = refusal(simulated, node) {
         return refused(code);
     }
-    let (dice, mut state) = (&simulated.dice, simulated.state.lock());
-    let (faults, all) = (state.faults.retriable_error, 0..state.partitions.len() as i32);
+    let dice = &simulated.dice;
+    let mut state = simulated.state.lock();
+    let faults = state.faults.retriable_error;
+    let all = 0..state.partitions.len() as i32;
     let before = state.share_group.members.remove(&request.member_id);
     let has_topics = request.subscribed_topic_names.is_some();
     match request.member_epoch {
@@ -149,9 +151,10 @@ fn fetch_now(
             data.acknowledge_error_code =
                 take_in(state, (node, member), index, &given, false).code();
         }
-        match state.partitions[index as usize].leader == Some(node) {
-            true => acquire(state, member, &mut data, &mut left, request.share_acquire_mode == 1),
-            false => data.error_code = ErrorCode::NotLeaderOrFollower.code(),
+        if state.partitions[index as usize].leader == Some(node) {
+            acquire(state, member, &mut data, &mut left, request.share_acquire_mode == 1)
+        } else {
+            data.error_code = ErrorCode::NotLeaderOrFollower.code();
         }
         data
     });
@@ -206,8 +209,9 @@ fn advance<'a>(
     let crashes = *state.nodes[&node].crashes.borrow();
     let is_lost = simulated.dice.in_thousand(state.faults.retriable_error / 4);
     let session = state.share_group.sessions.get_mut(&(node, member.to_owned()));
-    let session = session.filter(|session| session.crashes == crashes && !is_lost);
-    let session = session.ok_or(ErrorCode::ShareSessionNotFound)?;
+    let session = session
+        .filter(|session| session.crashes == crashes && !is_lost)
+        .ok_or(ErrorCode::ShareSessionNotFound)?;
     if ![-1, session.epoch].contains(&epoch) {
         return Err(ErrorCode::InvalidShareSessionEpoch);
     }
@@ -284,7 +288,8 @@ fn acquire(
         }
         for offset in free {
             *left -= 1;
-            let (member, leader_epoch) = (member.to_owned(), partition.leader_epoch);
+            let member = member.to_owned();
+            let leader_epoch = partition.leader_epoch;
             let lock = Lock { member, leader_epoch, until: Instant::now() + LOCK_DURATION };
             state.share_group.locks.insert((index, offset), lock);
             data.acquired_records.push(AcquiredRecords {

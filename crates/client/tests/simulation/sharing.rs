@@ -35,13 +35,15 @@ pub fn simulate_seed(seed: u64) -> Vec<String> {
 
 async fn simulate(dice: Dice) -> Vec<String> {
     let faults = FaultRates::for_consumers(&dice);
-    let (nodes, partitions) = (dice.between(1, 3) as i32, dice.between(1, 4) as usize);
+    let nodes = dice.between(1, 3) as i32;
+    let partitions = dice.between(1, 4) as usize;
     let simulated = Arc::new(SimulatedCluster::new(dice.clone(), nodes, partitions, faults));
     let faults_end = Instant::now() + dice.millis(1000, 6000);
     let decided = Arc::default();
     let mut workers = JoinSet::new();
     for _ in 0..dice.between(1, 3) {
-        let (simulated, decided) = (Arc::clone(&simulated), Arc::clone(&decided));
+        let simulated = Arc::clone(&simulated);
+        let decided = Arc::clone(&decided);
         workers.spawn(Worker { simulated, config: config(&dice), decided, faults_end }.run());
     }
     let fill = async {
@@ -110,7 +112,8 @@ impl Worker {
         let cluster = connect(&self.simulated, &self.config.client);
         let mut consumer = ShareConsumer::over(cluster, self.config.clone())?;
         consumer.subscribe([TOPIC]).await?;
-        let (mut sent, reported) = (0, self.count_reports(&mut consumer));
+        let mut sent = 0;
+        let reported = self.count_reports(&mut consumer);
         while !self.is_done() {
             let Ok(records) =
                 timeout(dice.millis(0, 600), consumer.poll(dice.millis(0, 300))).await
@@ -151,7 +154,8 @@ impl Worker {
     /// Counts the offsets reported to the callback and verifies the reported successes.
     fn count_reports(&self, consumer: &mut ShareConsumer) -> Arc<AtomicUsize> {
         let reported = Arc::new(AtomicUsize::new(0));
-        let (worker, counter) = (self.clone(), Arc::clone(&reported));
+        let worker = self.clone();
+        let counter = Arc::clone(&reported);
         consumer.set_acknowledgement_commit_callback(move |commit| {
             counter.fetch_add(commit.offsets.len(), Ordering::Relaxed);
             for (offset, kind) in commit.offsets.into_iter().filter(|_| commit.result.is_ok()) {

@@ -50,7 +50,8 @@ async fn simulate(dice: Dice) -> Vec<String> {
     }
     let producer = Producer::over(connect(&simulated, &config.client), config);
     let faults_task = {
-        let (simulated, pace) = (Arc::clone(&simulated), dice.millis(20, 1500));
+        let simulated = Arc::clone(&simulated);
+        let pace = dice.millis(20, 1500);
         tokio::spawn(async move { simulated.inject_faults(pace, Damage::Retention).await })
     };
     let mut run = Run { producer, dice, partitions, next: 0, expected: Vec::new() };

@@ -117,7 +117,8 @@ impl Batch<'_> {
     /// Fetches the committed offsets of groups whose description had no `GroupExplanation`.
     async fn fetch_committed_offsets(&mut self) -> Result<(), Error> {
         let ids = self.ids(|group| group.kind != GroupKind::Share && group.history.is_none());
-        let (target, versions) = (Target::Node(self.broker), 2..=NAMES_UP_TO);
+        let target = Target::Node(self.broker);
+        let versions = 2..=NAMES_UP_TO;
         let mut rest = ids.as_slice();
         while let Some((first, others)) = rest.split_first() {
             let build = |version| offset_fetch(version, rest);

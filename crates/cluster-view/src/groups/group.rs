@@ -239,7 +239,8 @@ impl Trend {
             (sum.0 + one.0, sum.1 + one.1, sum.2 + one.2)
         };
         let (lag, read, written) = positions.into_iter().filter_map(known).reduce(sum)?;
-        let (growth, noise) = (written - read, written * TREND_SHARE_MIN);
+        let growth = written - read;
+        let noise = written * TREND_SHARE_MIN;
         Some(if lag <= written.min(read) * COMMIT_INTERVAL_MAX_SECONDS {
             Self::KeepsUp
         } else if growth > noise {

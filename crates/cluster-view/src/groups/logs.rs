@@ -103,9 +103,10 @@ impl Search {
 
     /// Narrows the bounds, given the offset of the first record that is no older than the guess.
     fn narrow(&mut self, found: i64) {
-        match (0..self.offset).contains(&found) {
-            true => self.most_ms = self.guess_ms(),
-            false => self.least_ms = self.guess_ms(),
+        if (0..self.offset).contains(&found) {
+            self.most_ms = self.guess_ms();
+        } else {
+            self.least_ms = self.guess_ms();
         }
     }
 }

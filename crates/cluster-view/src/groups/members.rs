@@ -30,12 +30,14 @@ pub(super) async fn of_classic_groups(batch: &mut Batch<'_>) -> Result<(), Error
     let build = |version| DescribeGroupsRequest {
         groups: ids.clone(),
         include_authorized_operations: version >= OPERATIONS_FROM,
-        unknown_tagged_fields: match DescribeGroupsRequest::is_flexible(version) {
-            true => vec![GroupExplanation::question()],
-            false => Vec::new(),
+        unknown_tagged_fields: if DescribeGroupsRequest::is_flexible(version) {
+            vec![GroupExplanation::question()]
+        } else {
+            Vec::new()
         },
     };
-    let (target, versions) = (Target::Node(batch.broker), DescribeGroupsRequest::VERSIONS);
+    let target = Target::Node(batch.broker);
+    let versions = DescribeGroupsRequest::VERSIONS;
     for answer in batch.cluster.attempt(&target, &versions, &build, None).await?.0.groups {
         if let Some(group) = batch.group(&answer.group_id) {
             explain(group, &answer.unknown_tagged_fields);
@@ -49,9 +51,10 @@ pub(super) async fn of_classic_groups(batch: &mut Batch<'_>) -> Result<(), Error
             instance_id: member.group_instance_id,
             client_id: member.client_id,
             host: member.client_host,
-            partitions: match is_of_consumers {
-                true => assignment(&member.member_assignment).unwrap_or_default(),
-                false => Vec::new(),
+            partitions: if is_of_consumers {
+                assignment(&member.member_assignment).unwrap_or_default()
+            } else {
+                Vec::new()
             },
         }));
     }
@@ -145,14 +148,16 @@ pub(super) async fn of_streams_groups(batch: &mut Batch<'_>) -> Result<(), Error
 }
 
 fn describe(group: &mut Group, state: String, assignor: String, operations: i32) {
-    (group.state, group.assignor) = (state, assignor);
+    group.state = state;
+    group.assignor = assignor;
     group.rights = Rights(Some(operations).filter(|bits| *bits >= 0));
 }
 
 /// Copies history and offsets from a `GroupExplanation`. A malformed explanation is ignored.
 fn explain(group: &mut Group, fields: &[RawTaggedField]) {
     let Ok(Some(explanation)) = GroupExplanation::find(fields) else { return };
-    let (since_ms, rebalances) = (explanation.known_since_ms, explanation.rebalances);
+    let since_ms = explanation.known_since_ms;
+    let rebalances = explanation.rebalances;
     group.history = Some(History { since_ms, rebalances });
     for topic in explanation.topics {
         let name: Arc<str> = topic.name.into();

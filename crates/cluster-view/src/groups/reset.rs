@@ -104,8 +104,12 @@ pub async fn delete_offsets(admin: &Admin, group: &Group, topic: &str) -> Result
     if group.kind == GroupKind::Share {
         return all_done(admin.delete_share_group_offsets(&group.id, &[topic.to_owned()]).await??);
     }
-    let partitions = group.positions.iter().map(|position| position.partition.clone());
-    let partitions: Vec<_> = partitions.filter(|partition| *partition.topic == *topic).collect();
+    let partitions: Vec<_> = group
+        .positions
+        .iter()
+        .map(|position| position.partition.clone())
+        .filter(|partition| *partition.topic == *topic)
+        .collect();
     all_done(admin.delete_group_offsets(&group.id, &partitions).await??)
 }
 
@@ -156,7 +160,8 @@ mod tests {
 
     #[test]
     fn plans_stay_within_the_logs_and_count_both_directions() {
-        let (first, second) = (position(0, 50, 10..100), position(1, 2, 5..20));
+        let first = position(0, 50, 10..100);
+        let second = position(1, 2, 5..20);
         let found = HashMap::from([(first.partition.clone(), 30), (second.partition.clone(), -1)]);
         let planned = |place| {
             let plan = plan_with(&[first.clone(), second.clone()], place, &found).unwrap();
@@ -170,7 +175,8 @@ mod tests {
 
     #[test]
     fn partition_without_an_answer_refuses_the_whole_plan() {
-        let (led, lost) = (position(0, 1, 0..9), Position { log: None, ..position(1, 1, 0..9) });
+        let led = position(0, 1, 0..9);
+        let lost = Position { log: None, ..position(1, 1, 0..9) };
         assert!(plan_with(&[led.clone(), lost], Place::Oldest, &HashMap::new()).is_err());
         assert!(plan_with(&[led], Place::Time(0), &HashMap::new()).is_err());
     }

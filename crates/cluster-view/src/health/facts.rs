@@ -146,7 +146,8 @@ impl Facts {
     #[must_use]
     pub fn summary(&self) -> [String; 4] {
         let topics = self.image.topics.values().filter(|topic| !is_internal(topic)).count();
-        let (mut all, mut lacking) = (0_usize, 0_usize);
+        let mut all = 0_usize;
+        let mut lacking = 0_usize;
         for (_, partition) in self.partitions().filter(|(topic, _)| !is_internal(topic)) {
             all += 1;
             lacking += usize::from(
@@ -254,7 +255,8 @@ pub(super) mod examples {
             ..QuorumInfo::default()
         };
         let node = |id| {
-            let (address, report) = (Some(format!("host-{id}:9092")), Some(NodeReport::default()));
+            let address = Some(format!("host-{id}:9092"));
+            let report = Some(NodeReport::default());
             (id, NodeFacts { address, report, ..NodeFacts::default() })
         };
         Facts {

@@ -50,11 +50,14 @@ pub(super) async fn facts(admin: &Admin, sources: &Sources<'_>) -> Result<Facts,
         activity::activity(admin, &image),
     )
     .await;
-    (facts.quorum, facts.moving, facts.min_in_sync) =
-        (of_replicas.quorum, of_replicas.moving, of_replicas.min_in_sync);
+    facts.quorum = of_replicas.quorum;
+    facts.moving = of_replicas.moving;
+    facts.min_in_sync = of_replicas.min_in_sync;
     facts.diskless = of_replicas.diskless;
-    (facts.groups, facts.deletions) = (of_groups.groups, of_groups.deletions);
-    (facts.connectors, facts.queries) = (of_servers.connectors, of_servers.queries);
+    facts.groups = of_groups.groups;
+    facts.deletions = of_groups.deletions;
+    facts.connectors = of_servers.connectors;
+    facts.queries = of_servers.queries;
     facts.passed_over = of_servers.passed_over;
     facts.gaps.extend([of_replicas.gaps, of_groups.gaps, of_servers.gaps].into_iter().flatten());
     facts.events = activity.events.into_iter().map(|(_, event)| event).collect();
@@ -165,10 +168,11 @@ async fn add_nodes(admin: &Admin, facts: &mut Facts) {
 }
 
 async fn add_replication(admin: &Admin, facts: &mut Facts) {
-    let lacking = facts
+    let lacking: BTreeSet<String> = facts
         .partitions()
-        .filter(|(_, partition)| partition.in_sync.len() < partition.replicas.len());
-    let lacking: BTreeSet<String> = lacking.map(|(topic, _)| topic.name.to_string()).collect();
+        .filter(|(_, partition)| partition.in_sync.len() < partition.replicas.len())
+        .map(|(topic, _)| topic.name.to_string())
+        .collect();
     let asks_moves = !lacking.is_empty();
     let settings = settings(admin, lacking, &["min.insync.replicas"], &mut facts.gaps).await;
     let least = |(topic, values): (String, BTreeMap<String, String>)| {
@@ -193,8 +197,11 @@ async fn add_replication(admin: &Admin, facts: &mut Facts) {
 
 /// Returns the single-replica topics that are diskless, if the cluster has multiple brokers.
 async fn diskless_topics(admin: &Admin, facts: &Facts) -> HashSet<String> {
-    let single = facts.partitions().filter(|(_, partition)| partition.replicas.len() == 1);
-    let single: BTreeSet<String> = single.map(|(topic, _)| topic.name.to_string()).collect();
+    let single: BTreeSet<String> = facts
+        .partitions()
+        .filter(|(_, partition)| partition.replicas.len() == 1)
+        .map(|(topic, _)| topic.name.to_string())
+        .collect();
     if single.is_empty() || facts.image.nodes.len() < 2 {
         return HashSet::new();
     }
@@ -218,9 +225,10 @@ async fn ask_controllers(
         return Ok((quorum, Vec::new()));
     }
     // If this request fails, replicas that are being added are treated as out of sync.
-    let moves =
-        within("ListPartitionReassignments", admin.list_partition_reassignments(None)).await;
-    let moves = moves.unwrap_or_default().into_iter();
+    let moves = within("ListPartitionReassignments", admin.list_partition_reassignments(None))
+        .await
+        .unwrap_or_default()
+        .into_iter();
     Ok((quorum, moves.map(|(partition, moving)| (partition, moving.adding.len())).collect()))
 }
 
@@ -240,9 +248,10 @@ async fn add_groups(admin: &Admin, facts: &mut Facts) {
         facts.image.partition(&partition.topic, partition.partition).is_some()
     };
     let positions = found.groups.iter().flat_map(|group| &group.positions);
-    let unknown =
-        positions.filter(|position| position.log.is_none() && is_there(&position.partition));
-    let unknown: BTreeSet<_> = unknown.map(|position| &position.partition).collect();
+    let unknown: BTreeSet<_> = positions
+        .filter(|position| position.log.is_none() && is_there(&position.partition))
+        .map(|position| &position.partition)
+        .collect();
     if !unknown.is_empty() {
         let part = format!("lag in {}", counted(unknown.len(), "partition"));
         facts.gaps.push(Gap::fault(part, "no leader returned the offsets"));
@@ -305,7 +314,8 @@ async fn settings(
         ..Default::default()
     };
     let answers = within("DescribeConfigs", admin.describe_configs(&resources, &options)).await;
-    let (mut values, mut failure) = (HashMap::new(), answers.as_ref().err().cloned());
+    let mut values = HashMap::new();
+    let mut failure = answers.as_ref().err().cloned();
     for (resource, entries) in answers.unwrap_or_default() {
         match entries {
             Ok(entries) => {

@@ -18,8 +18,8 @@ const CONNECTORS: &str = "connectors";
 
 /// Adds connectors and queries. Returns false if there is no worker to ask.
 pub(super) async fn add(admin: &Admin, sources: &Sources<'_>, facts: &mut Facts) -> bool {
-    let (worker, server) =
-        (sources.services.get(ServiceKind::Connect), sources.services.get(ServiceKind::Sql));
+    let worker = sources.services.get(ServiceKind::Connect);
+    let server = sources.services.get(ServiceKind::Sql);
     let (connectors, catalog) = join(
         ask(sources, CONNECTORS, worker.map(|worker| (worker, connect::connectors(worker)))),
         ask(sources, "queries", server.map(|server| (server, sql::catalog(server)))),

@@ -88,9 +88,11 @@ impl Brake {
         self.failures.retain(|_, failures| now < failures.last_at + MEMORY);
         for (source, _) in sources(user, address) {
             if self.failures.len() >= SOURCES_MAX {
-                let least =
-                    self.failures.iter().min_by_key(|(_, other)| (other.count, other.last_at));
-                let least = least.map(|(source, _)| source.clone());
+                let least = self
+                    .failures
+                    .iter()
+                    .min_by_key(|(_, other)| (other.count, other.last_at))
+                    .map(|(source, _)| source.clone());
                 least.and_then(|source| self.failures.remove(&source));
             }
             self.failures.entry(source).or_insert(Failures::new(now)).add(now);
@@ -134,7 +136,8 @@ mod tests {
 
     #[test]
     fn pauses_of_a_user_double_from_any_address_until_a_login_succeeds() {
-        let (mut brake, now) = (Brake::default(), Instant::now());
+        let mut brake = Brake::default();
+        let now = Instant::now();
         for last in 0..5 {
             assert_eq!(brake.admit("ann", address(last), now), Ok(()));
         }
@@ -172,7 +175,8 @@ mod tests {
 
     #[test]
     fn an_address_that_tries_many_names_is_slowed_and_later_forgotten() {
-        let (mut brake, now) = (Brake::default(), Instant::now());
+        let mut brake = Brake::default();
+        let now = Instant::now();
         for user in 0..FREE_FAILURES_OF_ADDRESS {
             assert_eq!(brake.admit(&user.to_string(), address(1), now), Ok(()));
         }

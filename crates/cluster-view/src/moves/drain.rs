@@ -97,8 +97,13 @@ impl Drain {
 
     fn next_round(&mut self, placement: &Placement) -> Result<Step, Obstacle> {
         let plan = Plan::drain(placement, self.broker)?;
-        let again = plan.moves.iter().map(|one| &one.partition);
-        let again: Vec<_> = again.filter(|key| self.started.contains(key)).cloned().collect();
+        let again: Vec<_> = plan
+            .moves
+            .iter()
+            .map(|one| &one.partition)
+            .filter(|key| self.started.contains(key))
+            .cloned()
+            .collect();
         if !again.is_empty() {
             Err(Obstacle::Cancelled(again))
         } else if !plan.is_empty() {
@@ -142,7 +147,8 @@ mod tests {
 
     #[test]
     fn a_partition_that_came_meanwhile_gets_a_round_of_its_own() {
-        let (mut placement, mut drain) = (cluster(&[""; 2], &[("t", &[&[2]])]), Drain::new(2));
+        let mut placement = cluster(&[""; 2], &[("t", &[&[2]])]);
+        let mut drain = Drain::new(2);
         assert_eq!(next(&mut drain, &placement), Ok(Some(vec![0])));
         begin(&mut placement, &key(0), 2, 1);
         broker(&mut placement, 1).sizes.insert(key(0), 40);
@@ -161,7 +167,8 @@ mod tests {
 
     #[test]
     fn a_repeated_drain_waits_for_the_moves_under_way_and_ends_when_one_is_cancelled() {
-        let (mut placement, mut drain) = (cluster(&[""; 2], &[("t", &[&[2]])]), Drain::new(2));
+        let mut placement = cluster(&[""; 2], &[("t", &[&[2]])]);
+        let mut drain = Drain::new(2);
         begin(&mut placement, &key(0), 2, 1);
         assert_eq!(next(&mut drain, &placement), Ok(Some(Vec::new())));
         place(&mut placement, &key(0), &[2]);
@@ -170,8 +177,8 @@ mod tests {
 
     #[test]
     fn partitions_without_a_leader_fail_the_drain_after_the_others_have_moved() {
-        let (mut placement, mut drain) =
-            (cluster(&[""; 2], &[("t", &[&[2], &[2]])]), Drain::new(2));
+        let mut placement = cluster(&[""; 2], &[("t", &[&[2], &[2]])]);
+        let mut drain = Drain::new(2);
         partition(&mut placement, &key(0)).leader = None;
         assert_eq!(next(&mut drain, &placement), Ok(Some(vec![1])));
         place(&mut placement, &key(1), &[1]);

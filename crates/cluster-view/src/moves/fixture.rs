@@ -53,7 +53,8 @@ pub(super) fn place(placement: &mut Placement, key: &TopicPartition, replicas: &
 pub(super) fn begin(placement: &mut Placement, key: &TopicPartition, from: i32, to: i32) {
     let partition = partition(placement, key);
     partition.replicas.push(to);
-    (partition.adding, partition.removing) = (vec![to], vec![from]);
+    partition.adding = vec![to];
+    partition.removing = vec![from];
 }
 
 pub(super) fn broker(placement: &mut Placement, id: i32) -> &mut Broker {

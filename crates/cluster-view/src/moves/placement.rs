@@ -117,7 +117,9 @@ impl Placement {
     pub fn add_moves(&mut self, moves: Vec<(TopicPartition, PartitionReassignment)>) {
         for (key, PartitionReassignment { replicas, adding, removing }) in moves {
             if let Some(known) = self.partitions.get_mut(&key) {
-                (known.replicas, known.adding, known.removing) = (replicas, adding, removing);
+                known.replicas = replicas;
+                known.adding = adding;
+                known.removing = removing;
             }
         }
     }
@@ -245,8 +247,8 @@ impl Broker {
             Ok(directories) => self.directories = directories,
             Err(error) => self.silence = Some(error),
         }
-        let logs = self.online().flat_map(|directory| &directory.replicas);
-        let logs = logs.filter(|log| !log.is_future);
+        let logs =
+            self.online().flat_map(|directory| &directory.replicas).filter(|log| !log.is_future);
         self.sizes = logs.map(|log| (log.partition.clone(), log.size)).collect();
     }
 }

@@ -86,8 +86,11 @@ impl Plan {
             let known = placement.partitions.get(key);
             chosen.push((key, known.ok_or_else(|| Obstacle::UnknownPartition(key.clone()))?));
         }
-        let moving = chosen.iter().filter(|(_, partition)| partition.is_moving());
-        let moving: Vec<TopicPartition> = moving.map(|(key, _)| (*key).clone()).collect();
+        let moving: Vec<TopicPartition> = chosen
+            .iter()
+            .filter(|(_, partition)| partition.is_moving())
+            .map(|(key, _)| (*key).clone())
+            .collect();
         if !moving.is_empty() {
             return Err(Obstacle::Moving(moving));
         }
@@ -142,7 +145,8 @@ impl<'p> Planner<'p> {
         brokers: impl Iterator<Item = i32>,
         counted: impl Iterator<Item = &'p Partition>,
     ) -> Self {
-        let (mut loads, mut hindered) = (BTreeMap::new(), Vec::new());
+        let mut loads = BTreeMap::new();
+        let mut hindered = Vec::new();
         for id in brokers {
             if let Some(reason) = placement.brokers[&id].hindrance() {
                 hindered.push((id, reason));
@@ -244,8 +248,8 @@ impl<'p> Planner<'p> {
             return Err(Obstacle::TooFewBrokers { topics: self.too_wide, hindered: self.hindered });
         }
         for id in self.loads.keys() {
-            let incoming = self.plan.moves.iter();
-            let incoming = incoming.filter(|one| one.to.contains(id) && !one.from.contains(id));
+            let incoming =
+                self.plan.moves.iter().filter(|one| one.to.contains(id) && !one.from.contains(id));
             let needed_bytes: i64 =
                 incoming.filter_map(|one| self.placement.size(&one.partition)).sum();
             let open = self.placement.brokers[id].online().filter(|one| !one.is_cordoned);

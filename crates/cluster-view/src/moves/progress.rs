@@ -39,9 +39,10 @@ impl Placement {
     pub fn progress(&self, key: &TopicPartition, partition: &Partition) -> Progress {
         let total_bytes = self.size(key).unwrap_or_default();
         let of_replica = |id: &i32| {
-            let copied_bytes = match partition.in_sync.contains(id) {
-                true => total_bytes,
-                false => self.size_on(*id, key).unwrap_or_default().min(total_bytes),
+            let copied_bytes = if partition.in_sync.contains(id) {
+                total_bytes
+            } else {
+                self.size_on(*id, key).unwrap_or_default().min(total_bytes)
             };
             Progress { copied_bytes, total_bytes }
         };

@@ -70,8 +70,11 @@ fn writable(schema: &AvroSchema, id: TypeId, value: Json) -> Result<Json, String
         }
         (Kind::Record(_, record), Json::Object(members)) => {
             let member = |(name, value): (String, Json)| {
-                let field = record.fields.iter().find(|field| field.name == name);
-                let field = field.ok_or_else(|| format!("it has no field {name}"))?;
+                let field = record
+                    .fields
+                    .iter()
+                    .find(|field| field.name == name)
+                    .ok_or_else(|| format!("it has no field {name}"))?;
                 Ok((name, writable(schema, field.schema, value)?))
             };
             Json::Object(members.into_iter().map(member).collect::<Result<_, String>>()?)

@@ -73,7 +73,8 @@ impl Condition {
         {
             return Err(format!("it has more than {NESTINGS_MAX} brackets and CASEs"));
         }
-        let (mut paths, mut mentions) = (Vec::<Path>::new(), 0);
+        let mut paths = Vec::<Path>::new();
+        let mut mentions = 0;
         let expression = expression(&with_quoted_paths(text))?.replace(&mut |part| {
             let Some(path) = checked(part)? else { return Ok::<_, String>(None) };
             mentions += 1;
@@ -191,8 +192,8 @@ fn guarded(compiler: &mut Compiler<'_>, test: Expr) -> Result<Expr, String> {
     if kind != Some(SqlType::Boolean) {
         return Err(format!("{test} is neither true nor false."));
     }
-    let (test, truth) =
-        (Expr::Cast(Box::new(test), SqlType::Boolean), Expr::Literal(Datum::Boolean(true)));
+    let test = Expr::Cast(Box::new(test), SqlType::Boolean);
+    let truth = Expr::Literal(Datum::Boolean(true));
     Ok(Expr::Compare(Comparison::NotDistinct, Box::new(test), Box::new(truth)))
 }
 
@@ -210,7 +211,8 @@ fn nulls(expression: &Expr) -> usize {
 /// Quotes each multi-part path as one identifier, because SQL names have at most two parts and
 /// cannot contain reserved words.
 fn with_quoted_paths(text: &str) -> String {
-    let (mut result, mut rest) = (String::new(), text);
+    let mut result = String::new();
+    let mut rest = text;
     while let Some(first) = rest.chars().next() {
         if let Some(path) = Path::at_start(rest).filter(Path::has_steps) {
             result.push_str(&format!("`{}`", path.text.replace('`', "``")));

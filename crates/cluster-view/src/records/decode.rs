@@ -95,9 +95,8 @@ async fn by_schema(
             return Ok(part(Content::Json(nested_json(framed.data()).ok_or(problem)?), bytes));
         }
     };
-    let value = read(&schema.parsed, framed);
-    let value =
-        value.map_err(|problem| format!("does not fit the schema {}: {problem}", framed.id))?;
+    let value = read(&schema.parsed, framed)
+        .map_err(|problem| format!("does not fit the schema {}: {problem}", framed.id))?;
     let schema = schema.id.map(|id| (schema.parsed.schema_type(), id));
     Ok(Part { schema, ..part(Content::Json(value), bytes) })
 }

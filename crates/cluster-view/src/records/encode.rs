@@ -145,9 +145,11 @@ pub fn has_schema_id(record: &ConsumerRecord, field: Field) -> bool {
 }
 
 fn from_hex(text: &str) -> Option<Bytes> {
-    let digits =
-        text.chars().filter(|digit| !digit.is_whitespace()).map(|digit| digit.to_digit(16));
-    let digits: Vec<u32> = digits.collect::<Option<_>>()?;
+    let digits: Vec<u32> = text
+        .chars()
+        .filter(|digit| !digit.is_whitespace())
+        .map(|digit| digit.to_digit(16))
+        .collect::<Option<_>>()?;
     digits.chunks(2).map(|pair| u8::try_from(pair[0] * 16 + pair.get(1)?).ok()).collect()
 }
 

@@ -57,8 +57,7 @@ fn add_part(name: &str, part: &Part, members: &mut Vec<(String, Json)>) {
 
 /// Returns the headers as an array, because header names can repeat.
 fn headers(record: &Record) -> Json {
-    let headers = record.headers.iter();
-    let headers = headers.map(|header| {
+    let headers = record.headers.iter().map(|header| {
         Json::object([("key", header.name.as_str().into()), ("value", json(&header.value))])
     });
     Json::Array(headers.collect())

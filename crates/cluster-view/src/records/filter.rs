@@ -35,8 +35,8 @@ impl Filter {
             return Ok(Self { words: words(text), condition: None });
         }
         let behind_where = path::word(text).filter(|(word, _)| word.eq_ignore_ascii_case("where"));
-        let condition = Condition::parse(behind_where.map_or(text, |(_, rest)| rest), now_ms);
-        let condition = condition.map_err(|reason| format!("invalid condition: {reason}"))?;
+        let condition = Condition::parse(behind_where.map_or(text, |(_, rest)| rest), now_ms)
+            .map_err(|reason| format!("invalid condition: {reason}"))?;
         Ok(Self { words: Vec::new(), condition: Some(condition) })
     }
 
@@ -107,11 +107,13 @@ fn begins_with_comparison(text: &str) -> bool {
 
 /// Splits on whitespace, except inside double quotes.
 fn words(text: &str) -> Vec<String> {
-    let (mut words, mut rest) = (Vec::new(), text);
+    let mut words = Vec::new();
+    let mut rest = text;
     while !rest.is_empty() {
-        let phrase = rest.strip_prefix('"').and_then(|inner| inner.split_once('"'));
-        let phrase =
-            phrase.filter(|(_, behind)| behind.chars().next().is_none_or(char::is_whitespace));
+        let phrase = rest
+            .strip_prefix('"')
+            .and_then(|inner| inner.split_once('"'))
+            .filter(|(_, behind)| behind.chars().next().is_none_or(char::is_whitespace));
         let (word, behind) =
             phrase.or_else(|| rest.split_once(char::is_whitespace)).unwrap_or((rest, ""));
         words.push(word.to_lowercase());

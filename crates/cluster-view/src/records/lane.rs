@@ -222,8 +222,9 @@ mod tests {
 
     /// Reads a log in polls of seven records, with a new lane from the cursor after every `page` records.
     fn read(log: &[i64], all: Range<i64>, is_backward: bool, page: usize) -> (Vec<i64>, usize) {
-        let (mut lane, mut taken, mut windows) =
-            (Lane::new(all.clone(), is_backward, 4000), Vec::new(), 0);
+        let mut lane = Lane::new(all.clone(), is_backward, 4000);
+        let mut taken = Vec::new();
+        let mut windows = 0;
         while !lane.left().is_empty() {
             if let Some(start) = lane.open_window().or_else(|| lane.reload()) {
                 windows += 1;

@@ -90,23 +90,27 @@ impl Live {
             .filter(|one| !is_read(one))
             .map(|one| one.to_string())
             .collect();
-        let waiting = match self.is_cut_off {
-            true => Some("Waiting for a broker to respond.".to_owned()),
-            false => (!unread.is_empty())
-                .then(|| format!("Waiting for the leaders of partitions: {}.", unread.join(", "))),
+        let waiting = if self.is_cut_off {
+            Some("Waiting for a broker to respond.".to_owned())
+        } else {
+            (!unread.is_empty())
+                .then(|| format!("Waiting for the leaders of partitions: {}.", unread.join(", ")))
         };
         waiting.into_iter().chain(self.reader.unreadable.clone()).collect()
     }
 
     async fn look(&mut self) -> Result<(), Error> {
-        let (cluster, name) = (self.source.admin.cluster().clone(), self.source.topic.name.clone());
+        let cluster = self.source.admin.cluster().clone();
+        let name = self.source.topic.name.clone();
         let image = timeout(
             LOOK_PATIENCE,
             cluster.refresh_once(Topics::Named { names: &[&*name], create: false }),
         )
-        .await;
-        let image = image.ok().and_then(Result::ok);
-        (self.is_cut_off, self.looked_at) = (image.is_none(), Instant::now());
+        .await
+        .ok()
+        .and_then(Result::ok);
+        self.is_cut_off = image.is_none();
+        self.looked_at = Instant::now();
         let Some(image) = image else { return Ok(()) };
         match image.topic(&name) {
             Some(topic) if topic.topic_id == self.source.topic.topic_id => {

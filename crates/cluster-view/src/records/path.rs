@@ -52,7 +52,8 @@ impl Path {
     /// Parses the path at the start of `text`.
     pub(super) fn at_start(text: &str) -> Option<Self> {
         let (name, mut rest) = word(text)?;
-        let (root, mut steps) = (Root::named(name)?, Vec::new());
+        let root = Root::named(name)?;
+        let mut steps = Vec::new();
         while let Some((name, behind)) = step(rest) {
             steps.push(name.to_owned());
             rest = behind;

@@ -164,7 +164,8 @@ impl Record {
     pub(super) fn sample(key: &str, value: &[u8]) -> Self {
         let part = |bytes: &[u8]| super::decode::guess(&Bytes::copy_from_slice(bytes));
         let header = Header { name: "source".to_owned(), value: Content::Text("web".to_owned()) };
-        let (key, value) = (part(key.as_bytes()), part(value));
+        let key = part(key.as_bytes());
+        let value = part(value);
         Self { partition: 2, offset: 7, timestamp_ms: 1500, key, value, headers: vec![header] }
     }
 }

@@ -70,7 +70,8 @@ impl Schemas {
     async fn ask(&mut self, id: SchemaId) -> Result<Arc<Schema>, String> {
         let registry = self.registry.as_ref().map_err(String::clone)?;
         if self.failed_at.elapsed() > FAILURE_MEMORY {
-            (self.outage, self.failed_at) = (None, Instant::now());
+            self.outage = None;
+            self.failed_at = Instant::now();
             self.missed.clear();
         }
         if let Some(reason) = self.outage.as_ref().or(self.missed.get(&id)) {

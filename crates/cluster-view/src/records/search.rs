@@ -136,7 +136,9 @@ impl Search {
         count_max: usize,
         patience: Duration,
     ) -> Result<Vec<Record>, Error> {
-        let (begun, mut records, mut bytes) = (Instant::now(), Vec::new(), 0);
+        let begun = Instant::now();
+        let mut records = Vec::new();
+        let mut bytes = 0;
         while records.len() < count_max
             && bytes < STEP_BYTES_MAX
             && !self.is_done()
@@ -284,7 +286,8 @@ impl Search {
 
     /// Stops reading a partition. The seek drops what the consumer has fetched beyond the window.
     fn release(&mut self, partition: i32) -> Result<(), Error> {
-        let (key, position) = (self.source.key(partition), self.awaited.remove(&partition));
+        let key = self.source.key(partition);
+        let position = self.awaited.remove(&partition);
         self.reader.consumer().seek(&key, position.unwrap_or_default())?;
         self.reader.consumer().pause(&[key])
     }

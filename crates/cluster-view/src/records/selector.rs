@@ -65,12 +65,14 @@ impl Selector {
         self.masked.apply_to_key(&mut key);
         let mut value = decode(value.as_ref(), headers, self.format, &mut self.value_schemas).await;
         self.masked.apply(&mut value);
-        let headers = headers.iter().map(|header| {
-            let mut value = header.value.as_ref().map_or(Content::Null, Content::text_or_bytes);
-            self.masked.apply_to_header(&mut value);
-            Header { name: String::from_utf8_lossy(&header.key).into_owned(), value }
-        });
-        let headers = headers.collect();
+        let headers = headers
+            .iter()
+            .map(|header| {
+                let mut value = header.value.as_ref().map_or(Content::Null, Content::text_or_bytes);
+                self.masked.apply_to_header(&mut value);
+                Header { name: String::from_utf8_lossy(&header.key).into_owned(), value }
+            })
+            .collect();
         let record = Record {
             partition: *partition,
             offset: *offset,

@@ -141,7 +141,8 @@ impl Service {
     /// Returns the client settings for this service, which must be a schema registry.
     #[must_use]
     pub fn registry_config(&self) -> RegistryClientConfig {
-        let (user_info, tls) = (self.user_info.clone(), self.tls.clone());
+        let user_info = self.user_info.clone();
+        let tls = self.tls.clone();
         RegistryClientConfig { user_info, tls, ..RegistryClientConfig::new(&self.urls()) }
     }
 
@@ -207,12 +208,17 @@ impl Service {
     pub async fn open(&self, path: &str, body: &Value) -> Result<OpenBody, ServiceError> {
         let open = |request| self.http.open(request, TIMEOUT);
         let response = self.first_answer(&Method::POST, path, Some(body), open).await?;
-        let (status, mut body) = (response.status(), response.into_body());
+        let status = response.status();
+        let mut body = response.into_body();
         if status.is_success() {
             return Ok(body);
         }
-        let reason = tokio::time::timeout(TIMEOUT, body.next()).await;
-        let reason = reason.ok().and_then(Result::ok).flatten().unwrap_or_default();
+        let reason = tokio::time::timeout(TIMEOUT, body.next())
+            .await
+            .ok()
+            .and_then(Result::ok)
+            .flatten()
+            .unwrap_or_default();
         Err(self.refusal(status, &reason))
     }
 
@@ -252,8 +258,10 @@ impl Service {
             return ServiceError::LoginNeeded { kind: self.kind };
         }
         let told: Value = serde_json::from_slice(body).unwrap_or_default();
-        let message = told["message"].as_str().map(str::to_owned);
-        let message = message.unwrap_or_else(|| format!("{} returned {status}", self.kind));
+        let message = told["message"]
+            .as_str()
+            .map(str::to_owned)
+            .unwrap_or_else(|| format!("{} returned {status}", self.kind));
         ServiceError::Refused { kind: self.kind, status, message }
     }
 }

@@ -100,10 +100,16 @@ impl Query {
         // Each server in the SQL cluster reports its own state.
         let hosts = described["ksqlHostQueryStatus"].as_object().into_iter().flatten();
         let states: Vec<_> = hosts.filter_map(|(_, state)| state.as_str()).collect();
-        let worst = states.iter().find(|state| **state == ERROR);
-        let worst = worst.or_else(|| states.iter().find(|state| **state != RUNNING));
-        let state = worst.copied().or(states.first().copied()).or(described["state"].as_str());
-        let state = state.unwrap_or("UNKNOWN").to_owned();
+        let worst = states
+            .iter()
+            .find(|state| **state == ERROR)
+            .or_else(|| states.iter().find(|state| **state != RUNNING));
+        let state = worst
+            .copied()
+            .or(states.first().copied())
+            .or(described["state"].as_str())
+            .unwrap_or("UNKNOWN")
+            .to_owned();
         let latest = errors.first().filter(|_| state == ERROR).map(|(_, message)| message.clone());
         Self {
             statement: text(&described["statementText"]),
@@ -137,8 +143,10 @@ impl Catalog {
         let persistent = all("queryDescriptions").filter(|query| query["queryType"] != "PUSH");
         let mut queries: Vec<_> = persistent.map(query).collect();
         queries.sort_by(|one, other| one.id.cmp(&other.id));
-        let log = all("properties").find(|property| property["name"] == LOG_TOPIC);
-        let log = log.map(|property| text(&property["value"])).filter(|name| !name.is_empty());
+        let log = all("properties")
+            .find(|property| property["name"] == LOG_TOPIC)
+            .map(|property| text(&property["value"]))
+            .filter(|name| !name.is_empty());
         let processing_log = log.unwrap_or_else(|| format!("{service_id}ksql_processing_log"));
         Self { queries, sources, processing_log }
     }

@@ -48,7 +48,8 @@ pub async fn parts(
     partitions: &[TopicPartition],
     broker: Option<i32>,
 ) -> Result<(Vec<Part>, Option<ApiError>), Error> {
-    let (mut parts, mut first_refusal) = (Vec::new(), None);
+    let mut parts = Vec::new();
+    let mut first_refusal = None;
     for (key, producers) in admin.describe_producers(partitions, broker).await? {
         let part = |producer: ActiveProducer| {
             let start_offset = producer.transaction_start_offset?;

@@ -171,7 +171,8 @@ impl<'a> Options<'a> {
         match others.iter().find(|name| self.has(name)) {
             None => Ok(()),
             Some(other) => {
-                let (used, other) = (self.spec(used).in_brackets(), self.spec(other).in_brackets());
+                let used = self.spec(used).in_brackets();
+                let other = self.spec(other).in_brackets();
                 Err(self.usage(&format!("Option \"{used}\" can't be used with option \"{other}\"")))
             }
         }

@@ -188,7 +188,8 @@ impl Parser {
     fn with_dashes(&self, message: &str) -> String {
         let mut message = message.to_owned();
         for spec in &self.specs {
-            let (shown, typed) = (spec.in_brackets(), format!("--{}", spec.name));
+            let shown = spec.in_brackets();
+            let typed = format!("--{}", spec.name);
             for quote in ["\"", "'", ""] {
                 message = message.replace(&format!("{quote}{shown}{quote}"), &typed);
             }

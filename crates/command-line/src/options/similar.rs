@@ -42,7 +42,8 @@ fn apart(word: &str, name: &str) -> usize {
     if name.starts_with(word) {
         return 0;
     }
-    let (word, name): (Vec<char>, Vec<char>) = (word.chars().collect(), name.chars().collect());
+    let word: Vec<char> = word.chars().collect();
+    let name: Vec<char> = name.chars().collect();
     let mut costs = vec![(0..=name.len()).collect::<Vec<usize>>()];
     for row in 1..=word.len() {
         let mut next = vec![row; name.len() + 1];

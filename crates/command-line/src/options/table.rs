@@ -27,7 +27,8 @@ pub(super) fn render(specs: &[OptionSpec]) -> String {
     let fitted: Vec<(String, String)> = rows
         .iter()
         .flat_map(|(left, right)| {
-            let (mut left, mut right) = (fit(left, left_width), fit(right, right_width));
+            let mut left = fit(left, left_width);
+            let mut right = fit(right, right_width);
             let height = left.len().max(right.len());
             left.resize(height, String::new());
             right.resize(height, String::new());

@@ -228,7 +228,8 @@ fn stretch(line: &str, goal: usize, width: usize) -> String {
         return trimmed.to_owned();
     }
     let missing = goal.saturating_sub(width);
-    let (each, left) = (missing / gaps, missing % gaps);
+    let each = missing / gaps;
+    let left = missing % gaps;
     let from = (gaps - left).div_ceil(2);
     let mut stretched = String::new();
     let mut gap = 0;

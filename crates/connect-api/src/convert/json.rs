@@ -118,7 +118,8 @@ impl JsonConverter {
     /// Creates a converter for plain JSON, which `value_of_json` can read back with an external
     /// schema.
     pub fn without_schemas(decimals_as_numbers: bool) -> Self {
-        let (written, read) = (Mutex::default(), Mutex::default());
+        let written = Mutex::default();
+        let read = Mutex::default();
         Self {
             with_schemas: false,
             decimals_as_numbers,
@@ -441,8 +442,10 @@ fn schema_of_json(json: &Json) -> Result<Option<Arc<Schema>>, ConnectError> {
     let Some(name) = json.get("type").and_then(Json::as_str) else {
         return Err(ConnectError::data("Schema must contain 'type' field"));
     };
-    let kind = crate::data::TYPES.into_iter().find(|kind| type_name(*kind) == name);
-    let kind = kind.ok_or_else(|| ConnectError::data(format!("Unknown schema type: {name}")))?;
+    let kind = crate::data::TYPES
+        .into_iter()
+        .find(|kind| type_name(*kind) == name)
+        .ok_or_else(|| ConnectError::data(format!("Unknown schema type: {name}")))?;
     let inner = |name: &str, message: &str| match json.get(name) {
         Some(inner) => schema_of_json(inner)?.ok_or_else(|| ConnectError::data(message)),
         None => Err(ConnectError::data(message)),

@@ -115,8 +115,12 @@ fn filled(schema: &Arc<Schema>, around: &Around<'_>, within: &mut Vec<String>) -
     if same_fields && is_same(&key, &schema.key) && is_same(&element, &schema.element) {
         return Arc::clone(schema);
     }
-    let fields = schema.fields.iter().zip(fields);
-    let fields = fields.map(|(field, schema)| Field { name: field.name.clone(), schema }).collect();
+    let fields = schema
+        .fields
+        .iter()
+        .zip(fields)
+        .map(|(field, schema)| Field { name: field.name.clone(), schema })
+        .collect();
     Schema { fields, key, element, ..(**schema).clone() }.into()
 }
 

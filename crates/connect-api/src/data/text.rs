@@ -109,9 +109,10 @@ impl Parser<'_> {
         if self.takes('{') {
             return self.map();
         }
-        let end = match is_embedded {
-            true => self.rest.find([',', ']', '}', ':', '"']).unwrap_or(self.rest.len()),
-            false => self.rest.len(),
+        let end = if is_embedded {
+            self.rest.find([',', ']', '}', ':', '"']).unwrap_or(self.rest.len())
+        } else {
+            self.rest.len()
         };
         // Times contain colons, which would otherwise end the token.
         let end = match is_embedded.then(|| temporal_len(self.rest)).flatten() {
@@ -259,7 +260,8 @@ fn common_schema<'a>(items: impl Iterator<Item = &'a SchemaAndValue>) -> Option<
             None => Some(Arc::clone(schema)),
             Some(known) if known == *schema => Some(known),
             Some(known) => {
-                let (left, right) = (rank(&known)?, rank(schema)?);
+                let left = rank(&known)?;
+                let right = rank(schema)?;
                 Some(if left >= right { known } else { Arc::clone(schema) })
             }
         };

@@ -132,7 +132,8 @@ impl Marks {
         let ends = self.ends.iter().map(|end| {
             Json::Array(vec![Json::Integer(end.records as i64), Json::Boolean(end.is_commit)])
         });
-        let (passed, ends) = (Json::Array(passed.collect()), Json::Array(ends.collect()));
+        let passed = Json::Array(passed.collect());
+        let ends = Json::Array(ends.collect());
         format!("{MARKED}{passed},\"ends\":{ends},{rest}")
     }
 
@@ -271,7 +272,8 @@ pub fn parse_places(
 }
 
 fn place_json(place: &RecordPlace) -> Json {
-    let (partition, offset) = (Json::Integer(place.partition.into()), Json::Integer(place.offset));
+    let partition = Json::Integer(place.partition.into());
+    let offset = Json::Integer(place.offset);
     Json::Array(vec![Json::from(&*place.topic), partition, offset])
 }
 
@@ -322,7 +324,8 @@ mod tests {
     #[test]
     fn places_go_with_records_that_were_renamed() {
         let mut record = ConnectRecord::new("t", crate::data::SchemaAndValue::string("a"));
-        (record.partition, record.offset) = (Some(1), Some(7));
+        record.partition = Some(1);
+        record.offset = Some(7);
         let place = RecordPlace { topic: Arc::from("t"), partition: 1, offset: 7 };
         let line = |record: &ConnectRecord| {
             let records = std::slice::from_ref(record);

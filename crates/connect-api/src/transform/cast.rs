@@ -58,8 +58,7 @@ fn spec(items: &[String]) -> Result<Vec<Target>, ConnectError> {
             Some((field, name)) => (Some(field.trim().to_owned()), name.trim()),
             None => (None, item.as_str()),
         };
-        let kind = SchemaType::from_name(&name.to_uppercase());
-        let kind = kind.ok_or_else(|| {
+        let kind = SchemaType::from_name(&name.to_uppercase()).ok_or_else(|| {
             ConnectError::config(format!(
                 "Invalid value java.lang.IllegalArgumentException: No enum constant \
                  org.apache.kafka.connect.data.Schema.Type.{} for configuration Invalid type found in casting \

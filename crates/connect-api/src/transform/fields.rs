@@ -139,10 +139,10 @@ impl Transform for InsertField {
                 let old = require_struct(value, INSERTION)?;
                 let mut schema = copy_basics(&old.schema, SchemaType::Struct);
                 schema.fields.clone_from(&old.schema.fields);
-                let values = old
+                let mut values: Vec<Value> = old
                     .fields()
-                    .map(|(field, value)| field_value(&field.schema, value, self.replace_null));
-                let mut values: Vec<Value> = values.collect();
+                    .map(|(field, value)| field_value(&field.schema, value, self.replace_null))
+                    .collect();
                 for (field, of_field, value) in self.additions(&record)? {
                     let of_field = Schema { optional: field.is_optional, ..of_field };
                     schema.fields.push(Field::new(&field.name, of_field));

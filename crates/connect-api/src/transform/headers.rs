@@ -80,7 +80,8 @@ struct HeaderFrom {
 
 pub fn create_from(side: Side, properties: &Properties) -> Created {
     let settings = from_config().parse(properties)?;
-    let (fields, headers) = (settings.list("fields"), settings.list("headers"));
+    let fields = settings.list("fields");
+    let headers = settings.list("headers");
     if fields.len() != headers.len() {
         return Err(ConnectError::config(
             "'fields' config must have the same number of elements as 'headers' config.",

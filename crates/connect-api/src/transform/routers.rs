@@ -108,8 +108,10 @@ pub fn expand(replacement: &str, captures: &Captures<'_, str>) -> Result<String,
 
 impl Transform for RegexRouter {
     fn apply(&self, mut record: ConnectRecord) -> Result<Option<ConnectRecord>, ConnectError> {
-        let found = self.regex.captures(record.topic.as_str());
-        let found = found.map_err(|error| ConnectError::data(error.to_string()))?;
+        let found = self
+            .regex
+            .captures(record.topic.as_str())
+            .map_err(|error| ConnectError::data(error.to_string()))?;
         let renamed = found.map(|captures| expand(&self.replacement, &captures)).transpose()?;
         if let Some(topic) = renamed {
             record.topic = topic;

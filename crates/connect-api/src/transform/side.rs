@@ -123,7 +123,8 @@ fn check_names(schema: &Schema) -> Result<(), ConnectError> {
 pub fn struct_value(schema: Schema, values: Vec<Value>) -> Result<SchemaAndValue, ConnectError> {
     for (field, value) in schema.fields.iter().zip(&values) {
         if value.is_null() && !field.schema.optional && field.schema.default.is_none() {
-            let (name, kind) = (&field.name, field.schema.kind.name());
+            let name = &field.name;
+            let kind = field.schema.kind.name();
             return Err(ConnectError::data(format!(
                 "Invalid value: null used for required field: \"{name}\", schema type: {kind}"
             )));

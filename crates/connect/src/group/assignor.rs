@@ -200,10 +200,13 @@ mod tests {
             let all: Assigned = self.owned.values().flatten().cloned().collect();
             assert_eq!(all, self.wanted);
             for is_task in [false, true] {
-                let loads =
-                    self.owned.values().map(|units| load(units, &unit(0, is_task.then_some(0))));
-                let loads: Vec<usize> = loads.collect();
-                let (least, most) = (loads.iter().min(), loads.iter().max());
+                let loads: Vec<usize> = self
+                    .owned
+                    .values()
+                    .map(|units| load(units, &unit(0, is_task.then_some(0))))
+                    .collect();
+                let least = loads.iter().min();
+                let most = loads.iter().max();
                 assert!(most.zip(least).is_none_or(|(most, least)| most - least <= 1), "{loads:?}");
             }
         }

@@ -80,8 +80,11 @@ pub async fn send(client: &HttpClient, url: &str, message: Message<'_>) -> Answe
     let outgoing = outgoing.body(message.body).map_err(|error| failed(&error))?;
     let answer = client.exchange(outgoing, TIMEOUT).await.map_err(|error| failed(&error))?;
     let status = answer.status().as_u16();
-    let location = answer.headers().get(header::LOCATION).and_then(|value| value.to_str().ok());
-    let location = location.map(str::to_owned);
+    let location = answer
+        .headers()
+        .get(header::LOCATION)
+        .and_then(|value| value.to_str().ok())
+        .map(str::to_owned);
     Ok(Reply { status, location, body: Json::parse(answer.body()).ok(), text: None })
 }
 

@@ -134,7 +134,8 @@ impl Logs {
         let (changed, changes) = mpsc::channel(CHANGES_MAX);
         let is_live = Arc::new(AtomicBool::new(false));
         let reader = {
-            let (configs, is_live) = (Arc::clone(&configs), Arc::clone(&is_live));
+            let configs = Arc::clone(&configs);
+            let is_live = Arc::clone(&is_live);
             Box::new(move |record: &ottla_client::ConsumerRecord| {
                 let value = record.value.as_ref().and_then(|value| Json::parse(value).ok());
                 let change =
@@ -148,7 +149,8 @@ impl Logs {
             })
         };
         let config_log = async {
-            let (topic, key) = (&cluster.config_topic, "config.storage.topic");
+            let topic = &cluster.config_topic;
+            let key = "config.storage.topic";
             let log = TopicLog::open(worker, None, topic, key, reader).await;
             // Replayed records need no handling, because the first assignment starts the existing
             // connectors.

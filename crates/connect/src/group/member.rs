@@ -221,7 +221,8 @@ pub fn join(
     cluster: &ClusterConfig,
     stop: watch::Receiver<bool>,
 ) -> Result<JoinHandle<()>, ConnectError> {
-    let (context, membership) = (&parts.herder.context, &parts.membership);
+    let context = &parts.herder.context;
+    let membership = &parts.membership;
     let client = client_settings::admin(&context.config, None)?;
     let protocol = Protocol {
         url: context.url(),
@@ -247,7 +248,8 @@ pub fn join(
         ..GroupMemberConfig::new(client.clone(), &cluster.group_id, PROTOCOL_TYPE)
     };
     let invalid = |error: Error| ConnectError::config(error.to_string());
-    let (session, interval) = (cluster.session_timeout, cluster.heartbeat_interval);
+    let session = cluster.session_timeout;
+    let interval = cluster.heartbeat_interval;
     // With exactly-once support, fencing already keeps a zombie's writes out of the topics.
     let contact = match cluster.exactly_once {
         ExactlyOnce::Enabled => None,
@@ -451,7 +453,8 @@ fn check_topics(parts: &Parts, leaders: &str, leader_url: &str, owned: &Assigned
 /// leader waits for the connector's owner to send them.
 fn publish_tasks(parts: &Parts) {
     for name in parts.herder.own_connectors() {
-        let (herder, leader) = (Arc::clone(&parts.herder), parts.leader.clone());
+        let herder = Arc::clone(&parts.herder);
+        let leader = parts.leader.clone();
         tokio::spawn(async move {
             if herder.outdated_tasks(&name).await.is_none() {
                 return;

@@ -55,8 +55,8 @@ pub fn check(key: Option<&SessionKey>, signature: Option<&Signature>, body: &[u8
     let Some(signature) = signature else {
         return Err(Refusal::bad_request("Internal request missing required signature"));
     };
-    let value = BASE64.decode(&signature.value);
-    let value = value.map_err(|error| Refusal::bad_request(error.to_string()))?;
+    let value =
+        BASE64.decode(&signature.value).map_err(|error| Refusal::bad_request(error.to_string()))?;
     if !signature.algorithm.eq_ignore_ascii_case(ALGORITHM) {
         return Err(Refusal::bad_request(format!(
             "This worker does not support the '{}' key signing algorithm used by other workers. This worker is currently \

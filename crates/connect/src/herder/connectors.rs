@@ -65,7 +65,8 @@ impl Herder {
     }
 
     fn validate_from(&self, origin: Origin, name: &str, given: &GivenConfig) -> Answer<Validation> {
-        let (mut config, mut nulls) = (Properties::new(), Vec::new());
+        let mut config = Properties::new();
+        let mut nulls = Vec::new();
         for (key, value) in given {
             match value {
                 Some(value) => {
@@ -76,7 +77,8 @@ impl Herder {
         }
         let plugin = self.plugin(&config)?;
         let resolved = self.context.resolve(&config)?;
-        let (plugins, worker) = (&self.context.plugins, &self.context.config);
+        let plugins = &self.context.plugins;
+        let worker = &self.context.config;
         let validated = validation::validate(plugins, worker, plugin, &resolved);
         let mut validation = validated.map_err(|Mistake { name, reason }| {
             let is_written = config.get(&name) == resolved.get(&name);
@@ -205,12 +207,13 @@ impl Herder {
         let worker = &self.context.config;
         let is_withheld =
             |task: &Properties| is_withheld_from_task(worker, plugin, config, task, &resolve(task));
-        match tasks.iter().any(is_withheld) {
-            true => Err(Refusal::bad_request(format!(
+        if tasks.iter().any(is_withheld) {
+            Err(Refusal::bad_request(format!(
                 "A task uses a different file than its connector, and {PATHS} in the worker's \
                  configuration does not allow it"
-            ))),
-            false => Ok(()),
+            )))
+        } else {
+            Ok(())
         }
     }
 
@@ -303,8 +306,10 @@ impl Herder {
         let statuses = &self.context.statuses;
         let connector =
             statuses.connector(&request.connector).is_none_or(|status| is_concerned(status.state));
-        let tasks = statuses.tasks(&request.connector).into_iter();
-        let tasks = tasks.filter(|(_, status)| request.include_tasks && is_concerned(status.state));
+        let tasks = statuses
+            .tasks(&request.connector)
+            .into_iter()
+            .filter(|(_, status)| request.include_tasks && is_concerned(status.state));
         (connector, tasks.map(|(task, _)| task).collect())
     }
 
@@ -324,17 +329,19 @@ impl Herder {
     pub async fn restart_task(&self, id: &TaskId) -> Answer<()> {
         let configs = self.configs();
         if configs.connector(&id.connector).is_none() {
-            return Err(match self.is_standalone() {
-                true => Refusal::internal(format!(
+            return Err(if self.is_standalone() {
+                Refusal::internal(format!(
                     "Failed to start task {id} since it is not a recognizable type (source or sink)"
-                )),
-                false => Refusal::not_found(format!("Unknown connector: {}", id.connector)),
+                ))
+            } else {
+                Refusal::not_found(format!("Unknown connector: {}", id.connector))
             });
         }
         if id.task >= configs.tasks(&id.connector).len() {
-            let message = match self.is_standalone() {
-                true => format!("Task {id} not found"),
-                false => format!("Unknown task: {id}"),
+            let message = if self.is_standalone() {
+                format!("Task {id} not found")
+            } else {
+                format!("Unknown task: {id}")
             };
             return Err(Refusal::not_found(message));
         }

@@ -43,7 +43,8 @@ impl Herder {
 
     async fn source_offsets(&self, name: &str, config: &Properties) -> Answer<ConnectorOffsets> {
         let config = self.context.resolve(config)?;
-        let (worker, shared) = (&self.context.config, &self.context.offsets);
+        let worker = &self.context.config;
+        let shared = &self.context.offsets;
         Ok(ConnectorOffsets::open(worker, shared, name, &config).await?)
     }
 
@@ -171,8 +172,11 @@ impl Herder {
                 outcome.map_err(|refusal| group_refusal("alter", name, &refusal))?;
             }
         }
-        let removed = offsets.into_iter().filter(|(_, offset)| offset.is_none());
-        let removed: Vec<TopicPartition> = removed.map(|(key, _)| key).collect();
+        let removed: Vec<TopicPartition> = offsets
+            .into_iter()
+            .filter(|(_, offset)| offset.is_none())
+            .map(|(key, _)| key)
+            .collect();
         if !removed.is_empty() {
             let outcomes = admin.delete_group_offsets(&group, &removed).await;
             match outcomes.map_err(|error| failed(&error))? {
@@ -191,7 +195,8 @@ async fn check(
     source: &Arc<dyn SourceConnector>,
     pairs: &[OffsetPair],
 ) -> Result<(), ConnectError> {
-    let (source, pairs) = (Arc::clone(source), pairs.to_vec());
+    let source = Arc::clone(source);
+    let pairs = pairs.to_vec();
     let check = move || {
         pairs.iter().try_for_each(|(partition, offset)| source.check_offset(partition, offset))
     };

@@ -33,8 +33,11 @@ pub(super) async fn task_configs(
     config: &Properties,
 ) -> Result<Vec<Properties>, ConnectError> {
     let class = config.get("connector.class").map(String::as_str).unwrap_or_default();
-    let plugin = context.plugins.find(class).cloned();
-    let plugin = plugin.ok_or_else(|| ConnectError::connect(context.plugins.unknown(class)))?;
+    let plugin = context
+        .plugins
+        .find(class)
+        .cloned()
+        .ok_or_else(|| ConnectError::connect(context.plugins.unknown(class)))?;
     let tasks_max = config.get("tasks.max").and_then(|max| max.trim().parse().ok()).unwrap_or(1);
     let task_class = plugin.connector().task_class();
     let own = config.clone();
@@ -62,7 +65,8 @@ impl States {
     /// Publishes the states of the given connectors, without waiting for slow connectors.
     pub async fn show(&self, names: impl Iterator<Item = &str>) {
         let show = |name: &str| {
-            let (states, name) = (self.clone(), name.to_owned());
+            let states = self.clone();
+            let name = name.to_owned();
             tokio::spawn(async move { states.show_one(&name).await })
         };
         let showing: Vec<_> = names.map(show).collect();

@@ -80,7 +80,8 @@ impl Channel {
             })?;
         let last_lines = Arc::new(Mutex::new(VecDeque::new()));
         let reader = child.stderr.take().map(|errors| {
-            let (kept, class) = (Arc::clone(&last_lines), class.to_owned());
+            let kept = Arc::clone(&last_lines);
+            let class = class.to_owned();
             // The thread exits with the program.
             std::thread::spawn(move || {
                 for line in BufReader::new(errors).lines().map_while(Result::ok) {
@@ -172,9 +173,10 @@ impl Channel {
             self.exit_status().await.map_or_else(|| detail.to_owned(), |status| status.to_string());
         let lines: Vec<String> = self.last_lines.lock().iter().cloned().collect();
         let error = ConnectError::connect(format!("the connector's program ended: {status}"));
-        match lines.is_empty() {
-            true => error,
-            false => error.caused_by(ConnectError::connect(lines.join("\n"))),
+        if lines.is_empty() {
+            error
+        } else {
+            error.caused_by(ConnectError::connect(lines.join("\n")))
         }
     }
 

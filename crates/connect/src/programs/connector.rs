@@ -39,7 +39,8 @@ impl Program {
         calls: BTreeSet<String>,
     ) -> Program {
         let kept = |text: &str| -> &'static str { Box::leak(text.to_owned().into_boxed_str()) };
-        let (class, version) = (kept(&description.class), kept(&description.version));
+        let class = kept(&description.class);
+        let version = kept(&description.version);
         Program { path, description, class, version, lists_all_keys, calls: Arc::new(calls) }
     }
 

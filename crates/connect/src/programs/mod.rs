@@ -49,9 +49,10 @@ pub async fn add(mut plugins: Plugins, plugin_path: &str) -> Plugins {
                     tracing::info!(program = shown, class = description.class, "connector found");
                     let is_source = description.is_source;
                     let program = Program::new(path, description, lists_all_keys, calls);
-                    plugins = match is_source {
-                        true => plugins.with_source(ProgramSource(program)),
-                        false => plugins.with_sink(ProgramSink(program)),
+                    plugins = if is_source {
+                        plugins.with_source(ProgramSource(program))
+                    } else {
+                        plugins.with_sink(ProgramSink(program))
                     };
                 }
                 Err(error) => {
@@ -91,10 +92,7 @@ type Described = (Description, bool, BTreeSet<String>);
 
 fn describe(program: &Path) -> Result<Described, ConnectError> {
     let line = answer_of(program, DESCRIBE, "")?;
-    match line.is_empty() {
-        true => Err(ConnectError::connect("it wrote nothing")),
-        false => parse(&line),
-    }
+    if line.is_empty() { Err(ConnectError::connect("it wrote nothing")) } else { parse(&line) }
 }
 
 fn parse(line: &str) -> Result<Described, ConnectError> {

@@ -236,8 +236,8 @@ mod tests {
 
     #[tokio::test]
     async fn workers_show_each_other_their_certificates() {
-        let (keys, trusted) =
-            (format!("{FIXTURES}/keystore.p12"), format!("{FIXTURES}/truststore.p12"));
+        let keys = format!("{FIXTURES}/keystore.p12");
+        let trusted = format!("{FIXTURES}/truststore.p12");
         let config = read(&[
             ("listeners", "https://localhost:0"),
             ("ssl.client.auth", "required"),

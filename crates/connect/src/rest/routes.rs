@@ -237,8 +237,12 @@ impl Api {
     }
 
     async fn root(&self) -> Answer<Reply> {
-        let cluster = self.herder.admin().describe_cluster(DescribeClusterOptions::default()).await;
-        let cluster = cluster.map_err(|error| Refusal::internal(error.to_string()))?;
+        let cluster = self
+            .herder
+            .admin()
+            .describe_cluster(DescribeClusterOptions::default())
+            .await
+            .map_err(|error| Refusal::internal(error.to_string()))?;
         Ok(Reply::ok(Json::object([
             ("version", Json::from(VERSION)),
             ("commit", env!("CARGO_PKG_VERSION").into()),
@@ -262,9 +266,10 @@ impl Api {
 
     fn check_tracking(&self, key: &str, message: &str) -> Answer<()> {
         let value = self.herder.context.config.properties.get(key);
-        match value.is_some_and(|value| value.trim().eq_ignore_ascii_case("false")) {
-            true => Err(Refusal::new(403, message)),
-            false => Ok(()),
+        if value.is_some_and(|value| value.trim().eq_ignore_ascii_case("false")) {
+            Err(Refusal::new(403, message))
+        } else {
+            Ok(())
         }
     }
 
@@ -289,8 +294,11 @@ impl Api {
             Some(short) if !short.is_empty() => short.to_owned(),
             _ => name.to_owned(),
         };
-        let included = given.iter().rev().find(|(key, _)| key == "connector.class");
-        let included = included.and_then(|(_, class)| class.as_deref());
+        let included = given
+            .iter()
+            .rev()
+            .find(|(key, _)| key == "connector.class")
+            .and_then(|(_, class)| class.as_deref());
         if let Some(included) =
             included.filter(|included| !normal(included).ends_with(&normal(plugin)))
         {
@@ -334,7 +342,8 @@ fn created(request: &Request, name: &str, written: Written) -> Reply {
     if !written.is_new {
         return reply;
     }
-    let (protocol, host) = (request.protocol, &request.host);
+    let protocol = request.protocol;
+    let host = &request.host;
     let location =
         format!("{protocol}://{host}/connectors/{}", utf8_percent_encode(name, IN_LINKS));
     Reply { status: 201, location: Some(location), ..reply }

@@ -127,7 +127,9 @@ fn serve(listener: HttpListener, http: &HttpConfig, part: Part, handler: Handler
     let protocol = if listener.is_secure() { "https" } else { "http" };
     let http = Arc::new(http.clone());
     let answer = move |request: axum::extract::Request| {
-        let (gate, http, handler) = (gate.clone(), Arc::clone(&http), Arc::clone(&handler));
+        let gate = gate.clone();
+        let http = Arc::clone(&http);
+        let handler = Arc::clone(&handler);
         let respond = move |request| respond(request, (part, protocol), http, handler);
         async move { gate.pass(request, refused, respond).await }
     };

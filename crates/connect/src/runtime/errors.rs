@@ -154,11 +154,10 @@ impl ErrorPolicy {
     /// # Errors
     /// Fails if errors are not tolerated.
     pub fn tolerate(&self, error: ConnectError) -> Result<(), ConnectError> {
-        match self.tolerates_all {
-            true => Ok(()),
-            false => {
-                Err(ConnectError::connect("Tolerance exceeded in error handler").caused_by(error))
-            }
+        if self.tolerates_all {
+            Ok(())
+        } else {
+            Err(ConnectError::connect("Tolerance exceeded in error handler").caused_by(error))
         }
     }
 

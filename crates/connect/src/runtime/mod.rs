@@ -236,8 +236,11 @@ impl Tasks {
 
 fn panic_trace(error: JoinError) -> String {
     let panic = error.into_panic();
-    let message = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
-    let message = message.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_default();
+    let message = panic
+        .downcast_ref::<&str>()
+        .map(|text| (*text).to_owned())
+        .or_else(|| panic.downcast_ref::<String>().cloned())
+        .unwrap_or_default();
     ConnectError::connect(format!("the connector panicked: {message}")).trace()
 }
 

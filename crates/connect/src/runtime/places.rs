@@ -21,9 +21,10 @@ pub fn at_records<'a>(
         ranges.entry((topic, partition)).or_insert((offset, offset)).1 = offset;
     }
     let line = |((topic, partition), (first, last)): ((&str, i32), (i64, i64))| {
-        let offsets = match first == last {
-            true => format!("offset {first}"),
-            false => format!("offsets {first} to {last}"),
+        let offsets = if first == last {
+            format!("offset {first}")
+        } else {
+            format!("offsets {first} to {last}")
         };
         format!("\n\tat topic {topic}, partition {partition}, {offsets}")
     };

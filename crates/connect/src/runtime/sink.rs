@@ -195,15 +195,18 @@ impl SinkRun {
         let text =
             |key: &str| config.get(key).map(|value| value.trim()).filter(|value| !value.is_empty());
         if let Some(expression) = text("topics.regex") {
-            let regex = fancy_regex::Regex::new(&format!("\\A(?:{expression})\\z"));
-            let regex =
-                regex.map_err(|error| ConnectError::config(format!("Invalid regex: {error}")))?;
+            let regex = fancy_regex::Regex::new(&format!("\\A(?:{expression})\\z"))
+                .map_err(|error| ConnectError::config(format!("Invalid regex: {error}")))?;
             let matching = move |topic: &str| regex.is_match(topic).unwrap_or(false);
             self.consumer.subscribe_matching(matching).map_err(client_error)?;
             return self.consumer.listen(listener).map_err(client_error);
         }
-        let topics = text("topics").unwrap_or_default().split(',').map(str::trim);
-        let topics: Vec<&str> = topics.filter(|topic| !topic.is_empty()).collect();
+        let topics: Vec<&str> = text("topics")
+            .unwrap_or_default()
+            .split(',')
+            .map(str::trim)
+            .filter(|topic| !topic.is_empty())
+            .collect();
         self.consumer.subscribe_with_listener(topics, listener).await.map_err(client_error)
     }
 
@@ -251,10 +254,8 @@ impl SinkRun {
 
     fn set_paused(&mut self, paused: bool) -> Result<(), ConnectError> {
         let assigned = self.consumer.assignment();
-        let changed = match paused {
-            true => self.consumer.pause(&assigned),
-            false => self.consumer.resume(&assigned),
-        };
+        let changed =
+            if paused { self.consumer.pause(&assigned) } else { self.consumer.resume(&assigned) };
         changed.map_err(client_error)
     }
 
@@ -339,7 +340,9 @@ impl SinkRun {
         // Records from the same partition are consecutive.
         let mut last: Option<(TopicPartition, i64)> = None;
         for record in polled {
-            let (task, policy, dead_letters) = (&self.id, &self.policy, &self.dead_letters);
+            let task = &self.id;
+            let policy = &self.policy;
+            let dead_letters = &self.dead_letters;
             let mut failed = None;
             let mut report = |failure: Failure<'_>| {
                 policy.log(task, &failure, FailedRecord::Consumed(&record));

@@ -115,7 +115,8 @@ impl SourceRun {
         spec: &TaskSpec,
         stop: &mut watch::Receiver<Goal>,
     ) -> Result<Option<SourceRun>, ConnectError> {
-        let (worker, config) = (&context.config, &spec.config);
+        let worker = &context.config;
+        let config = &spec.config;
         let policy = ErrorPolicy::new(config);
         let client_id = format!("connector-producer-{id}");
         let (producer, commits) = match &worker.cluster {
@@ -327,7 +328,8 @@ impl SourceRun {
         record: SourceRecord,
         kept: Option<SourceRecord>,
     ) -> Result<(), ConnectError> {
-        let (task, policy) = (&self.id, &self.policy);
+        let task = &self.id;
+        let policy = &self.policy;
         let SourceRecord { record, partition, offset } = record;
         let mut report = |failure: Failure<'_>| {
             policy.log(task, &failure, FailedRecord::Source(kept.as_ref()));

@@ -212,8 +212,10 @@ fn converter(
     // A converter takes its settings from the configuration that selects it, never from both.
     let source = if config.contains_key(&name) { config } else { &context.config.properties };
     let class = source.get(&name).map_or("SimpleHeaderConverter", String::as_str);
-    let plugin = context.plugins.converter(class);
-    let plugin = plugin.ok_or_else(|| ConnectError::unknown_class(&name, class))?;
+    let plugin = context
+        .plugins
+        .converter(class)
+        .ok_or_else(|| ConnectError::unknown_class(&name, class))?;
     let mut properties = with_prefix(source, &format!("{name}."));
     properties.insert("converter.type".to_owned(), side.to_owned());
     Ok(NamedConverter { class: plugin.class, converter: plugin.create(&properties)? })

@@ -47,8 +47,8 @@ impl TopicCreation {
         let names =
             names.split(',').map(str::trim).filter(|name| !name.is_empty() && *name != DEFAULT);
         let groups = names.chain([DEFAULT]).map(|name| Group::new(config, name));
-        let cluster = Cluster::new(client_settings::admin(worker, Some(config))?);
-        let cluster = cluster.map_err(|error| ConnectError::config(error.to_string()))?;
+        let cluster = Cluster::new(client_settings::admin(worker, Some(config))?)
+            .map_err(|error| ConnectError::config(error.to_string()))?;
         let groups = groups.collect::<Result<_, _>>()?;
         Ok(Some(TopicCreation { groups, admin: Admin::new(cluster), known: BTreeSet::new() }))
     }
@@ -99,8 +99,9 @@ impl Group {
         let own = with_prefix(config, &format!("topic.creation.{name}."));
         let of_default = with_prefix(config, "topic.creation.default.");
         let number = |key: &str| {
-            let value = own.get(key).or_else(|| of_default.get(key));
-            let value = value
+            let value = own
+                .get(key)
+                .or_else(|| of_default.get(key))
                 .ok_or_else(|| ConnectError::missing(&format!("topic.creation.default.{key}")))?;
             let number =
                 value.trim().parse::<i32>().ok().filter(|number| *number == -1 || *number > 0);

@@ -37,8 +37,9 @@ impl Boundary {
         let value = config.get("transaction.boundary").map(|value| value.trim().to_lowercase());
         match value.as_deref() {
             Some("interval") => {
-                let interval = config.get("transaction.boundary.interval.ms");
-                let interval = interval.and_then(|value| value.trim().parse().ok());
+                let interval = config
+                    .get("transaction.boundary.interval.ms")
+                    .and_then(|value| value.trim().parse().ok());
                 Boundary::Interval(interval.map_or(offset_flush_interval, Duration::from_millis))
             }
             Some("connector") => Boundary::Connector,
@@ -64,7 +65,8 @@ pub struct Transactions {
 impl Transactions {
     /// Wraps a producer on which `init_transactions` has already been called.
     pub fn new(id: TaskId, producer: Producer, boundary: Boundary, patience: Duration) -> Self {
-        let (sent, offsets) = (Vec::new(), Vec::new());
+        let sent = Vec::new();
+        let offsets = Vec::new();
         let committed_at = Instant::now();
         Self { id, producer, boundary, is_open: false, sent, offsets, committed_at, patience }
     }

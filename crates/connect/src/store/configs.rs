@@ -199,8 +199,8 @@ impl Configs {
     /// Activates the pending task configurations, unless compaction has removed some of them.
     fn apply_commit(&mut self, name: &str, value: &Json) -> Option<Change> {
         let count = usize::try_from(value.get("tasks")?.as_i64()?).ok()?;
-        let committed = (0..count).map(|task| self.pending.remove(&TaskId::new(name, task)));
-        let committed: Option<Vec<Properties>> = committed.collect();
+        let committed: Option<Vec<Properties>> =
+            (0..count).map(|task| self.pending.remove(&TaskId::new(name, task))).collect();
         self.pending.retain(|task, _| task.connector != name);
         if !self.connectors.contains_key(name) {
             return None;

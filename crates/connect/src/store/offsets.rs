@@ -231,7 +231,8 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path().join("offsets");
         let offsets = Arc::new(Offsets::in_file(path.clone()).expect("no file"));
-        let (names, last) = (["a", "b", "c"], 30);
+        let names = ["a", "b", "c"];
+        let last = 30;
         let mut commits = tokio::task::JoinSet::new();
         for name in names {
             let offsets = Arc::clone(&offsets);

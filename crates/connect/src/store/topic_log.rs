@@ -66,14 +66,16 @@ impl TopicLog {
             ExactlyOnce::Enabled => IsolationLevel::ReadCommitted,
             _ => IsolationLevel::ReadUncommitted,
         };
-        let found = StateTopic::find(&admin, &topic.name, settings, isolation).await;
-        let found = found.map_err(|error| match error.code() {
-            Some(ErrorCode::UnknownTopicOrPartition) => ConnectError::connect(format!(
-                "cannot read topic {}, the value of {key}: no broker knows it",
-                topic.name
-            )),
-            _ => failed(error),
-        })?;
+        let found =
+            StateTopic::find(&admin, &topic.name, settings, isolation).await.map_err(|error| {
+                match error.code() {
+                    Some(ErrorCode::UnknownTopicOrPartition) => ConnectError::connect(format!(
+                        "cannot read topic {}, the value of {key}: no broker knows it",
+                        topic.name
+                    )),
+                    _ => failed(error),
+                }
+            })?;
         if key == "config.storage.topic" && found.partitions.len() != 1 {
             return Err(ConnectError::config(format!(
                 "Topic '{}' supplied via the '{key}' property is required to have a single partition in order to \

@@ -79,9 +79,13 @@ impl Validation {
         let key = |validated: &Validated| {
             Json::object([("definition", definition(&validated.key)), ("value", value(validated))])
         };
-        let configs = self.unknown.iter().map(listed).chain(self.keys.iter().map(key));
-        let configs = configs.chain(self.overrides.iter().map(listed));
-        let configs = configs.chain(self.converter_keys.iter().map(key));
+        let configs = self
+            .unknown
+            .iter()
+            .map(listed)
+            .chain(self.keys.iter().map(key))
+            .chain(self.overrides.iter().map(listed))
+            .chain(self.converter_keys.iter().map(key));
         Json::object([
             ("name", Json::from(self.class.as_str())),
             ("error_count", (self.error_count() as i64).into()),

@@ -199,7 +199,8 @@ mod tests {
             ("http://:8083", "/etc/passwd", true),
             ("http://localhost:8083", "/etc/passwd", false),
         ] {
-            let (worker, task) = (worker(listeners, ""), with_file(file));
+            let worker = worker(listeners, "");
+            let task = with_file(file);
             let is_withheld = is_withheld_from_task(&worker, &plugin, &connector, &task, &task);
             assert_eq!(is_withheld, expected, "{listeners} {file}");
         }
@@ -248,7 +249,8 @@ mod tests {
     #[test]
     fn workers_that_others_reach_give_away_named_files_alone() {
         let folder = tempfile::tempdir().expect("a folder");
-        let (shared, file) = (folder.path().join("shared"), folder.path().join("secret"));
+        let shared = folder.path().join("shared");
+        let file = folder.path().join("secret");
         std::fs::create_dir(&shared).expect("made");
         let inside = shared.join("out.txt");
         let is_withheld = |listeners: &str, paths: &str, file: &Path| {
@@ -256,7 +258,8 @@ mod tests {
             let plugin = ConnectorPlugin::Sink(Arc::new(FileSink));
             withheld(&worker(listeners, paths), &plugin, &config, &config).is_some()
         };
-        let (named, everywhere) = (shared.display().to_string(), "http://:8083");
+        let named = shared.display().to_string();
+        let everywhere = "http://:8083";
         assert!(!is_withheld("", "", &file));
         assert!(!is_withheld("http://localhost:8083,http://127.0.0.1:8084", "", &file));
         assert!(is_withheld(everywhere, "", &file));
@@ -270,7 +273,8 @@ mod tests {
     fn links_and_steps_up_are_resolved() {
         let folder = tempfile::tempdir().expect("a folder");
         let root = std::fs::canonicalize(folder.path()).expect("it exists");
-        let (inside, outside) = (root.join("in"), root.join("out"));
+        let inside = root.join("in");
+        let outside = root.join("out");
         for folder in [&inside, &outside] {
             std::fs::create_dir(folder).expect("made");
         }

@@ -79,9 +79,10 @@ fn converter(
 fn aliases(name: &str, value: &ConfigValue) -> Result<(), String> {
     let ConfigValue::List(items) = value else { return Ok(()) };
     let is_repeated = |(index, item): (usize, &String)| items[..index].contains(item);
-    match items.iter().enumerate().any(is_repeated) {
-        true => Err(invalid(name, &value.to_string(), "Duplicate alias provided.")),
-        false => Ok(()),
+    if items.iter().enumerate().any(is_repeated) {
+        Err(invalid(name, &value.to_string(), "Duplicate alias provided."))
+    } else {
+        Ok(())
     }
 }
 

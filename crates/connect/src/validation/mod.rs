@@ -82,7 +82,8 @@ pub fn definition(plugin: &ConnectorPlugin) -> Vec<ConfigKey> {
 /// Returns the common definitions in three sections: all connectors, sources only, and sinks only.
 pub fn shared_keys() -> Vec<(&'static str, Vec<ConfigKey>)> {
     let is_in = |keys: &[ConfigKey], key: &ConfigKey| keys.iter().any(|one| one.name == key.name);
-    let (sources, sinks) = (keys::of_source(None), keys::of_sink(None));
+    let sources = keys::of_source(None);
+    let sinks = keys::of_sink(None);
     let own_sinks = sinks.iter().filter(|key| !is_in(&sources, key)).cloned().collect();
     let (shared, own_sources) = sources.into_iter().partition(|key| is_in(&sinks, key));
     vec![("Connectors", shared), ("Sources", own_sources), ("Sinks", own_sinks)]
@@ -370,7 +371,8 @@ impl Validation {
     }
 
     fn add_unknown(&mut self, name: &str, value: Option<String>, error: String) {
-        let (name, errors) = (name.to_owned(), vec![error]);
+        let name = name.to_owned();
+        let errors = vec![error];
         self.unknown.push(Listed { definition: Json::Null, name, value, errors });
     }
 
@@ -496,7 +498,8 @@ fn is_plugin(name: &str) -> bool {
 
 /// Returns an error message if a transform sets `negate` without a predicate.
 fn negation_error(config: &Properties, prefix: &str) -> Option<String> {
-    let (negate, predicate) = (format!("{prefix}negate"), format!("{prefix}predicate"));
+    let negate = format!("{prefix}negate");
+    let predicate = format!("{prefix}predicate");
     (config.contains_key(&negate) && !config.contains_key(&predicate)).then(|| {
         format!(
             "Config '{negate}' was provided but there is no config '{predicate}' defining a predicate to be negated."
@@ -537,7 +540,8 @@ fn check_topics(keys: &mut [Validated]) {
         let value = keys.iter().find(|key| key.key.name == name).map(|key| &key.value);
         value.and_then(ConfigValue::to_property).unwrap_or_default()
     };
-    let (topics, regex) = (text("topics"), text("topics.regex"));
+    let topics = text("topics");
+    let regex = text("topics.regex");
     let dead_letters = text("errors.deadletterqueue.topic.name");
     let mut add = |name: &str, error: String| {
         if let Some(key) = keys.iter_mut().find(|key| key.key.name == name) {

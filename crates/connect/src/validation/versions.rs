@@ -8,9 +8,10 @@ pub fn refusal(class: &str, version: &str, wanted: &str) -> Option<String> {
     if wanted.is_empty() || wanted == "latest" {
         return None;
     }
-    let range = match wanted.starts_with(['[', '(']) {
-        true => wanted.to_owned(),
-        false => format!("[{wanted},{wanted}]"),
+    let range = if wanted.starts_with(['[', '(']) {
+        wanted.to_owned()
+    } else {
+        format!("[{wanted},{wanted}]")
     };
     (!holds(&range, version)).then(|| {
         format!(

@@ -129,13 +129,13 @@ impl Issuer {
     }
 
     async fn ask(&self) -> Result<String, Refusal> {
-        let assertion = self.credentials.assertion().map(assertion).transpose();
-        let assertion = assertion.map_err(Refusal::Final)?;
+        let assertion =
+            self.credentials.assertion().map(assertion).transpose().map_err(Refusal::Final)?;
         let request = self.credentials.request(assertion.as_deref());
         let mut headers = vec![("Content-Type", "application/x-www-form-urlencoded")];
         headers.extend(request.authorization.as_deref().map(|value| ("Authorization", value)));
-        let response = self.endpoint.post(&headers, request.body.clone()).await;
-        let response = response.map_err(Refusal::Passing)?;
+        let response =
+            self.endpoint.post(&headers, request.body.clone()).await.map_err(Refusal::Passing)?;
         match response.status() {
             StatusCode::OK | StatusCode::CREATED => token_from_response(response.body())
                 .map_err(|error| Refusal::Final(error.to_string())),
@@ -167,7 +167,8 @@ mod tests {
     async fn logins_do_not_all_wait_for_an_issuer_that_is_silent() {
         let silent = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let url = format!("http://{}/token", silent.local_addr().expect("an address"));
-        let (connect, respond) = (Duration::from_secs(5), Duration::from_millis(1));
+        let connect = Duration::from_secs(5);
+        let respond = Duration::from_millis(1);
         let endpoint = Endpoint::new(&url, || Err("no TLS".to_owned()), connect, respond);
         let module = LoginModule::parse(r#"a.B required clientId="id" clientSecret="hush";"#);
         let credentials = ClientCredentials::new(&module.expect("valid"), |_| None);

@@ -141,8 +141,8 @@ mod tests {
             ("ssl.truststore.location", "/absent"),
         ];
         for (protocol, has_login) in [("PLAINTEXT", false), ("sasl_plaintext", true)] {
-            let security = read(&[&of_all[..], &[("security.protocol", protocol)]].concat());
-            let security = security.expect("the trust store does not count");
+            let security = read(&[&of_all[..], &[("security.protocol", protocol)]].concat())
+                .expect("the trust store does not count");
             assert_eq!((security.tls.is_some(), security.login.is_some()), (false, has_login));
             assert!(!format!("{security:?}").contains("secret"));
         }

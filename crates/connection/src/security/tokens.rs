@@ -56,8 +56,8 @@ impl Tokens {
             || ClientTls::load(&option).map_err(|error| error.to_string()),
             millis(settings, "sasl.login.connect.timeout.ms", 10_000.0),
             millis(settings, "sasl.login.read.timeout.ms", 30_000.0),
-        );
-        let endpoint = endpoint.map_err(|reason| invalid(url, reason))?;
+        )
+        .map_err(|reason| invalid(url, reason))?;
         Ok(Self(Some(Arc::new(Issuer::new(endpoint, credentials.clone(), settings)))))
     }
 

@@ -134,8 +134,10 @@ fn selects(
     let tables = settings.list(SELECTS).iter().filter(|table| !table.is_empty());
     let select = |table: &String| {
         let key = format!("{SELECTS}.{table}");
-        let select = properties.get(&key).map(|text| text.trim().trim_end_matches(';').to_owned());
-        let select = select.filter(|text| !text.is_empty());
+        let select = properties
+            .get(&key)
+            .map(|text| text.trim().trim_end_matches(';').to_owned())
+            .filter(|text| !text.is_empty());
         let missing =
             || ConnectError::config(format!("{SELECTS} lists {table}, but {key} is missing"));
         Ok((table.clone(), select.ok_or_else(missing)?))

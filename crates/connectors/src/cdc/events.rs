@@ -63,8 +63,10 @@ impl TableEvents {
             let fields = places.iter().map(|place| field(&columns[*place].0)).collect();
             (Arc::new(Schema::structure(fields).named(&named("Key"))), places)
         });
-        let shown = columns.iter().map(|(column, _)| column);
-        let shown = shown.filter(|column| config.filter.has_column(schema, name, &column.name));
+        let shown = columns
+            .iter()
+            .map(|(column, _)| column)
+            .filter(|column| config.filter.has_column(schema, name, &column.name));
         let row = Schema::structure(shown.map(field).collect());
         let value = Arc::new(Schema { optional: true, ..row.named(&named("Value")) });
         Ok(TableEvents {
@@ -129,7 +131,8 @@ impl TableEvents {
                     key: format!("__debezium.{name}"),
                     value: self.key(row),
                 };
-                let (old_key, new_key) = (header("oldkey", &before), header("newkey", &after));
+                let old_key = header("oldkey", &before);
+                let new_key = header("newkey", &after);
                 let mut records = deletion(before, source.clone());
                 records.iter_mut().for_each(|record| record.headers.push(new_key.clone()));
                 let mut creation = self.event(Operation::Create, None, Some(after), source, now_ns);

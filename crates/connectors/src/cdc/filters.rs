@@ -22,8 +22,12 @@ impl Names {
             Regex::new(&format!("(?i)\\A(?:{item})\\z"))
                 .map_err(|error| ConnectError::config(invalid(key, item, &error.to_string())))
         };
-        let items = list.split(',').map(str::trim).filter(|item| !item.is_empty());
-        let items: Vec<String> = items.map(str::to_owned).collect();
+        let items: Vec<String> = list
+            .split(',')
+            .map(str::trim)
+            .filter(|item| !item.is_empty())
+            .map(str::to_owned)
+            .collect();
         let regexes = items.iter().map(|item| regex(item)).collect::<Result<_, _>>()?;
         Ok(Names { items, regexes })
     }

@@ -72,7 +72,8 @@ impl Marks {
                 })
             }
             SchemaType::Map => {
-                let (key, element) = (schema.key.as_deref()?, schema.element.as_deref()?);
+                let key = schema.key.as_deref()?;
+                let element = schema.element.as_deref()?;
                 Value::Map(match (self.of(key), self.of(element)) {
                     (Some(key), Some(element)) => vec![(key, element)],
                     _ => {
@@ -90,8 +91,8 @@ impl Marks {
                     None if schema.optional => Some(Value::Null),
                     None => number(schema, 0),
                 };
-                let values = schema.fields.iter().map(|one| field(&one.schema));
-                let values = values.collect::<Option<_>>()?;
+                let values =
+                    schema.fields.iter().map(|one| field(&one.schema)).collect::<Option<_>>()?;
                 Value::Struct(Struct { schema: schema.clone().into(), values })
             }
             _ => return None,

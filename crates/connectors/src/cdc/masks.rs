@@ -95,9 +95,10 @@ fn java_object(text: &str) -> Vec<u8> {
 impl Hash {
     fn of(&self, text: &str) -> String {
         let mut data = self.salt.clone().into_bytes();
-        match self.is_java_object {
-            true => data.extend(java_object(text)),
-            false => data.extend(text.as_bytes()),
+        if self.is_java_object {
+            data.extend(java_object(text))
+        } else {
+            data.extend(text.as_bytes())
         }
         self.algorithm.digest(&data).iter().map(|byte| format!("{byte:02x}")).collect()
     }
@@ -239,8 +240,8 @@ mod tests {
             ("column.mask.hash.v2.SHA-256.with.salt.CzQMA0cB5K", "public.users.name"),
             ("column.mask.hash.MD5.with.salt.s", "public.users.old"),
             ("column.truncate.to.3.chars", r"public\.users\..*"),
-        ]);
-        let masks = masks.expect("valid");
+        ])
+        .expect("valid");
         let text = Schema::new(SchemaType::String);
         let masked = |column: &str, value: &str| {
             let mask = masks.of(&format!("public.users.{column}"), &text).expect("a text");

@@ -28,7 +28,9 @@ pub fn days(text: &str) -> Option<i64> {
         None => (text, false),
     };
     let mut parts = date.trim().splitn(3, '-').map(|part| part.parse::<i64>().ok());
-    let (year, month, day) = (parts.next()??, parts.next()??, parts.next()??);
+    let year = parts.next()??;
+    let month = parts.next()??;
+    let day = parts.next()??;
     let year = if is_before_christ { 1 - year } else { year };
     let is_valid = (1..=12).contains(&month) && (1..=31).contains(&day);
     is_valid.then(|| DateTime { year, month, day, ms_of_day: 0 }.to_ms().div_euclid(DAY_MS))
@@ -38,7 +40,8 @@ pub fn days(text: &str) -> Option<i64> {
 pub fn time_us(text: &str) -> Option<i64> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let mut parts = whole.splitn(3, ':').map(|part| part.parse::<i64>().ok());
-    let (hours, minutes) = (parts.next()??, parts.next()??);
+    let hours = parts.next()??;
+    let minutes = parts.next()??;
     let seconds = parts.next().unwrap_or(Some(0))?;
     let fraction = fraction.get(..fraction.len().min(6))?;
     let fraction: i64 = format!("{fraction:0<6}").parse().ok()?;
@@ -199,7 +202,8 @@ impl Interval {
     /// Formats the interval as in `P1Y2M3DT4H5M6.7S`.
     pub fn iso_text(self) -> String {
         let Interval { years, months, days, us } = self;
-        let (minutes, rest) = (us / SECOND_US / 60, us % (60 * SECOND_US));
+        let minutes = us / SECOND_US / 60;
+        let rest = us % (60 * SECOND_US);
         let sign = if rest < 0 { "-" } else { "" };
         let rest = rest.unsigned_abs();
         let seconds = format!("{}.{:06}", rest / 1_000_000, rest % 1_000_000);

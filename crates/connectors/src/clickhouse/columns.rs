@@ -37,7 +37,8 @@ pub enum Kind {
 impl Column {
     /// Reads a row of `DESCRIBE TABLE`; `None` for a column that the server computes.
     pub fn described(row: &Json) -> Option<Column> {
-        let (name, kind) = (row.get("name")?.as_str()?, row.get("type")?.as_str()?);
+        let name = row.get("name")?.as_str()?;
+        let kind = row.get("type")?.as_str()?;
         let default = row.get("default_type")?.as_str()?;
         let may_be_empty =
             ["Nullable(", "Array(", "Map(", "Nested(", "Variant(", "Dynamic", "JSON"];
@@ -102,7 +103,9 @@ fn element(text: &str, depth: usize) -> Option<(String, Kind)> {
 
 /// Splits at the commas outside parentheses and quotes.
 fn arguments(text: &str) -> Vec<&str> {
-    let (mut depth, mut quote, mut is_escaped) = (0, None, false);
+    let mut depth = 0;
+    let mut quote = None;
+    let mut is_escaped = false;
     let is_separator = |character: char| {
         match (quote, character) {
             _ if std::mem::take(&mut is_escaped) => {}

@@ -146,16 +146,17 @@ impl SinkConfig {
                 }
             }
         }
-        match self.root_certificates.is_some() && !self.is_encrypted {
-            true => Err(mistake(CONNECTION_PROPERTIES, "sslrootcert needs ssl=true")),
-            false => Ok(()),
+        if self.root_certificates.is_some() && !self.is_encrypted {
+            Err(mistake(CONNECTION_PROPERTIES, "sslrootcert needs ssl=true"))
+        } else {
+            Ok(())
         }
     }
 
     /// Returns the table for a topic.
     pub fn table(&self, topic: &str) -> Table {
-        let separator = given(&self.settings, "dbTopicSplitChar");
-        let separator = separator.filter(|_| self.settings.flag("enableDbTopicSplit"));
+        let separator = given(&self.settings, "dbTopicSplitChar")
+            .filter(|_| self.settings.flag("enableDbTopicSplit"));
         let split =
             separator.and_then(|at| topic.split_once(at).filter(|parts| !parts.1.contains(at)));
         let (database, name) =

@@ -30,9 +30,8 @@ pub fn row(
     data: &SchemaAndValue,
     validates: bool,
 ) -> Result<Vec<u8>, ConnectError> {
-    let members = members(data.schema.as_deref(), &data.value);
-    let members =
-        members.ok_or_else(|| ConnectError::data("the value must be a struct, map or string"))?;
+    let members = members(data.schema.as_deref(), &data.value)
+        .ok_or_else(|| ConnectError::data("the value must be a struct, map or string"))?;
     if validates && matches!(data.value, Value::Struct(_)) {
         let has = |name: &str| members.iter().any(|member| member.0 == name && !member.2.is_null());
         if let Some(column) = columns.iter().find(|column| column.is_required && !has(&column.name))
@@ -167,10 +166,12 @@ fn moment(kind: &Kind, schema: Option<&Schema>, ms: i64) -> Option<Json> {
 
 /// Formats a timestamp as ISO 8601 in UTC. `ticks` counts seconds with `digits` decimal places.
 fn instant(ticks: i64, digits: u32) -> Option<Json> {
-    let (seconds, fraction) =
-        (ticks.div_euclid(10i64.pow(digits)), ticks.rem_euclid(10i64.pow(digits)));
+    let seconds = ticks.div_euclid(10i64.pow(digits));
+    let fraction = ticks.rem_euclid(10i64.pow(digits));
     let moment = WIDE_SECONDS.contains(&seconds).then(|| DateTime::from_ms(seconds * 1000))?;
-    let (day, of_day, width) = (moment.local_date_text(), moment.ms_of_day / 1000, digits as usize);
+    let day = moment.local_date_text();
+    let of_day = moment.ms_of_day / 1000;
+    let width = digits as usize;
     let time = format!("{:02}:{:02}:{:02}", of_day / 3600, of_day / 60 % 60, of_day % 60);
     Some(format!("{day}T{time}.{fraction:0width$}Z").into())
 }

@@ -83,7 +83,8 @@ impl Server {
     /// Fails if the trusted certificates cannot be read.
     pub fn new(config: &SinkConfig) -> Result<Server, ConnectError> {
         let settings = &config.settings;
-        let (user, password) = (settings.string("username"), settings.secret("password"));
+        let user = settings.string("username");
+        let password = settings.secret("password");
         let address = authority(&settings.string("hostname"), settings.number("port").unwrap_or(0));
         Ok(Server {
             client: HttpClient::new(config.is_encrypted.then(|| tls(config)).transpose()?),
@@ -119,8 +120,11 @@ impl Server {
         if self.known.is_none() {
             self.known = Some(self.known_settings().await?);
         }
-        let usual = self.known.iter().flatten();
-        let usual = usual.map(|&(name, value)| (name, if name == TOKEN { token } else { value }));
+        let usual = self
+            .known
+            .iter()
+            .flatten()
+            .map(|&(name, value)| (name, if name == TOKEN { token } else { value }));
         let own = self.settings.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         let statement = format!("INSERT INTO {} FORMAT {format}", quoted(table));
         let mut parameters: BTreeMap<&str, &str> = usual.chain(own).collect();
@@ -156,12 +160,14 @@ impl Server {
         url.extend(
             parameters.iter().map(|(name, value)| format!("&{}={}", escaped(name), escaped(value))),
         );
-        let request = Request::post(url).header(AUTHORIZATION, self.login.clone()).body(body);
-        let request = request.map_err(|error| {
-            Refusal::Other(
-                ConnectError::config(format!("Invalid hostname or port: {error}")).into(),
-            )
-        })?;
+        let request = Request::post(url)
+            .header(AUTHORIZATION, self.login.clone())
+            .body(body)
+            .map_err(|error| {
+                Refusal::Other(
+                    ConnectError::config(format!("Invalid hostname or port: {error}")).into(),
+                )
+            })?;
         match self.client.exchange(request, timeout).await {
             Ok(answer) if answer.status().is_success() => Ok(answer),
             Ok(answer) => Err(refusal(&self.url, &answer)),
@@ -171,13 +177,14 @@ impl Server {
 }
 
 fn refusal(server: &str, answer: &Response<Bytes>) -> Refusal {
-    let (failure, text) =
-        (Failure::of_answer(server, answer), String::from_utf8_lossy(answer.body()));
+    let failure = Failure::of_answer(server, answer);
+    let text = String::from_utf8_lossy(answer.body());
     let code =
         text.split_once("Code: ").and_then(|(_, rest)| rest.split([',', '.']).next()?.parse().ok());
     // A response without an error code comes from a proxy.
     let Some(code) = code else { return Refusal::Other(failure) };
-    let (message, passes) = (failure.error.message, PASSING.contains(&code));
+    let message = failure.error.message;
+    let passes = PASSING.contains(&code);
     // A server that runs out of memory or time names the row that it was reading.
     let is_about_rows = ABOUT_ROWS.iter().any(|words| text.contains(words)) && !passes;
     if OF_ROWS.contains(&code) || is_about_rows || text.contains(TOO_WIDE) {

@@ -225,7 +225,8 @@ impl ClickHouseTask {
 /// recreated topic would be dropped as duplicates.
 fn token(records: &[ConnectRecord], insert: &Insert, body: &[u8]) -> String {
     let first = &records[insert.rows[0].0];
-    let (partition, offset) = (first.partition.unwrap_or(0), first.offset.unwrap_or(0));
+    let partition = first.partition.unwrap_or(0);
+    let offset = first.offset.unwrap_or(0);
     let hash = Sha256::digest(body);
     let hash = hash[..8].iter().fold(0, |number, byte| number << 8 | u64::from(*byte));
     format!("{}-{partition}-{offset}-{hash:016x}", first.topic)

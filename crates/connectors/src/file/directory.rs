@@ -168,7 +168,8 @@ impl Directory {
     /// Stops tailing fully read files that were deleted, or were moved away and have stayed idle.
     fn drop_gone(&mut self, found: &[(PathBuf, Metadata)]) {
         let is_here = |inode: u64| found.iter().any(|(_, metadata)| metadata.ino() == inode);
-        let (ended, last_lines) = (&mut self.ended, &mut self.last_lines);
+        let ended = &mut self.ended;
+        let last_lines = &mut self.last_lines;
         self.followed.retain_mut(|known| {
             if is_here(known.inode) || !known.is_at_end() {
                 known.gone_since = None;
@@ -211,8 +212,9 @@ impl Directory {
     /// copy of another file.
     fn follow_new(&mut self, path: PathBuf, inode: u64) -> Result<bool, ConnectError> {
         let Some(file) = opened(&path) else { return Ok(false) };
-        let is_copy = self.is_copy(&name_of(&path), inode, &file);
-        let is_copy = is_copy.map_err(|error| unreadable(&path, &error))?;
+        let is_copy = self
+            .is_copy(&name_of(&path), inode, &file)
+            .map_err(|error| unreadable(&path, &error))?;
         if !is_copy {
             self.copies.remove(&inode);
             self.followed.push(Followed::new(path, inode, file, Content::default()));
@@ -240,7 +242,8 @@ impl Directory {
         let len = file.metadata()?.len();
         let (known_len, since) = self.copies.entry(inode).or_insert_with(|| (len, Instant::now()));
         if *known_len != len {
-            (*known_len, *since) = (len, Instant::now());
+            *known_len = len;
+            *since = Instant::now();
         }
         Ok(is_growing && since.elapsed() < COPY_REST)
     }
@@ -249,7 +252,8 @@ impl Directory {
     /// original.
     fn replace_cut(&mut self, index: usize) -> std::io::Result<()> {
         let cut = &self.followed[index];
-        let (path, content) = (cut.path.clone(), cut.content);
+        let path = cut.path.clone();
+        let content = cut.content;
         match self.find_copy(index)? {
             Some((inode, file)) => {
                 let copy = Followed { is_copy: true, ..Followed::new(path, inode, file, content) };

@@ -193,7 +193,8 @@ impl FileSourceTask {
             .name("file-source".to_owned())
             .spawn(move || read_batches(reader, lines_max, &sender, &stopped))
             .map_err(|error| ConnectError::connect(format!("cannot start a thread: {error}")))?;
-        let (ended, reached) = (Vec::new(), Vec::new());
+        let ended = Vec::new();
+        let reached = Vec::new();
         Ok(Self { topic, partition, batches, ended, reached, _stop: stop })
     }
 }
@@ -207,7 +208,8 @@ fn read_batches(
     let mut is_missing = false;
     loop {
         let lines = reader.read(lines_max);
-        let (ended, reached) = (reader.ended(), reader.reached());
+        let ended = reader.ended();
+        let reached = reader.reached();
         let batch = lines.map(|lines| Batch { lines, ended, reached });
         match batch {
             Ok(batch) if batch.is_empty() => {

@@ -84,8 +84,8 @@ pub fn request(
 /// # Errors
 /// Fails if the value contains a line break or another control character.
 pub fn header_value(text: &str) -> Result<HeaderValue, String> {
-    let value = HeaderValue::from_str(text.trim());
-    let mut value = value.map_err(|_| "A header has a control character".to_owned())?;
+    let mut value = HeaderValue::from_str(text.trim())
+        .map_err(|_| "A header has a control character".to_owned())?;
     value.set_sensitive(true);
     Ok(value)
 }
@@ -127,7 +127,8 @@ impl StatusCodes {
                 "" => Ok(open),
                 code => code.parse().map_err(|_| format!("{item} is not a status code or a range")),
             };
-            let (first, last) = (end(first, 0)?, end(last, u16::MAX)?);
+            let first = end(first, 0)?;
+            let last = end(last, u16::MAX)?;
             Ok(first.min(last)..=first.max(last))
         };
         let items = list.split(',').map(str::trim).filter(|item| !item.is_empty());

@@ -286,8 +286,11 @@ impl Checkpoints {
     }
 
     async fn read_checkpoints(&mut self, topic: &str) -> Result<(), Error> {
-        let consumer = self.replicator.config.consumer(Side::Target, "checkpoints-target-consumer");
-        let consumer = consumer.map_err(|error| Error::Misuse { detail: error.message.clone() })?;
+        let consumer = self
+            .replicator
+            .config
+            .consumer(Side::Target, "checkpoints-target-consumer")
+            .map_err(|error| Error::Misuse { detail: error.message.clone() })?;
         for record in TopicReader::new(consumer, topic).read_to_end().await? {
             let (Some(key), Some(value)) = (&record.key, &record.value) else { continue };
             if let Some(checkpoint) = Checkpoint::decode(key, value)

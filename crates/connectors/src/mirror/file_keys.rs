@@ -215,8 +215,12 @@ impl FileKeys {
         } else if client_keys::find(name).is_some() {
             ("one kind of client", format!("CLUSTER.consumer.{name}, or with producer or admin"))
         } else {
-            let known = self.connector.iter().map(String::as_str);
-            let known = known.chain(self.worker.iter().copied()).chain([INTERNAL_REST]);
+            let known = self
+                .connector
+                .iter()
+                .map(String::as_str)
+                .chain(self.worker.iter().copied())
+                .chain([INTERNAL_REST]);
             return match nearest(name, known) {
                 Some(near) => format!("the key is unknown; hint: did you mean {near}?"),
                 None => "the key is unknown".to_owned(),

@@ -41,7 +41,8 @@ impl OffsetSync {
     pub fn decode(mut key: &[u8], mut value: &[u8]) -> Option<OffsetSync> {
         let topic = take_string(&mut key)?;
         let partition = key.try_get_i32().ok()?;
-        let (upstream, downstream) = (value.try_get_i64().ok()?, value.try_get_i64().ok()?);
+        let upstream = value.try_get_i64().ok()?;
+        let downstream = value.try_get_i64().ok()?;
         Some(OffsetSync { partition: TopicPartition::new(topic, partition), upstream, downstream })
     }
 }
@@ -69,7 +70,8 @@ impl Checkpoint {
         if value.try_get_i16().ok()? != VERSION {
             return None;
         }
-        let (upstream, downstream) = (value.try_get_i64().ok()?, value.try_get_i64().ok()?);
+        let upstream = value.try_get_i64().ok()?;
+        let downstream = value.try_get_i64().ok()?;
         let metadata = take_string(&mut value)?;
         Some(Checkpoint { group, partition, upstream, downstream, metadata })
     }

@@ -80,8 +80,10 @@ impl SourceConnector for MirrorHeartbeat {
     ) -> BoxFuture<'a, Result<Box<dyn SourceTask>, ConnectError>> {
         Box::pin(async move {
             let config = MirrorConfig::new(&self.config(), config)?;
-            let interval = config.interval("emit.heartbeats").unwrap_or(Duration::from_secs(1));
-            let interval = interval.max(Duration::from_millis(1));
+            let interval = config
+                .interval("emit.heartbeats")
+                .unwrap_or(Duration::from_secs(1))
+                .max(Duration::from_millis(1));
             Ok(Box::new(HeartbeatTask {
                 admin: config.admin(Side::Target, "heartbeats-target-admin")?,
                 config,
@@ -126,7 +128,8 @@ impl SourceTask for HeartbeatTask {
             self.next = Instant::now() + self.interval;
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
             let now_ms = now.as_millis() as i64;
-            let (source, target) = (&self.config.policy.source, &self.config.target);
+            let source = &self.config.policy.source;
+            let target = &self.config.target;
             let (key, value) = formats::heartbeat(source, target, now_ms);
             let bytes =
                 |bytes| SchemaAndValue::new(Schema::new(SchemaType::Bytes), Value::Bytes(bytes));

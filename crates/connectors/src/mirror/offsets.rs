@@ -52,7 +52,8 @@ pub fn check(
     if partition.is_null() {
         return refused("Source partitions may not be null".to_owned());
     }
-    let (partition_text, offset_text) = (java_text(partition), java_text(offset));
+    let partition_text = java_text(partition);
+    let offset_text = java_text(offset);
     for key in texts {
         match partition.get(key) {
             None => {

@@ -424,8 +424,10 @@ mod tests {
 
     #[test]
     fn exclusion_wins_over_inclusion() {
-        let filter = config(&[("topics", "orders, log.*")]).expect("valid").topic_filter();
-        let filter = filter.expect("valid expressions");
+        let filter = config(&[("topics", "orders, log.*")])
+            .expect("valid")
+            .topic_filter()
+            .expect("valid expressions");
         assert!(filter.matches("orders") && filter.matches("log-a"));
         assert!(!filter.matches("orders2") && !filter.matches("log.replica"));
         assert!(filter.matches("log.internal") && filter.matches("log-internal"));

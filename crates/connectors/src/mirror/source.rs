@@ -174,9 +174,10 @@ impl MirrorSourceTask {
         let config = MirrorConfig::new(definition, properties)?;
         let share = Share::new(properties);
         let mut background = JoinSet::new();
-        let syncs = match config.settings.flag("emit.offset-syncs.enabled") {
-            true => Some(OffsetSyncs::start(&config, &mut background)?),
-            false => None,
+        let syncs = if config.settings.flag("emit.offset-syncs.enabled") {
+            Some(OffsetSyncs::start(&config, &mut background)?)
+        } else {
+            None
         };
         let settings = &config.settings;
         let topics = TopicReplicator {

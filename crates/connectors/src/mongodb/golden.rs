@@ -51,14 +51,17 @@ fn sink(settings: &str, key: &str, value: &str) -> String {
     let data = |text: &str| match text.strip_prefix("text ") {
         Some(text) => SchemaAndValue::string(text),
         None => {
-            let converter = match text.starts_with(r#"{"schema""#) {
-                true => JsonConverter::with_schemas(),
-                false => JsonConverter::without_schemas(false),
+            let converter = if text.starts_with(r#"{"schema""#) {
+                JsonConverter::with_schemas()
+            } else {
+                JsonConverter::without_schemas(false)
             };
             converter.read(&Json::parse(text.as_bytes()).expect(text)).expect(text)
         }
     };
-    let (key, partition, offset) = (data(key), Some(3), Some(7));
+    let key = data(key);
+    let partition = Some(3);
+    let offset = Some(7);
     let record = ConnectRecord { key, partition, offset, ..ConnectRecord::new("t", data(value)) };
     let config = SinkConfig::new(&properties(settings)).expect(settings);
     let Ok(((database, collection), writes)) = writes(config.of("t"), &record, 0) else {
@@ -70,7 +73,9 @@ fn sink(settings: &str, key: &str, value: &str) -> String {
 
 #[test]
 fn records_and_writes_are_those_of_the_original() {
-    let (mut lines, mut events, mut mistakes) = (GOLDEN.lines().peekable(), Vec::new(), Vec::new());
+    let mut lines = GOLDEN.lines().peekable();
+    let mut events = Vec::new();
+    let mut mistakes = Vec::new();
     while let Some(line) = lines.next() {
         let answers = match line.split(" | ").collect::<Vec<_>>()[..] {
             ["source", settings] => source(settings, &events),
@@ -85,8 +90,10 @@ fn records_and_writes_are_those_of_the_original() {
                 continue;
             }
         };
-        let recorded = std::iter::from_fn(|| lines.next_if(|line| line.starts_with("= ")));
-        let recorded: Vec<&str> = recorded.map(|line| &line[2..]).collect();
+        let recorded: Vec<&str> =
+            std::iter::from_fn(|| lines.next_if(|line| line.starts_with("= ")))
+                .map(|line| &line[2..])
+                .collect();
         if answers != recorded {
             mistakes.push(format!("{line}\n{}\n{}", recorded.join("\n"), answers.join("\n")));
         }

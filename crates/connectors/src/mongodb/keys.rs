@@ -30,7 +30,8 @@ impl<T: Copy> Classes<T> {
         let is_unknown = |class: &&str| !class.is_empty() && self.find(class).is_none();
         let Some(unknown) = classes.split(',').find(is_unknown) else { return Ok(()) };
         let served: Vec<&str> = self.served.iter().map(|(name, _)| *name).collect();
-        let (package, served) = (self.package, served.join(", "));
+        let package = self.package;
+        let served = served.join(", ");
         let reason = format!(
             "Java classes cannot be loaded; the supported classes in {package} are: {served}"
         );

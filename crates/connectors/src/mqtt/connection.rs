@@ -51,14 +51,19 @@ impl Connection {
         address: &Address,
         tls: Option<&ClientTls>,
     ) -> Result<Connection, ConnectError> {
-        let (name, patience) = (format!("MQTT server {address}"), config.timeout);
+        let name = format!("MQTT server {address}");
+        let patience = config.timeout;
         let deadline = Instant::now() + patience;
-        let socket = until(deadline, address.connect(tls)).await;
-        let socket = socket.map_err(|error| connection_failure(&name, &error))?;
-        let (has_session, is_closed, decoder) = (false, false, Decoder::default());
+        let socket = until(deadline, address.connect(tls))
+            .await
+            .map_err(|error| connection_failure(&name, &error))?;
+        let has_session = false;
+        let is_closed = false;
+        let decoder = Decoder::default();
         let mut connection =
             Connection { name, has_session, is_closed, socket, decoder, patience, deadline };
-        let (mut out, login) = (Vec::new(), (config.user.as_str(), config.password.reveal()));
+        let mut out = Vec::new();
+        let login = (config.user.as_str(), config.password.reveal());
         packet::connect(
             &mut out,
             &config.client_id,
@@ -96,7 +101,8 @@ impl Connection {
     /// # Errors
     /// The connection is lost.
     pub async fn send(&mut self, packets: &[u8]) -> Result<(), ConnectError> {
-        let (socket, deadline) = (&mut self.socket, Instant::now() + self.patience);
+        let socket = &mut self.socket;
+        let deadline = Instant::now() + self.patience;
         let sending = async {
             socket.write_all(packets).await?;
             socket.flush().await

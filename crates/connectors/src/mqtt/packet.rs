@@ -175,9 +175,10 @@ impl Decoder {
         Ok(Some(match (first, &body[..]) {
             _ if first & 0xf0 == PUBLISH => {
                 let message = message(first, &body).ok_or(Malformed)?;
-                match kept < size {
-                    true => Packet::Oversized(Message { payload: Bytes::new(), ..message }),
-                    false => Packet::Publish(message),
+                if kept < size {
+                    Packet::Oversized(Message { payload: Bytes::new(), ..message })
+                } else {
+                    Packet::Publish(message)
                 }
             }
             (CONNACK, &[flags, code]) => Packet::Connected { has_session: flags & 1 == 1, code },
@@ -226,7 +227,8 @@ mod tests {
     use super::*;
 
     fn decoded(bytes: &[u8], piece_bytes: usize) -> Result<Vec<Packet>, Malformed> {
-        let (mut decoder, mut packets) = (Decoder::default(), Vec::new());
+        let mut decoder = Decoder::default();
+        let mut packets = Vec::new();
         for piece in bytes.chunks(piece_bytes) {
             decoder.buffer.extend_from_slice(piece);
             while let Some(packet) = decoder.decode()? {
@@ -238,7 +240,8 @@ mod tests {
     }
 
     fn sample(payload_bytes: usize) -> Message {
-        let (topic, payload) = ("a/b".to_owned(), vec![7; payload_bytes].into());
+        let topic = "a/b".to_owned();
+        let payload = vec![7; payload_bytes].into();
         Message { topic, payload, qos: 2, id: 258, is_retained: true, is_duplicate: true }
     }
 

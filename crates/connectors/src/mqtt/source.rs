@@ -174,7 +174,8 @@ impl MqttTask {
 impl SourceTask for MqttTask {
     fn poll(&mut self) -> BoxFuture<'_, Result<Vec<SourceRecord>, ConnectError>> {
         Box::pin(async move {
-            let (mut events, mut records) = (Vec::new(), Vec::new());
+            let mut events = Vec::new();
+            let mut records = Vec::new();
             if self.events.recv_many(&mut events, self.batch_max).await == 0 {
                 let unexplained = || ConnectError::connect("the MQTT session has ended");
                 return Err(self.failure.take().unwrap_or_else(unexplained));
@@ -191,9 +192,10 @@ impl SourceTask for MqttTask {
     }
 
     fn passed_offsets(&mut self) -> Vec<(Json, Json)> {
-        match std::mem::take(&mut self.has_just_subscribed) {
-            true => vec![(Json::Null, self.subscriptions.clone())],
-            false => Vec::new(),
+        if std::mem::take(&mut self.has_just_subscribed) {
+            vec![(Json::Null, self.subscriptions.clone())]
+        } else {
+            Vec::new()
         }
     }
 

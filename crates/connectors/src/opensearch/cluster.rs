@@ -108,7 +108,8 @@ impl Cluster {
 }
 
 fn tls(config: &SinkConfig) -> Result<ClientTls, ConnectError> {
-    let (keys, settings) = (config.vendor.tls(), &config.settings);
+    let keys = config.vendor.tls();
+    let settings = &config.settings;
     if !settings.flag("connection.trust.all.certificates") {
         return keys.load(settings);
     }

@@ -157,7 +157,8 @@ impl SinkConfig {
     }
 
     fn contradiction(&self) -> Option<&'static str> {
-        let (is_stream, deletes) = (self.targets.is_stream, self.on_null == OnNull::Delete);
+        let is_stream = self.targets.is_stream;
+        let deletes = self.on_null == OnNull::Delete;
         let strategy = self.settings.string("key.ignore.id.strategy");
         Some(match &self.routing {
             _ if is_stream && self.upserts => {
@@ -233,8 +234,8 @@ mod tests {
 
     #[test]
     fn settings_that_cannot_be_served_are_refused_without_their_secrets() {
-        let (stream, delete) =
-            (("data.stream.enabled", "true"), ("behavior.on.null.values", "delete"));
+        let stream = ("data.stream.enabled", "true");
+        let delete = ("behavior.on.null.values", "delete");
         for (vendor, pairs, expected) in [
             (Vendor::Confluent, &[("proxy.host", "p.invalid")][..], "proxy.host"),
             (

@@ -98,7 +98,8 @@ impl<'a> Documents<'a> {
         entries: &[(Value, Value)],
     ) -> Result<Json, ConnectError> {
         let is_compact = self.has_compact_maps && key.kind == SchemaType::String;
-        let (mut members, mut listed) = (Vec::new(), Vec::new());
+        let mut members = Vec::new();
+        let mut listed = Vec::new();
         for (name, value) in hash_map_order(entries) {
             let value = self.json(element, value)?;
             if is_compact {
@@ -206,7 +207,8 @@ mod tests {
 
     #[test]
     fn documents_of_data_streams_get_their_time() {
-        let (own, other) = (record("1", r#"{"@timestamp":5}"#, 0), record("1", r#"{"at":6}"#, 0));
+        let own = record("1", r#"{"@timestamp":5}"#, 0);
+        let other = record("1", r#"{"at":6}"#, 0);
         let confluent = [
             ("data.stream.type", "logs"),
             ("data.stream.dataset", "d"),

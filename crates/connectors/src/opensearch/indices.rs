@@ -116,8 +116,10 @@ async fn create_template(
     config: &SinkConfig,
     stream: &str,
 ) -> Result<(), Failure> {
-    let given = config.settings.text("data.streams.existing.index.template.name");
-    let given = given.filter(|name| !name.is_empty());
+    let given = config
+        .settings
+        .text("data.streams.existing.index.template.name")
+        .filter(|name| !name.is_empty());
     let name =
         given.map_or_else(|| format!("{stream}-connector-data-stream-template"), str::to_owned);
     let path = format!("/_index_template/{}", escaped(&name));

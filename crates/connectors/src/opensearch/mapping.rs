@@ -13,8 +13,9 @@ pub fn properties(documents: &Documents<'_>, schema: &Schema) -> Vec<(String, Js
     let parts = [("key", &schema.key), ("value", &schema.element)].into_iter();
     // The Java connectors add `key` and `value` fields for every map, even if it is written as an
     // object.
-    let parts = parts.filter(|_| schema.kind == SchemaType::Map);
-    let parts = parts.filter_map(|(name, part)| Some((name, part.as_ref()?)));
+    let parts = parts
+        .filter(|_| schema.kind == SchemaType::Map)
+        .filter_map(|(name, part)| Some((name, part.as_ref()?)));
     let fields = schema.fields.iter().map(|field| (field.name.as_str(), &field.schema));
     let mapped = fields
         .chain(parts)

@@ -205,7 +205,8 @@ mod tests {
         {
             assert!(lines(Aiven, &[], &record(key, "{}", 9)).contains(expected), "{key}");
         }
-        let (pairs, mut record) = ([("external.version.header", "v")], record("5", "{}", 9));
+        let pairs = [("external.version.header", "v")];
+        let mut record = record("5", "{}", 9);
         assert!(lines(Confluent, &pairs, &record).contains("no header 'v'"));
         let header = |text| Header { key: "v".to_owned(), value: SchemaAndValue::string(text) };
         record.headers = vec![header("1"), header("42")];

@@ -89,7 +89,8 @@ impl Progress {
         }
         for partition in self.partitions.values_mut() {
             partition.has_caught_up |= partition.has_written && !partition.has_conflicts;
-            (partition.has_written, partition.has_conflicts) = (false, false);
+            partition.has_written = false;
+            partition.has_conflicts = false;
         }
         refused
     }
@@ -107,8 +108,8 @@ mod tests {
 
     #[test]
     fn starts_and_second_attempts_explain_conflicts_and_new_topics_do_not() {
-        let (mut progress, key) =
-            (Progress::default(), SinkPartition { topic: "t".into(), partition: 0 });
+        let mut progress = Progress::default();
+        let key = SinkPartition { topic: "t".into(), partition: 0 };
         progress.written(&place(3));
         assert!(progress.explain_conflict(&place(4)));
         progress.finish(&[3, 4].map(place));

@@ -45,7 +45,8 @@ impl Targets {
             let naming = Naming::Existing(existing(names, settings.list(names))?);
             return Ok(Targets { naming, is_stream: kind.contains("stream") });
         }
-        let (kind, dataset) = (lower("data.stream.type"), settings.string("data.stream.dataset"));
+        let kind = lower("data.stream.type");
+        let dataset = settings.string("data.stream.dataset");
         let (naming, is_stream) = if kind != "none" && !dataset.is_empty() {
             let namespace = settings.string("data.stream.namespace");
             (Naming::Namespace(format!("{kind}-{dataset}-"), namespace), true)
@@ -81,11 +82,12 @@ impl Targets {
                 ConnectError::data(format!("Topic '{topic}' is not mapped to any resource."))
             })?,
         };
-        match is_valid(&name) {
-            true => Ok(name),
-            false => Err(ConnectError::data(format!(
+        if is_valid(&name) {
+            Ok(name)
+        } else {
+            Err(ConnectError::data(format!(
                 "'{name}' is not a valid name for an index or a data stream"
-            ))),
+            )))
         }
     }
 }

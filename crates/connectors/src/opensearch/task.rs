@@ -96,7 +96,8 @@ impl SearchTask {
         places: &'a [RecordPlace],
     ) -> Vec<Pending<'a>> {
         let documents = Documents::new(&self.config);
-        let (mut pending, mut invalid) = (Vec::new(), Vec::new());
+        let mut pending = Vec::new();
+        let mut invalid = Vec::new();
         for (record, place) in records.iter().zip(places) {
             if self.progress.is_settled(place) {
                 continue;
@@ -165,7 +166,9 @@ impl SearchTask {
         request: &[Pending<'_>],
         outcomes: Vec<Outcome>,
     ) -> Result<(), ConnectError> {
-        let (mut failure, mut dropped, mut is_suspect) = (None, Vec::new(), false);
+        let mut failure = None;
+        let mut dropped = Vec::new();
+        let mut is_suspect = false;
         for (Pending { place, operation, .. }, outcome) in request.iter().zip(outcomes) {
             let about = |reason: String| {
                 format!("'{}' did not accept a record: {reason}", operation.target)
@@ -200,7 +203,8 @@ impl SearchTask {
 
     fn log_conflicts(&self, dropped: &[&RecordPlace], is_suspect: bool) {
         let Some(RecordPlace { topic, partition, offset }) = dropped.first() else { return };
-        let (connector, count) = (&self.config.connector, dropped.len());
+        let connector = &self.config.connector;
+        let count = dropped.len();
         match self.config.on_conflict {
             Handling::Ignore => {}
             _ if is_suspect => tracing::warn!(

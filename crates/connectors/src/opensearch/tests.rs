@@ -214,7 +214,8 @@ async fn next_server_is_asked_with_tls_and_login_when_the_first_is_away() {
     let away = TcpSocket::new_v4().expect("a socket");
     away.bind(([127, 0, 0, 1], 0).into()).expect("a port");
     let urls = format!("https://{},https://{}", away.local_addr().expect("bound"), server.address);
-    let (root, records) = (format!("{FIXTURES}/root.pem"), numbered(&["1"]));
+    let root = format!("{FIXTURES}/root.pem");
+    let records = numbered(&["1"]);
     let trusting = [
         ("elastic.https.ssl.truststore.location", root.as_str()),
         ("elastic.https.ssl.truststore.type", "PEM"),

@@ -85,7 +85,8 @@ impl Backoff {
 
     /// Resets the backoff.
     pub fn succeeded(&mut self) {
-        (self.failures, self.paused) = (0, None);
+        self.failures = 0;
+        self.paused = None;
     }
 
     /// Computes the backoff after the last failure. `random` is between 0 and 1.

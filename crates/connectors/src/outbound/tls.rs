@@ -75,10 +75,8 @@ pub fn client_tls(
     value_of: &dyn Fn(&str) -> Option<String>,
     verifies: bool,
 ) -> Result<ClientTls, ConnectError> {
-    let loaded = match verifies {
-        true => ClientTls::load(value_of),
-        false => ClientTls::load_unverified(value_of),
-    };
+    let loaded =
+        if verifies { ClientTls::load(value_of) } else { ClientTls::load_unverified(value_of) };
     loaded.map_err(|error| ConnectError::config(format!("Invalid settings {prefix}*: {error}")))
 }
 

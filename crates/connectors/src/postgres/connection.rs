@@ -81,10 +81,11 @@ pub enum Purpose {
 impl Connection {
     /// Connects and logs in. Dates and times are in ISO form from then on, and in UTC except for [`Purpose::UserQueries`].
     pub async fn open(server: &Server, purpose: Purpose) -> Result<Connection, PgError> {
-        let attempts = match server.host.starts_with('/') {
+        let attempts = if server.host.starts_with('/') {
             // A Unix socket needs no encryption.
-            true => &[Attempt::Plain][..],
-            false => server.encryption.mode().attempts(),
+            &[Attempt::Plain][..]
+        } else {
+            server.encryption.mode().attempts()
         };
         let mut refusal = PgError::protocol("no connection attempt was possible");
         for attempt in attempts {

@@ -150,9 +150,10 @@ impl Encryption {
             );
         }
         let value_of = |key: &str| settings.get(key).cloned();
-        let loaded = match verifies {
-            true => ClientTls::load(&value_of),
-            false => ClientTls::load_unverified(&value_of),
+        let loaded = if verifies {
+            ClientTls::load(&value_of)
+        } else {
+            ClientTls::load_unverified(&value_of)
         };
         loaded.map_err(|error| {
             ConnectError::config(format!(
@@ -176,9 +177,10 @@ impl Encryption {
             std::fs::read(path)
                 .map_err(|error| ConnectError::config(format!("{name}: {path}: {error}")))
         };
-        let certificate = self.certificate.as_ref();
-        let certificate =
-            certificate.ok_or_else(|| ConnectError::config("sslkey needs sslcert"))?;
+        let certificate = self
+            .certificate
+            .as_ref()
+            .ok_or_else(|| ConnectError::config("sslkey needs sslcert"))?;
         let chain = String::from_utf8_lossy(&read("sslcert", certificate)?).into_owned();
         let mut settings = BTreeMap::from([
             ("ssl.keystore.type", "PEM".to_owned()),
@@ -248,7 +250,9 @@ mod tests {
     #[test]
     fn certificates_of_each_form_are_read() {
         let path = |name: &str| format!("{FIXTURES}/{name}");
-        let (chain, pem, store) = (path("chain.pem"), path("key.pem"), path("keystore.p12"));
+        let chain = path("chain.pem");
+        let pem = path("key.pem");
+        let store = path("keystore.p12");
         let roots = path("root.pem");
         for pairs in [
             vec![("sslmode", "verify-full"), ("sslrootcert", &roots[..])],

@@ -155,8 +155,9 @@ impl Cluster {
         let mut routes: BTreeMap<Address, Vec<Routed>> = BTreeMap::new();
         for write in writes {
             let importer = importers.get(&write.commands.key);
-            let owner = importer.or_else(|| self.owners.get(&Slot::for_key(&write.commands.key)));
-            let owner = owner.ok_or_else(|| {
+            let owner = importer
+                .or_else(|| self.owners.get(&Slot::for_key(&write.commands.key)))
+                .ok_or_else(|| {
                 ConnectError::retriable("no node of the Redis Cluster has the slot of a key")
             })?;
             routes

@@ -40,7 +40,8 @@ pub fn commands(
 ) -> Result<Commands, ConnectError> {
     let key = key(config, record)?;
     let mut commands = Commands { key: key.clone(), list: Vec::new() };
-    let (key, value): (&[u8], _) = (&key, &record.value.value);
+    let key: &[u8] = &key;
+    let value = &record.value.value;
     if value.is_null() || config.target == Target::Deletion {
         match config.target {
             Target::Stream | Target::TimeSeries => {}
@@ -111,11 +112,11 @@ fn is_whole(value: &Value) -> bool {
 }
 
 fn number(value: &Value) -> Result<Text<'_>, ConnectError> {
-    match is_whole(value)
-        || matches!(value, Value::Float32(_) | Value::Float64(_) | Value::Decimal(_))
+    if is_whole(value) || matches!(value, Value::Float32(_) | Value::Float64(_) | Value::Decimal(_))
     {
-        true => Ok(text(value)),
-        false => Err(unfit("value", "a number")),
+        Ok(text(value))
+    } else {
+        Err(unfit("value", "a number"))
     }
 }
 
@@ -165,7 +166,8 @@ fn fields<'a>(
 
 /// Redis has no null, so a field that is null is removed.
 fn write_hash(commands: &mut Commands, key: &[u8], fields: &[(Text<'_>, Option<Text<'_>>)]) {
-    let (mut written, mut removed) = (vec![key], vec![key]);
+    let mut written = vec![key];
+    let mut removed = vec![key];
     for (name, value) in fields {
         match value {
             Some(value) => written.extend([&name[..], &value[..]]),

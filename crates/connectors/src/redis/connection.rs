@@ -100,8 +100,10 @@ impl Connection {
         }
         self.stream.lock().allowance = REPLY_BYTES_MAX + count * BYTES_PER_REPLY;
         let mut inner = self.inner.clone();
-        let replies = inner.send_packed_commands(pipeline, 0, count).await;
-        let replies = replies.map_err(|error| self.connection_error(&error))?;
+        let replies = inner
+            .send_packed_commands(pipeline, 0, count)
+            .await
+            .map_err(|error| self.connection_error(&error))?;
         if replies.len() == count { Ok(replies) } else { Err(self.malformed()) }
     }
 

@@ -30,7 +30,8 @@ fn field(name: &str, schema: Option<&Schema>) -> Result<Field, ConnectError> {
     let refused =
         |reason| ConnectError::data(format!("field {name} cannot be a Parquet column: {reason}"));
     let schema = schema.ok_or_else(|| refused("it has no schema"))?;
-    let (unit, is_utc) = (TimeUnit::Milliseconds, true);
+    let unit = TimeUnit::Milliseconds;
+    let is_utc = true;
     let kind = match (schema.kind, schema.name.as_deref()) {
         _ if schema.repeats().is_some() => return Err(refused("its struct is recursive")),
         (SchemaType::Int32, Some(logical::DATE)) => Primitive::Date.into(),
@@ -39,9 +40,12 @@ fn field(name: &str, schema: Option<&Schema>) -> Result<Field, ConnectError> {
             Primitive::Timestamp { unit, is_utc }.into()
         }
         (SchemaType::Bytes, Some(logical::DECIMAL)) => {
-            let precision = schema.parameters.iter().find(|(name, _)| name == PRECISION);
-            let precision =
-                precision.and_then(|(_, digits)| digits.parse().ok()).unwrap_or(PRECISION_DEFAULT);
+            let precision = schema
+                .parameters
+                .iter()
+                .find(|(name, _)| name == PRECISION)
+                .and_then(|(_, digits)| digits.parse().ok())
+                .unwrap_or(PRECISION_DEFAULT);
             let scale = schema
                 .scale()
                 .unwrap_or(0)
@@ -61,13 +65,12 @@ fn field(name: &str, schema: Option<&Schema>) -> Result<Field, ConnectError> {
             Type::List(Box::new(field("element", schema.element.as_deref())?))
         }
         (SchemaType::Map, _) => {
-            let (key, value) =
-                (field("key", schema.key.as_deref())?, field("value", schema.element.as_deref())?);
-            match has_text_keys(schema) {
-                true => Type::Map(Box::new(key), Box::new(value)),
-                false => {
-                    Type::List(Box::new(Field::required("element", Type::Struct(vec![key, value]))))
-                }
+            let key = field("key", schema.key.as_deref())?;
+            let value = field("value", schema.element.as_deref())?;
+            if has_text_keys(schema) {
+                Type::Map(Box::new(key), Box::new(value))
+            } else {
+                Type::List(Box::new(Field::required("element", Type::Struct(vec![key, value]))))
             }
         }
     };
@@ -134,14 +137,15 @@ fn cell(schema: Option<&Schema>, value: &Value) -> Result<parquet::Value, Connec
                 Ok((cell(schema.key.as_deref(), key)?, cell(schema.element.as_deref(), value)?))
             };
             let entries: Vec<_> = entries.iter().map(entry).collect::<Result<_, ConnectError>>()?;
-            match has_text_keys(schema) {
-                true => Cell::Map(entries),
-                false => Cell::List(
+            if has_text_keys(schema) {
+                Cell::Map(entries)
+            } else {
+                Cell::List(
                     entries
                         .into_iter()
                         .map(|(key, value)| Cell::Struct(vec![key, value]))
                         .collect(),
-                ),
+                )
             }
         }
     })

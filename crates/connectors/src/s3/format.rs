@@ -134,9 +134,10 @@ impl Format {
 }
 
 fn avro_kind(settings: &Settings) -> Kind {
-    let flags =
-        ["connect.meta.data", "enhanced.avro.schema.support"].map(|key| (key, settings.flag(key)));
-    let flags = flags.into_iter().chain([("ignore.default.for.nullables", true)]);
+    let flags = ["connect.meta.data", "enhanced.avro.schema.support"]
+        .map(|key| (key, settings.flag(key)))
+        .into_iter()
+        .chain([("ignore.default.for.nullables", true)]);
     Kind::Avro {
         settings: flags.map(|(key, flag)| (key.to_owned(), flag.to_string())).collect(),
         codec: avro::Codec::named(&settings.string("avro.codec")).unwrap_or(avro::Codec::Null),

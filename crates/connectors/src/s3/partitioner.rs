@@ -127,9 +127,10 @@ impl Partitioner {
         place: &RecordPlace,
         time_ms: Option<i64>,
     ) -> Result<String, ConnectError> {
-        let folder = match record.value.value.is_null() {
-            true => self.tombstone_folder.clone(),
-            false => self.folder(record, place, time_ms)?,
+        let folder = if record.value.value.is_null() {
+            self.tombstone_folder.clone()
+        } else {
+            self.folder(record, place, time_ms)?
         };
         let Self { top, folder_delimiter: slash, name_delimiter: plus, .. } = self;
         let RecordPlace { topic, partition, .. } = place;

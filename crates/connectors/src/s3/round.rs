@@ -120,7 +120,8 @@ impl Round {
             object.append(datum)?;
             grown_bytes += object.memory_bytes().saturating_sub(before);
         }
-        (self.last_file, self.appended_ms) = (index, arrival.now_ms);
+        self.last_file = index;
+        self.appended_ms = arrival.now_ms;
         self.record_count += 1;
         self.replaces |= arrival.has_name;
         if arrival.time_ms.is_some() {

@@ -81,9 +81,10 @@ impl S3Task {
         let written = self.write(records, places, Instant::now() + CALL_TIME_MAX).await;
         let is_done = written.map_err(|error| self.backoff.failed(error))?;
         self.backoff.succeeded();
-        match is_done {
-            true => Ok(()),
-            false => Err(ConnectError::retriable("objects are still being uploaded")),
+        if is_done {
+            Ok(())
+        } else {
+            Err(ConnectError::retriable("objects are still being uploaded"))
         }
     }
 
@@ -130,7 +131,8 @@ impl S3Task {
             Ok(Some(arrival)) => arrival,
             other => return Ok(other.map(drop)),
         };
-        let (store, config) = (&self.store, &self.config);
+        let store = &self.store;
+        let config = &self.config;
         let partition = self.partitions.entry(partition_of(place)).or_default();
         partition.follow(place.offset);
         let has_name = partition.existing.has(&**store, config, &arrival.prefix, place.offset);
@@ -145,7 +147,8 @@ impl S3Task {
     /// Ends the largest rounds until the rest fit in the memory limit, and returns their
     /// partitions.
     fn end_rounds_beyond_memory(&mut self) -> Vec<SinkPartition> {
-        let (bytes_max, mut ended) = (self.config.memory_bytes_max, Vec::new());
+        let bytes_max = self.config.memory_bytes_max;
+        let mut ended = Vec::new();
         if self.grown_bytes < bytes_max / MEMORY_CHECKS {
             return ended;
         }

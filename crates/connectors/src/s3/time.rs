@@ -53,7 +53,9 @@ impl PathFormat {
         let refused = |reason: &str| ConnectError::config(invalid("path.format", pattern, reason));
         let language = locale.split(['-', '_']).next().unwrap_or_default().to_ascii_lowercase();
         let is_english = matches!(language.as_str(), "" | "en" | "us");
-        let (mut pieces, mut rest, mut is_quoted) = (Vec::new(), pattern, false);
+        let mut pieces = Vec::new();
+        let mut rest = pattern;
+        let mut is_quoted = false;
         while let Some(letter) = rest.chars().next() {
             let (run, behind) = rest.split_at(rest.len() - rest.trim_start_matches(letter).len());
             is_quoted ^= letter == '\'' && run.len() % 2 == 1;
@@ -93,10 +95,7 @@ impl PathFormat {
             }
             rest = behind;
         }
-        match is_quoted {
-            true => Err(refused("a quote is not closed")),
-            false => Ok(Self(pieces)),
-        }
+        if is_quoted { Err(refused("a quote is not closed")) } else { Ok(Self(pieces)) }
     }
 
     /// Formats a local time in `zone`. Returns `None` after the year 9999.

@@ -131,7 +131,8 @@ async fn print(
     records: &[ShareRecord],
     kind: AcknowledgeType,
 ) -> Result<(), End> {
-    let (mut kinds, mut outcome) = (Vec::new(), Ok(()));
+    let mut kinds = Vec::new();
+    let mut outcome = Ok(());
     for record in records {
         match printer.print(record, Some(record.delivery_count)).await {
             Ok(true) => kinds.push(kind),

@@ -307,7 +307,8 @@ impl Declared {
 }
 
 fn producer_properties(options: &Options<'_>) -> Result<Properties, Stop> {
-    let (file, single) = (either(options, "command-config"), either(options, "command-property"));
+    let file = either(options, "command-config");
+    let single = either(options, "command-property");
     let mut properties = key_values::collect(options, file, single)?;
     let servers = options.text("bootstrap-server")?.unwrap_or_default();
     properties.insert("bootstrap.servers".to_owned(), servers.to_owned());

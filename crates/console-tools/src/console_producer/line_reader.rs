@@ -152,11 +152,15 @@ fn check(separators: &[(&str, String); 4], null_marker: Option<&str>) -> Result<
     for (left, right) in [(1, 2), (1, 3), (2, 3)] {
         pairs.push((&separators[left], separators[right].0, separators[right].1.as_str()));
     }
-    let clash = pairs.into_iter().find(|(left, _, right)| left.1 == *right);
-    let clash = clash.map(|(left, right, _)| format!("{} and {right}", left.0));
-    let marked = [0, 2, 1, 3].map(|at| &separators[at]);
-    let marked = marked.into_iter().find(|(_, value)| Some(value.as_str()) == null_marker);
-    let marked = marked.map(|(name, _)| format!("null.marker and {name}"));
+    let clash = pairs
+        .into_iter()
+        .find(|(left, _, right)| left.1 == *right)
+        .map(|(left, right, _)| format!("{} and {right}", left.0));
+    let marked = [0, 2, 1, 3]
+        .map(|at| &separators[at])
+        .into_iter()
+        .find(|(_, value)| Some(value.as_str()) == null_marker)
+        .map(|(name, _)| format!("null.marker and {name}"));
     match clash.or(marked) {
         None => Ok(()),
         Some(names) => Err(Stop::refused(format!(
@@ -191,10 +195,11 @@ mod tests {
                 .as_ref()
                 .map_or("~".to_owned(), |field| String::from_utf8_lossy(field).into_owned())
         };
-        let headers = record.headers.iter();
-        let headers =
-            headers.map(|header| format!("{}={}", header.key_text(), text(&header.value)));
-        let headers: Vec<String> = headers.collect();
+        let headers: Vec<String> = record
+            .headers
+            .iter()
+            .map(|header| format!("{}={}", header.key_text(), text(&header.value)))
+            .collect();
         format!("{}|{}|{}", headers.join(" "), text(&record.key), text(&record.value))
     }
 

@@ -62,7 +62,8 @@ impl SchemaFields {
         &self,
         record: ProducerRecord,
     ) -> Result<ProducerRecord, Failure> {
-        let (topic, mut headers) = (&record.topic, record.headers);
+        let topic = &record.topic;
+        let mut headers = record.headers;
         let key = match record.key {
             Some(key) => Some(self.key.serialize(topic, &mut headers, &key).await?),
             None => None,
@@ -135,8 +136,8 @@ async fn serializer(
     format: SchemaType,
     properties: &Properties,
 ) -> Result<Serializer, Failure> {
-    let settings = WriterSettings::from_properties(field, properties);
-    let settings = settings.map_err(|error| unserializable(&Error::from(error)))?;
+    let settings = WriterSettings::from_properties(field, properties)
+        .map_err(|error| unserializable(&Error::from(error)))?;
     let schema = schema(registry, field, format, properties).await?;
     Ok(Serializer::with_settings(Arc::clone(registry), schema, settings))
 }
@@ -176,9 +177,10 @@ async fn schema(
             )));
         }
     };
-    let references = property("refs").map(|text| serde_json::from_str::<Vec<Reference>>(text));
-    let references =
-        references.transpose().map_err(|error| invalid(format!("{name}.refs: {error}")))?;
+    let references = property("refs")
+        .map(|text| serde_json::from_str::<Vec<Reference>>(text))
+        .transpose()
+        .map_err(|error| invalid(format!("{name}.refs: {error}")))?;
     Ok(Schema { references: references.unwrap_or_default(), ..Schema::new(format, text) })
 }
 

@@ -87,7 +87,8 @@ pub(super) async fn send_lines(
                 break 1;
             }
         };
-        let (topic, key_size) = (record.topic.clone(), record.key.as_ref().map(Bytes::len));
+        let topic = record.topic.clone();
+        let key_size = record.key.as_ref().map(Bytes::len);
         let value_size = record.value.as_ref().map(Bytes::len);
         let delivery = tokio::select! {
             delivery = producer.send(record) => delivery,
@@ -134,7 +135,8 @@ async fn tell_failures(mut fates: mpsc::Receiver<Sent>) -> bool {
         let size = |size: Option<usize>| {
             size.map_or_else(|| "null".to_owned(), |size| format!("{size} bytes"))
         };
-        let (key, value) = (size(sent.key_size), size(sent.value_size));
+        let key = size(sent.key_size);
+        let value = size(sent.value_size);
         output::log_error(
             format_args!(
                 "Error when sending message to topic {} with key: {key}, value: {value} with error:",

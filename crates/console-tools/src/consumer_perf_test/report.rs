@@ -39,7 +39,8 @@ pub(super) struct Report {
 
 impl Report {
     pub(super) fn new(format: Pattern, shows_details: bool) -> Self {
-        let (whole, recent) = (Progress::new(), Progress::new());
+        let whole = Progress::new();
+        let recent = Progress::new();
         Self { format, shows_details, started: SystemTime::now(), whole, recent }
     }
 

@@ -38,8 +38,10 @@ fn execute(arguments: &[String]) -> Result<(), Stop> {
     options.help_or_version("This tool is used to verify the share consumer performance.")?;
     options.require(&["topic", "bootstrap-server"])?;
     let reporting = Reporting::read(&options)?;
-    let threads = options.number::<i32>("threads")?.filter(|count| *count > 0);
-    let threads = threads.ok_or_else(|| options.usage("--threads must be at least 1."))?;
+    let threads = options
+        .number::<i32>("threads")?
+        .filter(|count| *count > 0)
+        .ok_or_else(|| options.usage("--threads must be at least 1."))?;
     let mut properties =
         declared::properties(&options, "fetch.max.bytes", "perf-share-consumer-client")?;
     java_options::add_to_client(&mut properties);
@@ -97,12 +99,15 @@ impl Measurement<'_> {
     /// Runs one consumer thread per configuration, and prints the totals.
     fn run(&self, configs: &[ShareConsumerConfig], shows_consumers: bool) -> Result<(), Stop> {
         let read: Vec<(Progress, Instant)> = thread::scope(|scope| {
-            let threads = (1..).zip(configs).map(|(number, config)| {
-                let read = move || connect::block_on(self.read(number, config.clone()));
-                let spawned = thread::Builder::new().spawn_scoped(scope, read);
-                spawned.map_err(|error| Stop::refused(format!("cannot start a thread: {error}")))
-            });
-            let threads: Vec<_> = threads.collect::<Result<_, _>>()?;
+            let threads: Vec<_> = (1..)
+                .zip(configs)
+                .map(|(number, config)| {
+                    let read = move || connect::block_on(self.read(number, config.clone()));
+                    let spawned = thread::Builder::new().spawn_scoped(scope, read);
+                    spawned
+                        .map_err(|error| Stop::refused(format!("cannot start a thread: {error}")))
+                })
+                .collect::<Result<_, _>>()?;
             let ended = threads.into_iter().map(|thread| thread.join().expect("no thread panics"));
             ended.collect::<Result<_, Stop>>()
         })?;
@@ -113,7 +118,8 @@ impl Measurement<'_> {
             all.records += own.records;
             all.bytes += own.bytes;
             if shows_consumers {
-                let (client_id, line) = (&config.client.client_id, self.line(own, own, ended));
+                let client_id = &config.client.client_id;
+                let line = self.line(own, own, ended);
                 output::line(format_args!(
                     "Share consumer {number} having client id {client_id} consumption metrics- {line}"
                 ))?;
@@ -136,7 +142,8 @@ impl Measurement<'_> {
         let mut consumer = ShareConsumer::new(config).map_err(told)?;
         consumer.subscribe([self.topic]).await.map_err(told)?;
         let mut whole = Progress { started: self.started.0, ..Progress::new() };
-        let (mut recent, mut heard_at) = (Progress::new(), Instant::now());
+        let mut recent = Progress::new();
+        let mut heard_at = Instant::now();
         while self.record_count.load(Ordering::Relaxed) < record_count
             && heard_at.elapsed() <= timeout
         {

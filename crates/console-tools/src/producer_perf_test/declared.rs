@@ -252,7 +252,8 @@ impl Declared {
         }
         let parsed = command.parse(arguments)?;
         let number = |name: &str, default: i64| parsed.number::<i64>(name).unwrap_or(default);
-        let (records, warmup) = (number("num-records", 0), number("warmup-records", 0));
+        let records = number("num-records", 0);
+        let warmup = number("warmup-records", 0);
         let size = parsed.number::<i32>("record-size");
         check(&command, &parsed, records, warmup, size)?;
         let payload = match (size, parsed.text("payload-file")) {

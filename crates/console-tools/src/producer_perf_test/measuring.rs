@@ -78,7 +78,8 @@ pub(super) async fn measure(
         }
         let value = payloads.next(number);
         transactions.before_record()?;
-        let (at, size) = (Instant::now(), value.len());
+        let at = Instant::now();
+        let size = value.len();
         let key = keys.next(number);
         let record = RecordRef {
             topic: &declared.topic,

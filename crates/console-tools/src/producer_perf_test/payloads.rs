@@ -114,7 +114,8 @@ mod tests {
     #[test]
     fn payloads_have_their_size_and_vary() {
         let mut random = Payloads::Random { letters: vec![0; 100], dice: Dice::new(0) };
-        let (first, second) = (random.next(0).to_owned(), random.next(1).to_owned());
+        let first = random.next(0).to_owned();
+        let second = random.next(1).to_owned();
         assert_eq!((first.len(), second.len()), (100, 100));
         assert_ne!(first, second);
         assert!(first.iter().all(u8::is_ascii_uppercase), "{first:?}");

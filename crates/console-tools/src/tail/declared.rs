@@ -67,9 +67,10 @@ impl Declared {
             key: text("key")?,
             count: options.number("count")?.map(NonZeroU64::get),
             is_json: options.has("json"),
-            isolation: match options.has("uncommitted") {
-                true => IsolationLevel::ReadUncommitted,
-                false => IsolationLevel::ReadCommitted,
+            isolation: if options.has("uncommitted") {
+                IsolationLevel::ReadUncommitted
+            } else {
+                IsolationLevel::ReadCommitted
             },
             registry: registry.transpose().map_err(Stop::refused)?,
             filter: text("where")?.unwrap_or_default(),

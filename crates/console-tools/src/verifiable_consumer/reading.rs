@@ -41,7 +41,8 @@ pub(super) async fn read_records(config: ConsumerConfig, declared: Declared) -> 
     event("startup_complete", "")?;
     consumer.subscribe([&*declared.topic]).await.map_err(told)?;
     consumer.listen(Teller).map_err(told)?;
-    let (mut count, mut code) = (0u64, 0);
+    let mut count = 0u64;
+    let mut code = 0;
     while declared.message_count.is_none_or(|most| count < most) {
         let records = tokio::select! {
             records = consumer.poll(POLL) => records,
@@ -93,8 +94,10 @@ pub(super) async fn shut_down(
 
 /// Reports one record.
 pub(super) fn tell_record(record: &ConsumerRecord) -> Result<(), Stop> {
-    let (key, value) = (text(record.key.as_deref()), text(record.value.as_deref()));
-    let (partition, offset) = (fields(&record.topic_partition()), record.offset);
+    let key = text(record.key.as_deref());
+    let value = text(record.value.as_deref());
+    let partition = fields(&record.topic_partition());
+    let offset = record.offset;
     event(
         "record_data",
         &format!(",\"key\":{key},\"value\":{value},{partition},\"offset\":{offset}"),
@@ -134,7 +137,8 @@ async fn take(
             )
         })
         .collect();
-    let (count, shown) = (records.len(), shown.join(","));
+    let count = records.len();
+    let shown = shown.join(",");
     event("records_consumed", &format!(",\"count\":{count},\"partitions\":[{shown}]"))?;
     if declared.commits_itself {
         return Ok(());

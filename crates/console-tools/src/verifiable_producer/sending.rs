@@ -27,9 +27,11 @@ pub(super) async fn send_numbers(config: ProducerConfig, declared: Declared) -> 
         Stop::refused(format!("org.apache.kafka.common.KafkaException: {error}"))
     })?;
     let mut interrupt = Interrupt::new()?;
-    let (started, acknowledged) = (Instant::now(), Arc::new(AtomicU64::new(0)));
+    let started = Instant::now();
+    let acknowledged = Arc::new(AtomicU64::new(0));
     event("startup_complete", "")?;
-    let (topic, written) = (declared.topic.clone(), Arc::clone(&acknowledged));
+    let topic = declared.topic.clone();
+    let written = Arc::clone(&acknowledged);
     let report = move |(key, value): (Option<Bytes>, Bytes), outcome: Result<_, _>| {
         if outcome.is_ok() {
             written.fetch_add(1, Ordering::Relaxed);
@@ -38,10 +40,12 @@ pub(super) async fn send_numbers(config: ProducerConfig, declared: Declared) -> 
         let _ = tell(&topic, key.as_ref(), &value, outcome);
     };
     let mut under_way = UnderWay::new(report);
-    let (mut sent, mut code) = (0u64, 0);
+    let mut sent = 0u64;
+    let mut code = 0;
     while code == 0 && declared.message_count.is_none_or(|count| sent < count) {
         let record = declared.record(sent, started.elapsed());
-        let (key, value) = (record.key.clone(), record.value.clone().unwrap_or_default());
+        let key = record.key.clone();
+        let value = record.value.clone().unwrap_or_default();
         let delivery = tokio::select! {
             delivery = producer.send(record) => delivery,
             asked = interrupt.heard() => {
@@ -84,7 +88,8 @@ fn tell(
     value: &Bytes,
     outcome: Result<RecordMetadata, Error>,
 ) -> Result<(), Stop> {
-    let (key, value) = (text(key.map(|key| &key[..])), text(Some(value)));
+    let key = text(key.map(|key| &key[..]));
+    let value = text(Some(value));
     let topic = json_string(topic);
     match outcome {
         Ok(written) => event(

@@ -101,9 +101,10 @@ async fn list(visit: &Visit, all: &[Connector]) -> Markup {
     let mut connectors: Vec<_> = all.iter().filter(|one| visit.passes_filter(&one.name)).collect();
     connectors.sort_by_key(|connector| connector.state() != FAILED);
     let (shown, pager) = visit.paged(&connectors);
-    let lags = match shown.iter().any(|connector| connector.group.is_some()) {
-        true => visit.in_time(lags(visit.admin())).await,
-        false => Some(Default::default()),
+    let lags = if shown.iter().any(|connector| connector.group.is_some()) {
+        visit.in_time(lags(visit.admin())).await
+    } else {
+        Some(Default::default())
     };
     let head = html! {
         th { "Name" } th { "State" } th.number.wide { "Tasks running" } th.number { "Lag" }

@@ -33,7 +33,9 @@ pub(crate) const CONSOLE: &str = "the console";
 /// Handles every request from a browser that is not logged in. `origin` is the console's origin as
 /// seen by browsers.
 pub(crate) async fn answer(console: &Arc<Console>, asked: &Asked, origin: &str) -> Response {
-    let (to, config, next) = (&console.addresses, &console.config, asked.text("next"));
+    let to = &console.addresses;
+    let config = &console.config;
+    let next = asked.text("next");
     if let Some(provider) = &config.provider {
         if asked.path == openid::BEGIN {
             let begun = openid::begin(console, provider, asked, origin).await;
@@ -60,7 +62,8 @@ pub(crate) async fn answer(console: &Arc<Console>, asked: &Asked, origin: &str) 
 
 /// Renders the login page with every configured login method.
 fn page(console: &Console, asked: &Asked, next: &str, refusal: Option<Refusal>) -> Response {
-    let (to, config) = (&console.addresses, &console.config);
+    let to = &console.addresses;
+    let config = &console.config;
     let step = |steps: &[&str]| match next {
         "" => to.page(steps),
         next => to.page(steps).with("next", next),
@@ -146,10 +149,13 @@ pub(crate) fn service_form(visit: &Visit, kind: ServiceKind) -> Markup {
 
 /// Verifies credentials against a service and stores them in the session.
 pub(crate) async fn to_service(visit: &Visit) -> Answer {
-    let kind = ServiceKind::ALL.into_iter().find(|kind| kind.name() == visit.text("service"));
-    let kind = kind.ok_or_else(Refusal::no_action)?;
+    let kind = ServiceKind::ALL
+        .into_iter()
+        .find(|kind| kind.name() == visit.text("service"))
+        .ok_or_else(Refusal::no_action)?;
     let service = visit.config().services.get(kind).ok_or_else(|| Refusal::no_service(kind))?;
-    let (user, peer) = (visit.text("user"), visit.asked.peer);
+    let user = visit.text("user");
+    let peer = visit.asked.peer;
     let source = format!("{}/{user}", kind.name());
     let principal = format!("User:{user}");
     let _pending = admit(&visit.console, &source, &principal, &visit.asked).await?;
@@ -173,7 +179,8 @@ pub(crate) async fn to_service(visit: &Visit) -> Answer {
 }
 
 async fn by_password(console: &Console, asked: &Asked) -> Result<Session, Refusal> {
-    let (user, peer) = (asked.text("user").trim(), asked.peer);
+    let user = asked.text("user").trim();
+    let peer = asked.peer;
     let is_token = !asked.text("delegation").is_empty();
     let (kind, wrong) =
         if is_token { ("DelegationToken", wrong_token()) } else { ("User", wrong_login()) };

@@ -94,8 +94,10 @@ impl Topic {
             .await?;
         let metadata = image.topic(name).ok_or_else(unknown)?.clone();
         let partitions: Vec<_> = led_partitions(&metadata).collect();
-        let ranges = timeout(COUNT_PATIENCE, offsets(visit.admin(), &partitions)).await;
-        let ranges = ranges.ok().and_then(Result::ok);
+        let ranges = timeout(COUNT_PATIENCE, offsets(visit.admin(), &partitions))
+            .await
+            .ok()
+            .and_then(Result::ok);
         let ranges = ranges.filter(|ranges| ranges.len() == metadata.partitions.len());
         let records =
             ranges.map(|ranges| ranges.values().map(|range| range.end - range.start).sum());

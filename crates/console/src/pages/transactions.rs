@@ -53,7 +53,8 @@ pub(super) async fn change(visit: &Visit) -> Answer {
 }
 
 async fn abort(visit: &Visit) -> Answer {
-    let (id, started) = (visit.text("id"), visit.number::<i64>(STARTED, "Start")?);
+    let id = visit.text("id");
+    let started = visit.number::<i64>(STARTED, "Start")?;
     for (_, described) in visit.admin().describe_transactions(&[id.to_owned()]).await? {
         let described = described?;
         // An abort fences the producer unconditionally, so make sure that it is still in the

@@ -98,7 +98,8 @@ mod tests {
 
     #[test]
     fn charts_say_their_range_in_words() {
-        let (values, yesterday) = (&[Some(3.0), None, Some(1.0)], &[Some(7.0)]);
+        let values = &[Some(3.0), None, Some(1.0)];
+        let yesterday = &[Some(7.0)];
         let text = |value: f64| format!("{value}/s");
         let drawn =
             chart(&Chart { title: "In", since: "2 h ago", values, yesterday, text }).into_string();

@@ -49,7 +49,8 @@ impl Visit {
 
     /// Renders a multi-line input. Browsers submit its line breaks as CRLF.
     pub(crate) fn text_area(&self, label: &str, name: &str, value: &str, rows: u8) -> Markup {
-        let (id, value) = (format!("field-{name}"), self.given(name).unwrap_or(value));
+        let id = format!("field-{name}");
+        let value = self.given(name).unwrap_or(value);
         html! {
             div.field.full {
                 label for=(id) { (label) }
@@ -90,9 +91,10 @@ impl Visit {
     /// Rejects a deletion unless the user typed `name` to confirm it.
     pub(crate) fn confirmed(&self, name: &str) -> Result<(), Refusal> {
         let typed = self.text(CONFIRMATION);
-        match typed == name || typed.trim() == visible(name) {
-            true => Ok(()),
-            false => Err(Refusal::mistake(format!("Nothing was deleted: type {name} to confirm."))),
+        if typed == name || typed.trim() == visible(name) {
+            Ok(())
+        } else {
+            Err(Refusal::mistake(format!("Nothing was deleted: type {name} to confirm.")))
         }
     }
 }

@@ -48,7 +48,8 @@ pub(crate) fn topic_links(visit: &Visit, topics: &[String], step: &str) -> Marku
 /// Returns the equivalent `curl` command. `data` is the body, or `@` followed by a file name.
 pub(crate) fn curl(service: &Service, method: &Method, path: &str, data: Option<&str>) -> String {
     // Undo unnecessary escapes for readability.
-    let (urls, path) = (service.urls(), path.replace("%2D", "-").replace("%5F", "_"));
+    let urls = service.urls();
+    let path = path.replace("%2D", "-").replace("%5F", "_");
     let url = format!("{}{path}", urls.split(',').next().unwrap_or_default());
     let data = data
         .map(|data| format!(" -H 'Content-Type: application/json' --data {}", shell_word(data)));

@@ -61,10 +61,14 @@ pub(crate) async fn save(visit: &Visit, resource: ConfigResource) -> Answer {
     }
     let entry = |key: &str| before.iter().find(|entry| entry.name == key);
     let is_secret = |key: &str| entry(key).is_some_and(|entry| entry.is_sensitive);
-    let (mut told, mut added, mut deleted) = (Vec::new(), Vec::new(), Vec::new());
+    let mut told = Vec::new();
+    let mut added = Vec::new();
+    let mut deleted = Vec::new();
     for (key, change) in &changes {
-        let was = entry(key).and_then(|entry| entry.value.as_ref());
-        let was = was.map(|value| format!(" (was {value})")).unwrap_or_default();
+        let was = entry(key)
+            .and_then(|entry| entry.value.as_ref())
+            .map(|value| format!(" (was {value})"))
+            .unwrap_or_default();
         if let AlterConfigOp::Set(value) = change {
             let value = if is_secret(key) { "…" } else { value };
             told.push(format!("{key} is {value}{was}"));
@@ -119,13 +123,18 @@ fn changes(form: &[(String, String)]) -> Vec<(String, AlterConfigOp)> {
 }
 
 fn row(visit: &Visit, entry: &ConfigEntry, is_editable: bool) -> Markup {
-    let (key, value) = (&entry.name, entry.value.as_deref().unwrap_or_default());
-    let (typed, shown) = (format!("{TYPED}{key}"), format!("{SHOWN}{key}"));
+    let key = &entry.name;
+    let value = entry.value.as_deref().unwrap_or_default();
+    let typed = format!("{TYPED}{key}");
+    let shown = format!("{SHOWN}{key}");
     // A single-line input would drop the line breaks, making the value look edited.
     let has_field = is_editable && !entry.is_read_only && !value.contains(['\n', '\r']);
-    let fallback = entry.synonyms.iter().find(|synonym| !is_own(synonym.source));
-    let fallback =
-        fallback.filter(|_| is_own(entry.source)).and_then(|synonym| synonym.value.as_ref());
+    let fallback = entry
+        .synonyms
+        .iter()
+        .find(|synonym| !is_own(synonym.source))
+        .filter(|_| is_own(entry.source))
+        .and_then(|synonym| synonym.value.as_ref());
     html! {
         tr.own[is_own(entry.source)] {
             th.mono scope="row" title=[&entry.documentation] { (visible(key)) }

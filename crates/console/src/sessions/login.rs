@@ -24,8 +24,8 @@ pub(crate) async fn log_in(
     if user.is_empty() || password.is_empty() {
         return Ok(None);
     }
-    let (mut mechanisms, last) =
-        (console.config.mechanisms.clone(), *console.last_mechanism.lock());
+    let mut mechanisms = console.config.mechanisms.clone();
+    let last = *console.last_mechanism.lock();
     mechanisms.retain(|mechanism| !is_token || *mechanism != Mechanism::Plain);
     mechanisms.sort_by_key(|mechanism| Some(*mechanism) != last);
     for mechanism in mechanisms {

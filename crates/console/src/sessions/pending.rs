@@ -63,7 +63,8 @@ mod tests {
 
     #[test]
     fn a_login_is_returned_once_to_its_own_browser_in_time() {
-        let (mut pending, now) = (Pending::new(), Instant::now());
+        let mut pending = Pending::new();
+        let now = Instant::now();
         (0..3).for_each(|number| pending.add(begun(number, 1, now)));
         assert_eq!(pending.take("0", "own", now), Some(0));
         assert_eq!(pending.take("0", "own", now), None);
@@ -73,7 +74,8 @@ mod tests {
 
     #[test]
     fn many_logins_from_one_address_end_only_its_own() {
-        let (mut pending, now) = (Pending::new(), Instant::now());
+        let mut pending = Pending::new();
+        let now = Instant::now();
         pending.add(begun(0, 1, now));
         (1..=LOGINS_MAX).for_each(|number| pending.add(begun(number, 2, now)));
         assert_eq!(pending.0.len(), LOGINS_OF_ADDRESS_MAX + 1);

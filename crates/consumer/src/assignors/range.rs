@@ -54,7 +54,8 @@ fn assign_by_rack(topics: &mut [TopicShares<'_>]) {
 /// Assigns each partition number to the first member that can take it in all of the topics.
 fn assign_co_partitioned(topics: &mut [&mut TopicShares<'_>]) {
     let Some(first) = topics.first() else { return };
-    let (subscribers, count) = (first.subscribers.clone(), first.racks.len());
+    let subscribers = first.subscribers.clone();
+    let count = first.racks.len();
     for partition in 0..count {
         let can_take = |member: &&&Member| {
             let takes = |topic: &&mut TopicShares<'_>| {

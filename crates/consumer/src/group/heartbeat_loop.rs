@@ -59,7 +59,8 @@ impl HeartbeatLoop<'_> {
     pub(crate) async fn run<P: HeartbeatProtocol>(&self, protocol: &P) -> MembershipEnd {
         let client = &self.config.client;
         let backoff = Backoff::new(client.retry_backoff, client.retry_backoff_max);
-        let (mut due, mut failures) = (Instant::now(), 0);
+        let mut due = Instant::now();
+        let mut failures = 0;
         let ended = loop {
             self.wait(due, failures).await;
             if self.membership.polled_at().elapsed() >= self.config.poll_interval_max {

@@ -86,7 +86,8 @@ impl GroupJoin {
     async fn attempt(&self, handler: &mut dyn GroupProtocolHandler) -> Result<JoinedGroup, Error> {
         let response = self.join_group(handler.protocols()).await?;
         let protocol = response.protocol_name.unwrap_or_default();
-        let (member_id, leader_id) = (response.member_id, response.leader);
+        let member_id = response.member_id;
+        let leader_id = response.leader;
         self.membership.joined(member_id.clone(), response.generation_id);
         let metadata = self.membership.metadata();
         let assignments = if leader_id == member_id && !response.skip_assignment {

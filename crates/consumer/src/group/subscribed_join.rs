@@ -146,8 +146,8 @@ impl GroupProtocolHandler for SubscriptionHandler {
                     subscription: members::subscription(&member.metadata).unwrap_or_default(),
                 })
                 .collect();
-            let topics = members.iter().flat_map(|member| member.subscription.topics.clone());
-            let topics: BTreeSet<String> = topics.collect();
+            let topics: BTreeSet<String> =
+                members.iter().flat_map(|member| member.subscription.topics.clone()).collect();
             if let Some(own) = self.join.assignor.clone() {
                 return self.assign_with(&*own, members, topics).await;
             }

@@ -102,7 +102,8 @@ impl Consumer {
         if !assigned.is_empty() {
             subscribed.previous = assigned;
         }
-        let (previous, generation) = (subscribed.previous.clone(), subscribed.generation);
+        let previous = subscribed.previous.clone();
+        let generation = subscribed.generation;
         self.joins += 1;
         let number = self.joins;
         let mut joining = SubscribedJoin {

@@ -115,7 +115,8 @@ impl Consumer {
             return;
         };
         self.joins += 1;
-        let (number, event_sender) = (self.joins, self.event_sender.clone());
+        let number = self.joins;
+        let event_sender = self.event_sender.clone();
         let task = AbortOnDrop::new(async move {
             // A failed commit is logged, and does not delay the revocation.
             let _ = commit.await;

@@ -286,8 +286,8 @@ impl Consumer {
         let exclude_internal = self.config.exclude_internal_topics;
         let Some(subscribed) = &mut self.subscribed else { return };
         if let SubscriptionType::Pattern(matches) = &subscribed.kind {
-            let topics = image.topics.values();
-            let topics = topics.filter(|topic| !(exclude_internal && topic.is_internal));
+            let topics =
+                image.topics.values().filter(|topic| !(exclude_internal && topic.is_internal));
             let names = topics.map(|topic| topic.name.to_string());
             let matching = names.filter(|name| matches(name)).collect();
             subscribed.set_topics(matching);

@@ -229,7 +229,8 @@ impl Decoder {
     /// Acknowledges the acquired offsets up to and including `last`.
     fn decide_through(&mut self, last: i64, kind: Option<AcknowledgeType>) {
         while let Some(next) = self.left.front().filter(|next| next.first_offset <= last) {
-            let (first_offset, last_offset) = (next.first_offset, next.last_offset.min(last));
+            let first_offset = next.first_offset;
+            let last_offset = next.last_offset.min(last);
             Decision { first_offset, last_offset, kind }.append_to(&mut self.decoded.decisions);
             self.pass(last_offset);
         }
@@ -239,7 +240,8 @@ impl Decoder {
     /// if there are any.
     fn fail_through(&mut self, last: i64, kind: AcknowledgeType, detail: String) {
         if let Some(next) = self.left.front().filter(|next| next.first_offset <= last) {
-            let (partition, offset) = (self.partition.clone(), next.first_offset);
+            let partition = self.partition.clone();
+            let offset = next.first_offset;
             self.decoded.unreadable.get_or_insert(Error::Unreadable { partition, offset, detail });
         }
         self.decide_through(last, Some(kind));

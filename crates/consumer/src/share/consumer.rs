@@ -179,9 +179,10 @@ impl ShareConsumer {
         if self.is_implicit() {
             return Err(misuse("Implicit acknowledgement of delivery is being used.".to_owned()));
         }
-        match self.held.decide(record, kind) {
-            true => Ok(()),
-            false => Err(misuse("The record cannot be acknowledged.".to_owned())),
+        if self.held.decide(record, kind) {
+            Ok(())
+        } else {
+            Err(misuse("The record cannot be acknowledged.".to_owned()))
         }
     }
 
@@ -192,7 +193,8 @@ impl ShareConsumer {
     /// still in flight. If a partition has an error, its records may be delivered again.
     pub async fn commit_sync(&mut self) -> Vec<(TopicPartition, Result<(), Error>)> {
         self.commit_async();
-        let (limit, started) = (self.shared.config.client.api_timeout, Instant::now());
+        let limit = self.shared.config.client.api_timeout;
+        let started = Instant::now();
         let mut results = Results::new();
         loop {
             merge(&mut results, self.report_completed());
@@ -267,7 +269,8 @@ impl ShareConsumer {
         let mut sessions = self.shared.sessions.lock();
         self.held.take_decided(Cause::Poll).into_iter().for_each(|decided| sessions.queue(decided));
         sessions.refresh_waiting(Instant::now());
-        let (mut records, mut requests) = (Vec::new(), Vec::new());
+        let mut records = Vec::new();
+        let mut requests = Vec::new();
         // Only the byte limit splits a partition's records, because `max.poll.records` is a soft
         // limit in batch-optimized mode.
         let mut budget = PollBudget::new(usize::MAX);

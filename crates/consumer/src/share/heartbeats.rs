@@ -48,7 +48,8 @@ pub(super) struct MemberState {
 
 impl Membership {
     pub(super) fn new() -> Self {
-        let (topics, assignment) = (BTreeSet::new(), BTreeSet::new());
+        let topics = BTreeSet::new();
+        let assignment = BTreeSet::new();
         let state = MemberState { topics, assignment, polled_at: Instant::now(), has_left: false };
         Self { state: Mutex::new(state), changed: Notify::new() }
     }
@@ -111,7 +112,9 @@ impl Heartbeats {
             Ok(response) => response,
             Err(error) => return self.failed(error),
         };
-        (self.epoch, self.reported, self.failures) = (response.member_epoch, Some(topics), 0);
+        self.epoch = response.member_epoch;
+        self.reported = Some(topics);
+        self.failures = 0;
         if let Some(assignment) = response.assignment {
             let partitions = assignment.topic_partitions.iter().flat_map(|topic| {
                 topic.partitions.iter().map(|partition| (topic.topic_id, *partition))
@@ -169,7 +172,8 @@ impl Heartbeats {
     }
 
     fn forget_membership(&mut self) {
-        (self.epoch, self.reported) = (JOINING, None);
+        self.epoch = JOINING;
+        self.reported = None;
         self.membership.state.lock().assignment.clear();
     }
 }

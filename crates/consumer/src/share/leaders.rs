@@ -48,7 +48,8 @@ impl Leaders {
             }
         }
         if is_complete && shared.cluster.is_fresh() {
-            (self.attempts, self.not_before) = (0, None);
+            self.attempts = 0;
+            self.not_before = None;
         } else if !self.is_refreshing.load(Ordering::Acquire) && self.resumes_at().is_none() {
             self.refresh(shared, member.topics.clone());
         }
@@ -67,7 +68,8 @@ impl Leaders {
         let pause = backoff.after(self.attempts, shared.cluster.random().next_u64());
         self.not_before = Some(Instant::now() + pause);
         self.is_refreshing.store(true, Ordering::Release);
-        let (shared, is_refreshing) = (Arc::clone(shared), Arc::clone(&self.is_refreshing));
+        let shared = Arc::clone(shared);
+        let is_refreshing = Arc::clone(&self.is_refreshing);
         self.task = Some(AbortOnDrop::new(async move {
             let names: Vec<&str> = topics.iter().map(String::as_str).collect();
             let named = Topics::Named { names: &names, create: shared.config.create_topics };

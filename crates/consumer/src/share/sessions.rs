@@ -229,9 +229,10 @@ impl Sessions {
             leaders.retain(|node, _| *node == self.last_node);
             // A long poll on one broker delays records from the others, so do not wait until every
             // broker has returned an empty response.
-            wait_max = match brokers > 1 && self.empty_fetches < brokers {
-                true => Duration::ZERO,
-                false => wait_max / u32::try_from(brokers).unwrap_or(u32::MAX),
+            wait_max = if brokers > 1 && self.empty_fetches < brokers {
+                Duration::ZERO
+            } else {
+                wait_max / u32::try_from(brokers).unwrap_or(u32::MAX)
             };
         }
         let fetches = leaders.into_iter().filter_map(|(node, partitions)| {
@@ -257,7 +258,8 @@ impl Sessions {
         let Some(InFlight { acknowledgements, is_fetch }) = session.in_flight.take() else {
             return;
         };
-        let (number, is_closing) = (session.number, session.is_closing);
+        let number = session.number;
+        let is_closing = session.is_closing;
         let mut orphans = VecDeque::new();
         match &outcome {
             Ok(_) if epoch == FINAL_EPOCH => orphans = session.end(),

@@ -75,7 +75,8 @@ impl Shared {
     }
 
     async fn exchange(&self, request: &Request) -> Result<Response, Error> {
-        let (config, target) = (&self.config, Target::Node(request.node));
+        let config = &self.config;
+        let target = Target::Node(request.node);
         let Some(fetch) = &request.fetch else {
             let (message, versions) =
                 messages::acknowledge_request(config, &self.member_id, request);
@@ -93,7 +94,8 @@ impl Shared {
     /// Reports fetch errors. Acknowledgement errors are returned with the acknowledgement results
     /// instead.
     fn report_errors(&self, request: &Request, outcome: &Result<Response, Error>) {
-        let (group, node) = (&self.config.group_id, request.node);
+        let group = &self.config.group_id;
+        let node = request.node;
         let response = match outcome {
             Ok(response) => response,
             Err(error) => {

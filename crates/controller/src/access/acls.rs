@@ -48,7 +48,8 @@ impl Controller {
             .values()
             .filter_map(|record| Acl::from_record(record))
             .collect();
-        let (mut records, mut answers) = (Vec::new(), Vec::new());
+        let mut records = Vec::new();
+        let mut answers = Vec::new();
         for creation in &request.creations {
             let entry = checked(creation, self.metadata_version());
             answers.push(result(entry.as_ref().map(|_| ()).map_err(Clone::clone)));
@@ -204,8 +205,8 @@ fn read_filter(filter: &DeleteAclsFilter) -> Result<AclFilter, Refusal> {
     if AclFilter::from_codes(of_pattern).is_none() {
         return Err(Refusal::invalid_request("Unknown patternFilter."));
     }
-    let read = AclFilter::from_codes(codes);
-    let read = read.ok_or_else(|| Refusal::invalid_request("Unknown entryFilter."))?;
+    let read = AclFilter::from_codes(codes)
+        .ok_or_else(|| Refusal::invalid_request("Unknown entryFilter."))?;
     Ok(AclFilter {
         name: filter.resource_name_filter.clone(),
         principal: filter.principal_filter.clone(),

@@ -23,7 +23,8 @@ impl Controller {
         // Each entity gets one result. Its first entry takes effect even if a duplicate is
         // rejected.
         let mut places: BTreeMap<Entity, usize> = BTreeMap::new();
-        let (mut records, mut results) = (Vec::new(), Vec::new());
+        let mut records = Vec::new();
+        let mut results = Vec::new();
         for entry in &request.entries {
             let entity = parts_by_type(entry);
             if let Some(place) = places.get(&entity) {
@@ -110,9 +111,10 @@ fn check_entity(entity: &Entity) -> Result<(), Refusal> {
 
 fn check_value(entity: &Entity, key: &str, value: f64) -> Result<(), Refusal> {
     let refuse = |message: String| Err(Refusal::invalid_request(message));
-    let is_known = match entity.contains_key(IP) {
-        true => key == CONNECTION_CREATION_RATE,
-        false => QuotaKey::ALL.iter().any(|known| known.name() == key),
+    let is_known = if entity.contains_key(IP) {
+        key == CONNECTION_CREATION_RATE
+    } else {
+        QuotaKey::ALL.iter().any(|known| known.name() == key)
     };
     if !is_known {
         return refuse(format!("Invalid configuration key {key}"));
@@ -148,9 +150,11 @@ fn parts(entity: &Entity) -> Vec<EntityData> {
 
 /// Builds the error for a duplicate entity or quota key.
 fn twice(entity: &Entity) -> Refusal {
-    let parts =
-        entity.iter().map(|(kind, name)| format!("{kind}={}", name.as_deref().unwrap_or("null")));
-    let parts = parts.collect::<Vec<_>>().join(", ");
+    let parts = entity
+        .iter()
+        .map(|(kind, name)| format!("{kind}={}", name.as_deref().unwrap_or("null")))
+        .collect::<Vec<_>>()
+        .join(", ");
     let message = format!("Ignoring duplicate entity ClientQuotaEntity(entries={{{parts}}})");
     Refusal::invalid_request(message)
 }

@@ -29,8 +29,9 @@ impl Controller {
             None | Some("") => requester.clone(),
             Some(name) => Principal::new(kind, name),
         };
-        let renewers = request.renewers.iter();
-        let renewers: Vec<Principal> = renewers
+        let renewers: Vec<Principal> = request
+            .renewers
+            .iter()
             .map(|renewer| Principal::new(&renewer.principal_type, &renewer.principal_name))
             .collect();
         let response = CreateDelegationTokenResponse {
@@ -143,8 +144,10 @@ impl Controller {
 
     fn delegation_tokens(&self) -> Result<DelegationTokens, ErrorCode> {
         let server = &self.settings.server;
-        let secret = server.text("delegation.token.secret.key").filter(|secret| !secret.is_empty());
-        let secret = secret.ok_or(ErrorCode::DelegationTokenAuthDisabled)?;
+        let secret = server
+            .text("delegation.token.secret.key")
+            .filter(|secret| !secret.is_empty())
+            .ok_or(ErrorCode::DelegationTokenAuthDisabled)?;
         if self.metadata_version() < WITH_DELEGATION_TOKENS {
             return Err(ErrorCode::UnsupportedVersion);
         }
@@ -160,8 +163,9 @@ impl Controller {
         hmac: &[u8],
     ) -> Result<(DelegationTokens, &DelegationTokenRecord), ErrorCode> {
         let tokens = self.delegation_tokens()?;
-        let found = tokens.find(self.image.security.delegation_tokens.values(), hmac);
-        let found = found.ok_or(ErrorCode::DelegationTokenNotFound)?;
+        let found = tokens
+            .find(self.image.security.delegation_tokens.values(), hmac)
+            .ok_or(ErrorCode::DelegationTokenNotFound)?;
         Ok((tokens, found.as_ref()))
     }
 }

@@ -28,11 +28,13 @@ impl Controller {
         request: AlterUserScramCredentialsRequest,
     ) -> Outcome {
         let mut decided: BTreeMap<&str, Result<MetadataRecord, Refusal>> = BTreeMap::new();
-        let deletions = request.deletions.iter();
-        let deletions =
-            deletions.map(|deletion| (deletion.name.as_str(), self.delete_credential(deletion)));
-        let upsertions = request.upsertions.iter();
-        let upsertions = upsertions
+        let deletions = request
+            .deletions
+            .iter()
+            .map(|deletion| (deletion.name.as_str(), self.delete_credential(deletion)));
+        let upsertions = request
+            .upsertions
+            .iter()
             .map(|upsertion| (upsertion.name.as_str(), self.upsert_credential(upsertion)));
         for (user, decision) in deletions.chain(upsertions) {
             // Keep the first error for each user.
@@ -45,7 +47,8 @@ impl Controller {
                 })
                 .or_insert(decision);
         }
-        let (mut records, mut results) = (Vec::new(), Vec::new());
+        let mut records = Vec::new();
+        let mut results = Vec::new();
         for (user, decision) in decided {
             let outcome = decision.map(|record| records.push(record));
             let (error_code, error_message) = code_and_message(outcome);
@@ -91,7 +94,8 @@ impl Controller {
         if iterations > ITERATIONS_MAX {
             return unacceptable("Too many iterations");
         }
-        let (salted, salt) = (&upsertion.salted_password, &upsertion.salt);
+        let salted = &upsertion.salted_password;
+        let salt = &upsertion.salt;
         let credential = ScramCredential::from_salted_password(mechanism, salted, salt, iterations);
         let record = credential.to_record(mechanism, &upsertion.name);
         Ok(MetadataRecord::UserScramCredential(record))

@@ -43,7 +43,8 @@ fn create(lab: &mut Lab, creations: &[AclCreation]) -> (Vec<(i16, Option<String>
 #[test]
 fn entries_are_created_once() {
     let mut lab = Lab::new();
-    let (a, b) = (creation("a"), creation("b"));
+    let a = creation("a");
+    let b = creation("b");
     let fine = || (0, Some(String::new()));
     assert_eq!(create(&mut lab, &[a.clone(), a.clone(), b]), (vec![fine(), fine(), fine()], 2));
     assert_eq!(create(&mut lab, &[a]), (vec![fine()], 0));
@@ -222,7 +223,8 @@ fn quotas_are_set_changed_and_removed() {
 #[test]
 fn bad_quotas_are_refused_in_kafkas_words() {
     let mut lab = Lab::new();
-    let (user, ip) = ([("user", None)], [("ip", Some("127.0.0.1"))]);
+    let user = [("user", None)];
+    let ip = [("ip", Some("127.0.0.1"))];
     let rate = "consumer_byte_rate";
     let cases: [(&[(&str, Option<&str>)], Change<'_>, &str); 10] = [
         (&[], (rate, 1.0, false), "Invalid empty client quota entity"),

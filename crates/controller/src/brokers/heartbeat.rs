@@ -31,7 +31,8 @@ enum State {
 
 impl Controller {
     pub(crate) fn broker_heartbeat(&self, request: BrokerHeartbeatRequest, now: Millis) -> Outcome {
-        let (id, epoch) = (request.broker_id, request.broker_epoch);
+        let id = request.broker_id;
+        let epoch = request.broker_epoch;
         let known = self.check_broker_epoch(id, epoch).map(|()| self.image.broker(id));
         let broker = match known {
             Ok(Some(broker)) => broker,

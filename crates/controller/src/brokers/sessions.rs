@@ -90,7 +90,8 @@ impl Sessions {
                 session.assumed = true;
             }
             SessionTouch::Heard { epoch, at, .. } => {
-                (session.heard, session.assumed) = (Some((epoch, at)), false);
+                session.heard = Some((epoch, at));
+                session.assumed = false;
                 session.returning = None;
             }
             SessionTouch::Followed { offset, .. } => session.followed = offset,
@@ -101,7 +102,10 @@ impl Sessions {
                 session.heard = session.heard.map(|(epoch, _)| (epoch, LONG_AGO));
             }
             SessionTouch::Returning { was_clean, .. } => session.returning = Some(was_clean),
-            SessionTouch::Ended { .. } => (session.heard, session.returning) = (None, None),
+            SessionTouch::Ended { .. } => {
+                session.heard = None;
+                session.returning = None;
+            }
         }
     }
 }

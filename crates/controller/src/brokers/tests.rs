@@ -115,7 +115,8 @@ fn brokers_that_are_reported_gone_are_fenced_and_register_again_at_once() {
 fn brokers_with_many_partitions_are_fenced_in_steps() {
     let mut lab = Lab::with_brokers(&[1, 2]);
     let count = PARTITIONS_PER_STEP_MAX + 1;
-    let (both, alone): (&[i32], &[i32]) = (&[1, 2], &[1]);
+    let both: &[i32] = &[1, 2];
+    let alone: &[i32] = &[1];
     lab.topic("t", &vec![both; count]);
     lab.topic("alone", &[alone]);
     lab.now += 5_000;
@@ -162,14 +163,16 @@ fn steps(lab: &mut Lab) -> Vec<usize> {
 fn brokers_with_many_partitions_leave_and_return_in_steps() {
     let mut lab = Lab::with_brokers(&[1, 2]);
     let count = 2 * PARTITIONS_PER_STEP_MAX + 1;
-    let (both, alone): (&[i32], &[i32]) = (&[1, 2], &[1]);
+    let both: &[i32] = &[1, 2];
+    let alone: &[i32] = &[1];
     lab.topic("alone", &vec![alone; count]);
     lab.topic("t", &[both]);
     assert!(!lab.heartbeat(1, true).should_shut_down);
     lab.heartbeat(2, false);
     assert!(!lab.heartbeat(1, true).should_shut_down, "it still leads partitions");
     // The next controller continues the work.
-    let (settings, image) = (lab.controller.settings.clone(), lab.controller.image().clone());
+    let settings = lab.controller.settings.clone();
+    let image = lab.controller.image().clone();
     lab.controller = crate::controller::Controller::from_image(settings, image);
     lab.run(crate::request::Request::activate([0, 0]));
     assert_eq!(steps(&mut lab), [PARTITIONS_PER_STEP_MAX, 2, 0]);
@@ -181,7 +184,8 @@ fn brokers_with_many_partitions_leave_and_return_in_steps() {
     assert_eq!(lab.register(1, 2, epoch), 0);
     lab.heartbeat(1, false);
     assert_eq!(lab.controller.index.led_by(1).count(), PARTITIONS_PER_STEP_MAX);
-    let (settings, image) = (lab.controller.settings.clone(), lab.controller.image().clone());
+    let settings = lab.controller.settings.clone();
+    let image = lab.controller.image().clone();
     lab.controller = crate::controller::Controller::from_image(settings, image);
     lab.run(crate::request::Request::activate([0, 0]));
     assert_eq!(steps(&mut lab), [PARTITIONS_PER_STEP_MAX, 1]);

@@ -27,7 +27,8 @@ impl Controller {
     ) -> Outcome {
         let name = |of: &AlterConfigsResource| (of.resource_type, of.resource_name.clone());
         let alter = |resource: &AlterConfigsResource| self.alter_resource(resource);
-        let (resources, validate_only) = (&request.resources, request.validate_only);
+        let resources = &request.resources;
+        let validate_only = request.validate_only;
         let (records, responses) = self.alter_each(resources, validate_only, name, alter, answer);
         Outcome::new(records, IncrementalAlterConfigsResponse { responses, ..Default::default() })
     }
@@ -41,11 +42,13 @@ impl Controller {
         alter: impl Fn(&Resource) -> Result<Vec<MetadataRecord>, Refusal>,
         answer: impl Fn(&Resource, Result<(), Refusal>) -> Response,
     ) -> (Vec<MetadataRecord>, Vec<Response>) {
-        let (mut records, mut responses) = (Vec::new(), Vec::new());
+        let mut records = Vec::new();
+        let mut responses = Vec::new();
         for (resource, is_repeated) in once_each(resources, name) {
-            let outcome = match is_repeated {
-                true => Err(Refusal::invalid_request("Duplicate resource.")),
-                false => alter(resource),
+            let outcome = if is_repeated {
+                Err(Refusal::invalid_request("Duplicate resource."))
+            } else {
+                alter(resource)
             };
             responses.push(answer(resource, outcome.map(|written| records.extend(written))));
             if records.len() > RECORDS_PER_REQUEST_MAX {

@@ -305,7 +305,8 @@ mod tests {
 
     #[test]
     fn a_bad_value_behind_a_good_one_surfaces_when_the_good_one_goes() {
-        let (file, good) = (values(&[]), values(&[("log.retention.ms", "5")]));
+        let file = values(&[]);
+        let good = values(&[("log.retention.ms", "5")]);
         let bad = values(&[("log.retention.ms", "0")]);
         let own = Layers { broker: Some(&good), cluster: None, file: &file };
         assert_eq!(validate(own, "", &bad), Ok(()));

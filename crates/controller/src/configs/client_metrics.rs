@@ -59,11 +59,12 @@ fn validate_interval(value: &str) -> Result<(), Refusal> {
 /// Rejects empty list items. The list itself may be empty.
 fn require_items(name: &str, value: &str) -> Result<(), Refusal> {
     let is_empty = |item: &str| item.trim().is_empty();
-    match !is_empty(value) && value.split(',').any(is_empty) {
-        true => Err(super::rules::invalid_config(format!(
+    if !is_empty(value) && value.split(',').any(is_empty) {
+        Err(super::rules::invalid_config(format!(
             "Configuration '{name}' values must not be empty."
-        ))),
-        false => Ok(()),
+        )))
+    } else {
+        Ok(())
     }
 }
 

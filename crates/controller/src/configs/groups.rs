@@ -137,7 +137,8 @@ fn validate_bounds(
     number: i64,
     bounds: (Option<i64>, Option<i64>),
 ) -> Result<(), String> {
-    let (least, most) = (bounds.0.unwrap_or(i64::MIN), bounds.1.unwrap_or(i64::MAX));
+    let least = bounds.0.unwrap_or(i64::MIN);
+    let most = bounds.1.unwrap_or(i64::MAX);
     if (least..=most).contains(&number) {
         return Ok(());
     }

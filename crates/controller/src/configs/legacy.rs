@@ -16,7 +16,8 @@ impl Controller {
     pub(crate) fn alter_configs(&self, request: AlterConfigsRequest) -> Outcome {
         let name = |of: &AlterConfigsResource| (of.resource_type, of.resource_name.clone());
         let replace = |resource: &AlterConfigsResource| self.replace_values(resource);
-        let (resources, validate_only) = (&request.resources, request.validate_only);
+        let resources = &request.resources;
+        let validate_only = request.validate_only;
         let (records, responses) = self.alter_each(resources, validate_only, name, replace, answer);
         Outcome::new(records, AlterConfigsResponse { responses, ..Default::default() })
     }
@@ -32,15 +33,18 @@ impl Controller {
             .iter()
             .map(|config| (config.name.as_str(), config.value.as_ref()))
             .collect();
-        let set = by_name.iter().filter(|(name, value)| {
-            current.get(**name) != **value || resource.kind == ResourceType::Broker
-        });
-        let set = set.map(|(name, value)| ((*name).to_owned(), value.cloned()));
+        let set = by_name
+            .iter()
+            .filter(|(name, value)| {
+                current.get(**name) != **value || resource.kind == ResourceType::Broker
+            })
+            .map(|(name, value)| ((*name).to_owned(), value.cloned()));
         // Keep the bucket ID. The controller sets it, so a client that replaces its own settings
         // does not include it.
-        let dropped =
-            current.keys().filter(|name| !by_name.contains_key(name.as_str()) && *name != STORE_ID);
-        let dropped = dropped.map(|name| (name.clone(), None));
+        let dropped = current
+            .keys()
+            .filter(|name| !by_name.contains_key(name.as_str()) && *name != STORE_ID)
+            .map(|name| (name.clone(), None));
         self.write(&resource, set.chain(dropped).collect())
     }
 }

@@ -291,7 +291,8 @@ fn requests_for_more_than_ten_thousand_records_are_refused() {
     let named = |count: usize| (0..count).map(|index| format!("listener.name.n{index}.value"));
     for (count, code) in [(10_000, 0), (10_001, 44)] {
         let config = |name| AlterableConfig { name, value: text("1"), ..Default::default() };
-        let (resource_type, resource_name) = (BROKER, "1".to_owned());
+        let resource_type = BROKER;
+        let resource_name = "1".to_owned();
         let configs = named(count).map(config).collect();
         let resource =
             AlterConfigsResource { resource_type, resource_name, configs, ..Default::default() };

@@ -162,7 +162,8 @@ impl PartitionChange<'_> {
         let keep = |ids: &[i32]| -> Vec<i32> {
             ids.iter().copied().filter(|id| !self.removing.contains(id)).collect()
         };
-        let (isr, replicas) = (keep(&self.isr), keep(&self.replicas));
+        let isr = keep(&self.isr);
+        let replicas = keep(&self.replicas);
         let in_sync = |ids: &[i32]| ids.iter().all(|id| isr.contains(id));
         let shrinks = self.adding.len() < self.removing.len();
         if !self.removing.is_empty() && (isr.is_empty() || replicas.is_empty())

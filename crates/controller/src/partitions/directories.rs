@@ -32,9 +32,11 @@ impl Controller {
             return refuse(ErrorCode::BrokerIdNotRegistered);
         };
         let mut records = Vec::new();
-        let directories = request.directories.into_iter();
-        let directories = directories.map(|wanted| self.assign(broker, wanted, &mut records));
-        let directories = directories.collect();
+        let directories = request
+            .directories
+            .into_iter()
+            .map(|wanted| self.assign(broker, wanted, &mut records))
+            .collect();
         Outcome::new(records, AssignReplicasToDirsResponse { directories, ..Default::default() })
     }
 

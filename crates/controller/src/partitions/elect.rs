@@ -52,8 +52,11 @@ impl Controller {
         election: Election,
     ) -> Result<MetadataRecord, Refusal> {
         let unknown = |message: String| Refusal::new(ErrorCode::UnknownTopicOrPartition, message);
-        let topic = self.image.topics.by_name(name);
-        let topic = topic.ok_or_else(|| unknown(format!("No such topic as {name}")))?;
+        let topic = self
+            .image
+            .topics
+            .by_name(name)
+            .ok_or_else(|| unknown(format!("No such topic as {name}")))?;
         let partition = topic
             .partition(index)
             .ok_or_else(|| unknown(format!("No such partition as {name}-{index}")))?;

@@ -230,7 +230,8 @@ impl Controller {
         change: impl Fn(PartitionKey, ElectionRules, &'a PartitionImage) -> Option<PartitionChange<'a>>,
         now: Millis,
     ) -> (Vec<MetadataRecord>, Option<LookDue>) {
-        let (mut records, mut last) = (Vec::new(), LastTopic::default());
+        let mut records = Vec::new();
+        let mut last = LastTopic::default();
         let mut elect = |key: PartitionKey| {
             let (topic, rules) = last.of(self, key.0)?;
             let change = change(key, rules, topic.partition(key.1)?)?;

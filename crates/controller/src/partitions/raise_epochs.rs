@@ -42,8 +42,10 @@ impl Controller {
         topic_id: Uuid,
         requested: &PartitionData,
     ) -> Result<PartitionImage, ErrorCode> {
-        let partition = self.image.partition(topic_id, requested.partition_index);
-        let partition = partition.ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let partition = self
+            .image
+            .partition(topic_id, requested.partition_index)
+            .ok_or(ErrorCode::UnknownTopicOrPartition)?;
         if requested.partition_epoch != partition.partition_epoch {
             return Err(ErrorCode::InvalidUpdateVersion);
         }

@@ -37,14 +37,14 @@ impl Controller {
         for topic in &request.topics {
             let mut partitions = Vec::new();
             for target in &topic.partitions {
-                let outcome = self.reassign(&topic.name, target, allow_factor_change);
-                let outcome = outcome.and_then(|record| {
-                    if record.is_some() && records.len() >= RECORDS_PER_REQUEST_MAX {
-                        return Err(Refusal::silent(ErrorCode::UnknownServerError));
-                    }
-                    records.extend(record.map(MetadataRecord::PartitionChange));
-                    Ok(())
-                });
+                let outcome =
+                    self.reassign(&topic.name, target, allow_factor_change).and_then(|record| {
+                        if record.is_some() && records.len() >= RECORDS_PER_REQUEST_MAX {
+                            return Err(Refusal::silent(ErrorCode::UnknownServerError));
+                        }
+                        records.extend(record.map(MetadataRecord::PartitionChange));
+                        Ok(())
+                    });
                 let (error_code, error_message) = code_and_message(outcome);
                 partitions.push(ReassignablePartitionResponse {
                     partition_index: target.partition_index,
@@ -73,9 +73,11 @@ impl Controller {
         allow_factor_change: bool,
     ) -> Result<Option<PartitionChangeRecord>, Refusal> {
         let unknown = |message: String| Refusal::new(ErrorCode::UnknownTopicOrPartition, message);
-        let topic = self.image.topics.by_name(name);
-        let topic =
-            topic.ok_or_else(|| unknown(format!("Unable to find a topic named {name}.")))?;
+        let topic = self
+            .image
+            .topics
+            .by_name(name)
+            .ok_or_else(|| unknown(format!("Unable to find a topic named {name}.")))?;
         let index = target.partition_index;
         let partition = topic
             .partition(index)
@@ -99,7 +101,8 @@ impl Controller {
         let keep = |ids: &[i32]| -> Vec<i32> {
             ids.iter().copied().filter(|id| !partition.adding.contains(id)).collect()
         };
-        let (mut isr, replicas) = (keep(&partition.isr), keep(&partition.replicas));
+        let mut isr = keep(&partition.isr);
+        let replicas = keep(&partition.replicas);
         let unclean_allowed = self.unclean_election_enabled(&topic.name);
         if isr.is_empty() {
             let first = replicas.first().copied().ok_or_else(|| {
@@ -172,8 +175,8 @@ impl Controller {
                 }
             }
         }
-        let topics = open.into_iter().filter_map(|(id, partitions)| self.ongoing(id, &partitions));
-        let topics = topics.collect();
+        let topics =
+            open.into_iter().filter_map(|(id, partitions)| self.ongoing(id, &partitions)).collect();
         Outcome::answer(ListPartitionReassignmentsResponse {
             error_message: None,
             topics,

@@ -78,7 +78,8 @@ impl Controller {
         for partition in self.image.diskless_topics().flat_map(|topic| topic.partitions.values()) {
             *load.entry(partition.leader).or_default() += 1;
         }
-        let (mut records, mut topics) = (Vec::new(), Vec::new());
+        let mut records = Vec::new();
+        let mut topics = Vec::new();
         for topic in request.topics {
             let partitions = topic.partitions.iter().map(|wanted| {
                 let key = (topic.topic_id, wanted.partition_index);

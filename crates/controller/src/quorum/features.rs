@@ -42,11 +42,12 @@ impl Controller {
                 });
             }
         }
-        let results = request.feature_updates.iter().filter(|_| version < 2);
-        let results = results.map(|update| UpdatableFeatureResult {
-            feature: update.feature.clone(),
-            error_message: Some(ErrorCode::None.name().to_owned()),
-            ..Default::default()
+        let results = request.feature_updates.iter().filter(|_| version < 2).map(|update| {
+            UpdatableFeatureResult {
+                feature: update.feature.clone(),
+                error_message: Some(ErrorCode::None.name().to_owned()),
+                ..Default::default()
+            }
         });
         let response = UpdateFeaturesResponse {
             error_message: None,
@@ -65,7 +66,8 @@ impl Controller {
         version: i16,
         records: &mut Vec<MetadataRecord>,
     ) -> Result<(), Refusal> {
-        let (name, level) = (update.feature.as_str(), update.max_version_level);
+        let name = update.feature.as_str();
+        let level = update.max_version_level;
         let invalid = |reason: &str| {
             let message = format!("Invalid update version {level} for feature {name}. {reason}");
             Refusal::new(ErrorCode::InvalidUpdateVersion, message)
@@ -140,7 +142,8 @@ impl Controller {
     ) -> Result<(), Refusal> {
         let refuse = |message: String| Err(Refusal::new(ErrorCode::InvalidUpdateVersion, message));
         if next.name().is_none() {
-            let (min, max) = (MetadataVersion::MIN.0, MetadataVersion::LATEST.0);
+            let min = MetadataVersion::MIN.0;
+            let max = MetadataVersion::LATEST.0;
             return refuse(format!(
                 "Invalid metadata.version {}. Valid versions are from {min} to {max}.",
                 next.0

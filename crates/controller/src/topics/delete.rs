@@ -116,7 +116,8 @@ fn sort_out(
     request: DeleteTopicsRequest,
     responses: &mut Vec<DeletableTopicResult>,
 ) -> (Given<String>, Given<Uuid>) {
-    let (mut names, mut ids) = (Given::new(), Given::new());
+    let mut names = Given::new();
+    let mut ids = Given::new();
     for name in request.topic_names {
         names.add(name);
     }

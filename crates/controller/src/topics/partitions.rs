@@ -28,8 +28,9 @@ impl Controller {
             if repeated.set.contains(name) {
                 continue;
             }
-            let outcome = self.added_partitions(topic, records.len(), draw, &mut mutations);
-            let outcome = outcome.map(|added| records.extend(added));
+            let outcome = self
+                .added_partitions(topic, records.len(), draw, &mut mutations)
+                .map(|added| records.extend(added));
             results.push(result(name, outcome));
         }
         for name in repeated.order {

@@ -75,7 +75,8 @@ impl Placement {
     /// Creates a placement over the brokers that accept new replicas.
     pub fn new(image: &MetadataImage, draw: &mut Draw) -> Self {
         let mut racks: BTreeMap<Option<&str>, Rack> = BTreeMap::new();
-        let (mut brokers, mut unfenced) = (0, 0);
+        let mut brokers = 0;
+        let mut unfenced = 0;
         for broker in image.brokers.values().filter(|broker| takes_replicas(broker)) {
             let rack = racks.entry(broker.rack.as_deref()).or_default();
             brokers += 1;
@@ -98,8 +99,7 @@ impl Placement {
     /// Rejects a replication factor that these brokers cannot satisfy.
     pub fn check(&self, replication_factor: i16) -> Result<usize, Refusal> {
         let refuse = |message: String| Refusal::new(ErrorCode::InvalidReplicationFactor, message);
-        let wanted = usize::try_from(replication_factor).ok().filter(|wanted| *wanted > 0);
-        let wanted = wanted.ok_or_else(|| {
+        let wanted = usize::try_from(replication_factor).ok().filter(|wanted| *wanted > 0).ok_or_else(|| {
             refuse(format!(
                 "Invalid replication factor {replication_factor}: the replication factor must be positive."
             ))

@@ -67,7 +67,8 @@ impl CoordinatorShard for GroupShard {
         header: &BatchHeader,
         record: records::Record,
     ) -> Result<Option<Record>, Box<dyn Error + Send + Sync>> {
-        let (producer_id, producer_epoch) = (header.producer_id, header.producer_epoch);
+        let producer_id = header.producer_id;
+        let producer_epoch = header.producer_epoch;
         let producer = ProducerEpoch { producer_id, producer_epoch };
         if header.attributes.is_control() {
             if !header.has_producer_id() {
@@ -105,9 +106,11 @@ impl CoordinatorShard for GroupShard {
     fn writes_in_transaction(request: &Request) -> Option<Record> {
         match &request.body {
             Body::TxnOffsetCommit(request) => {
-                let (producer_id, producer_epoch) = (request.producer_id, request.producer_epoch);
+                let producer_id = request.producer_id;
+                let producer_epoch = request.producer_epoch;
                 let producer = ProducerEpoch { producer_id, producer_epoch };
-                let (key, value) = (Default::default(), Some(Default::default()));
+                let key = Default::default();
+                let value = Some(Default::default());
                 Some(Record::TransactionalOffset { producer, key, value })
             }
             Body::EndTransaction(ended) => Some(Record::EndTransaction(*ended)),

@@ -34,7 +34,8 @@ fn committed(group: i32, partitions: i32) -> bytes::Bytes {
 
 #[tokio::test]
 async fn large_partition_loads_completely_in_pieces() {
-    let (groups, partitions) = (1_000, 20);
+    let groups = 1_000;
+    let partitions = 20;
     let mut fixture = Fixture::new();
     fixture.create("t", 1, &[]);
     fixture.create_replicated(OFFSETS_TOPIC, 1, &[], &[BROKER], &[BROKER]);

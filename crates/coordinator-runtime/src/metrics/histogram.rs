@@ -70,7 +70,8 @@ impl Histogram {
                 let part_us = (upper_us - lower_us) as f64 * wanted / within.max(1.0);
                 return Duration::from_micros(lower_us + part_us as u64);
             }
-            (wanted, lower_us) = (wanted - within, upper_us);
+            wanted = wanted - within;
+            lower_us = upper_us;
         }
         Duration::from_micros(lower_us)
     }
@@ -96,7 +97,8 @@ mod tests {
 
     #[test]
     fn quantiles_count_only_later_observations() {
-        let (all, earlier) = (Histogram::default(), Histogram::default());
+        let all = Histogram::default();
+        let earlier = Histogram::default();
         all.add(Duration::from_secs(9));
         assert_eq!(all.quantile_since(&earlier, 0.99), Duration::from_secs(1));
         earlier.add_all(&all);

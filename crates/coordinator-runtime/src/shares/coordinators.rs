@@ -59,7 +59,8 @@ impl ShareCoordinators {
 
     /// Handles one partition of a request.
     pub async fn outcome<R: StateRequest>(&self, key: PartitionKey, part: R::Part) -> R::Outcome {
-        let (name, partition) = (key.to_string(), key.partition);
+        let name = key.to_string();
+        let partition = key.partition;
         let answer = self.ask(&name, R::question(key, part)).await;
         let answer =
             answer.and_then(|answer| R::answer(answer).ok_or(ErrorCode::UnknownServerError));
@@ -72,9 +73,12 @@ impl ShareCoordinators {
     /// topics were deleted. Must be called in metadata log order.
     pub fn metadata_changed(&self, image: &Arc<MetadataImage>, has_deleted: bool) {
         *self.shard().metadata.lock() = Arc::clone(image);
-        let request = || match has_deleted {
-            true => Request::TopicsDeleted(Arc::clone(image)),
-            false => Request::Metadata(Arc::clone(image)),
+        let request = || {
+            if has_deleted {
+                Request::TopicsDeleted(Arc::clone(image))
+            } else {
+                Request::Metadata(Arc::clone(image))
+            }
         };
         for queue in self.all() {
             if !queue.send_internal(request()) {

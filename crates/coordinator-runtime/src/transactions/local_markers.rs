@@ -139,8 +139,8 @@ impl LocalMarkers {
         if topic == OFFSETS_TOPIC {
             // The group coordinator must write this marker, because it also updates the
             // coordinator's state.
-            let pending = self.groups.begin_to_end_transaction(*index, *ended);
-            let pending = pending.map_err(of_partition)?;
+            let pending =
+                self.groups.begin_to_end_transaction(*index, *ended).map_err(of_partition)?;
             let answered = pending.map(|answered| {
                 let answer = answered.unwrap_or(Err(ErrorCode::NotCoordinator));
                 answer.map(drop).map_err(of_partition)
@@ -149,8 +149,11 @@ impl LocalMarkers {
         }
         let ProducerEpoch { producer_id, producer_epoch } = ended.producer;
         let now_ms = self.clock.now_ms();
-        let batch = ended.marker().batch(producer_id, producer_epoch, now_ms);
-        let batch = batch.map(BytesMut::freeze).map_err(|_| ErrorCode::InvalidRequest)?;
+        let batch = ended
+            .marker()
+            .batch(producer_id, producer_epoch, now_ms)
+            .map(BytesMut::freeze)
+            .map_err(|_| ErrorCode::InvalidRequest)?;
         let append = Append {
             origin: AppendOrigin::Coordinator,
             required_acks: -1,

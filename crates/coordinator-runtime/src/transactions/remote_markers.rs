@@ -112,11 +112,14 @@ mod tests {
             assert!(RemoteMarkers::add(&mut request, &marker(producer_id, topic, partition)));
         }
         let named = |marker: &WritableTxnMarker| {
-            let topics = marker.topics.iter();
-            let topics = topics.map(|topic| (topic.name.clone(), topic.partition_indexes.clone()));
+            let topics = marker
+                .topics
+                .iter()
+                .map(|topic| (topic.name.clone(), topic.partition_indexes.clone()));
             (marker.producer_id, topics.collect::<Vec<_>>())
         };
-        let (a, b) = ("a".to_owned(), "b".to_owned());
+        let a = "a".to_owned();
+        let b = "b".to_owned();
         let expected =
             [(7, vec![(a.clone(), vec![0, 2]), (b, vec![1])]), (8, vec![(a, vec![2, 5])])];
         assert_eq!(request.markers.iter().map(named).collect::<Vec<_>>(), expected);

@@ -68,7 +68,8 @@ impl CoordinatorShard for TransactionShard {
 }
 
 fn write_markers(context: &ShardContext<TransactionShard>, markers: Markers) {
-    let (writer, queue) = (Arc::clone(&context.shard.markers), context.queue.clone());
+    let writer = Arc::clone(&context.shard.markers);
+    let queue = context.queue.clone();
     // Use the epoch in which this shard was loaded, so that partitions can fence it. The
     // partition's current epoch may already be higher.
     let coordinator_epoch = context.leader_epoch;

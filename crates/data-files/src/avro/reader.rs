@@ -58,8 +58,8 @@ impl<'a> Reader<'a> {
     }
 
     fn block(&mut self) -> Result<Block, Error> {
-        let count = u64::try_from(read_long(&mut self.rest)?);
-        let count = count.map_err(|_| Error::unreadable("a count is negative"))?;
+        let count = u64::try_from(read_long(&mut self.rest)?)
+            .map_err(|_| Error::unreadable("a count is negative"))?;
         let compressed = read_bytes(&mut self.rest)?;
         if read_fixed(&mut self.rest, 16)? != self.sync_marker {
             return Err(Error::unreadable("a block does not end with the sync marker"));

@@ -159,7 +159,9 @@ fn read<T: DataType>(
     rows_max: usize,
     convert: impl Fn(T::T) -> Option<Value>,
 ) -> Result<Batch, Error> {
-    let (mut definitions, mut repetitions, mut values) = (Vec::new(), Vec::new(), Vec::new());
+    let mut definitions = Vec::new();
+    let mut repetitions = Vec::new();
+    let mut values = Vec::new();
     let (row_count, _, level_count) = reader
         .read_records(rows_max, Some(&mut definitions), Some(&mut repetitions), &mut values)
         .map_err(Error::unreadable)?;
@@ -171,8 +173,11 @@ fn read<T: DataType>(
             definition: level(&definitions, index),
         })
         .collect();
-    let values = values.into_iter().map(convert).collect::<Option<_>>();
-    let values = values.ok_or_else(|| Error::unreadable("a value is not of its column's type"))?;
+    let values = values
+        .into_iter()
+        .map(convert)
+        .collect::<Option<_>>()
+        .ok_or_else(|| Error::unreadable("a value is not of its column's type"))?;
     Ok(Batch { row_count, levels, values })
 }
 

@@ -7,7 +7,8 @@ fn list(element: Field) -> Type {
 
 fn schema() -> Schema {
     let decimal = |precision| Primitive::Decimal { precision, scale: 2 };
-    let (milliseconds, microseconds) = (TimeUnit::Milliseconds, TimeUnit::Microseconds);
+    let milliseconds = TimeUnit::Milliseconds;
+    let microseconds = TimeUnit::Microseconds;
     let primitives = [
         Primitive::Boolean,
         Primitive::Int,
@@ -86,7 +87,8 @@ fn draw(field: &Field, state: &mut u64) -> Value {
 }
 
 fn rows(count: usize) -> Vec<Vec<Value>> {
-    let (schema, mut state) = (schema(), 1);
+    let schema = schema();
+    let mut state = 1;
     (0..count)
         .map(|_| schema.fields.iter().map(|field| draw(field, &mut state)).collect())
         .collect()
@@ -135,8 +137,8 @@ fn file_without_rows_is_a_file() {
 fn refused_row_leaves_no_trace() {
     let rows = rows(2);
     let options = Options::default();
-    let (mut plain, mut tried) =
-        (Writer::new(schema(), &options).unwrap(), Writer::new(schema(), &options).unwrap());
+    let mut plain = Writer::new(schema(), &options).unwrap();
+    let mut tried = Writer::new(schema(), &options).unwrap();
     let entries = vec![(Value::String("a".to_owned()), Value::Null), (Value::Null, Value::Null)];
     let bad = [Value::Long(i64::MIN), Value::Null, Value::Map(entries)];
     for row in &rows {

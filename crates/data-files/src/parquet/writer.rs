@@ -118,7 +118,8 @@ impl Writer {
             self.end_row_group().map_err(Error::unwritable)?;
         }
         self.file.finish().map_err(Error::unwritable)?;
-        let (rest, bytes) = (self.take(), self.written_bytes());
+        let rest = self.take();
+        let bytes = self.written_bytes();
         Ok((rest, Summary { row_count: self.row_count, bytes, leaves: self.leaves }))
     }
 

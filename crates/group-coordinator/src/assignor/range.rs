@@ -31,7 +31,8 @@ pub(super) fn assign(spec: &GroupSpec) -> BTreeMap<String, Assignment> {
         .into_iter()
         .map(|(topic, count)| {
             let partitions = spec.partition_count(topic);
-            let (each, extra) = (partitions / count, partitions % count);
+            let each = partitions / count;
+            let extra = partitions % count;
             (topic, Shares { partitions, each, extra, next: 0 })
         })
         .collect();

@@ -122,7 +122,8 @@ fn different_subscriptions_are_balanced_as_far_as_possible() {
     let first = Assignor::Uniform.assign(&spec);
     check(&spec, &first);
     let shares = sizes(&first);
-    let (least, most) = (shares.iter().min(), shares.iter().max());
+    let least = shares.iter().min();
+    let most = shares.iter().max();
     assert!(most.zip(least).is_some_and(|(most, least)| most - least <= 2), "{shares:?}");
     keep_assignments(&mut spec, &first);
     assert_eq!(Assignor::Uniform.assign(&spec), first);
@@ -154,9 +155,12 @@ fn every_sequence_of_changes_is_balanced() {
             let names: Vec<String> = (0..=below(6)).map(|_| format!("m{}", below(9))).collect();
             let sets: Vec<Vec<u8>> = names
                 .iter()
-                .map(|_| match same {
-                    true => all.clone(),
-                    false => all.iter().copied().filter(|_| below(2) == 0).collect(),
+                .map(|_| {
+                    if same {
+                        all.clone()
+                    } else {
+                        all.iter().copied().filter(|_| below(2) == 0).collect()
+                    }
                 })
                 .collect();
             let members: Vec<(&str, &[u8])> =

@@ -20,11 +20,14 @@ struct Quotas {
 pub(super) fn assign(spec: &GroupSpec) -> BTreeMap<String, Assignment> {
     let Some(first) = spec.members.values().next() else { return BTreeMap::new() };
     let topics = &first.topics;
-    let all = topics.iter().flat_map(|topic| {
-        (0..spec.partition_count(topic)).map(move |partition| (*topic, partition))
-    });
-    let all: Vec<(Uuid, i32)> = all.collect();
-    let (count, members) = (all.len(), spec.members.len());
+    let all: Vec<(Uuid, i32)> = topics
+        .iter()
+        .flat_map(|topic| {
+            (0..spec.partition_count(topic)).map(move |partition| (*topic, partition))
+        })
+        .collect();
+    let count = all.len();
+    let members = spec.members.len();
     let mut quotas =
         Quotas { each: count / members, extra: count % members, members_left: members };
     let mut free: BTreeSet<(Uuid, i32)> = all.into_iter().collect();

@@ -130,9 +130,10 @@ pub(crate) fn validate_join(config: &Config, request: &JoinGroupRequest) -> Resu
         return Err(ErrorCode::InvalidGroupId);
     }
     let allowed = config.group_min_session_timeout_ms..=config.group_max_session_timeout_ms;
-    match allowed.contains(&request.session_timeout_ms) {
-        true => Ok(()),
-        false => Err(ErrorCode::InvalidSessionTimeout),
+    if allowed.contains(&request.session_timeout_ms) {
+        Ok(())
+    } else {
+        Err(ErrorCode::InvalidSessionTimeout)
     }
 }
 

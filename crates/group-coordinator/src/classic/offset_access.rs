@@ -56,10 +56,7 @@ impl ClassicGroup {
             return Ok(());
         }
         self.validate_member(&request.member_id, instance_id)?;
-        match generation == self.generation {
-            true => Ok(()),
-            false => Err(ErrorCode::IllegalGeneration),
-        }
+        if generation == self.generation { Ok(()) } else { Err(ErrorCode::IllegalGeneration) }
     }
 
     /// Checks that OffsetDelete is allowed. An active group of consumers allows it for topics that

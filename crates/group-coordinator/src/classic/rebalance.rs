@@ -72,7 +72,8 @@ impl<'a> Draft<'a> {
 
     /// Records in the history that the rebalance is complete.
     pub(crate) fn end_rebalance(&mut self) {
-        let (generation, members) = (self.group.generation, self.group.members.len());
+        let generation = self.group.generation;
+        let members = self.group.members.len();
         self.events.push(Event::Ended { at: self.now, generation, members });
     }
 

@@ -74,10 +74,7 @@ pub(crate) fn validate_sync(caller: &Caller, request: &SyncGroupRequest) -> Resu
     {
         return Err(ErrorCode::InconsistentGroupProtocol);
     }
-    match request.group_id.is_empty() {
-        true => Err(ErrorCode::InvalidGroupId),
-        false => Ok(()),
-    }
+    if request.group_id.is_empty() { Err(ErrorCode::InvalidGroupId) } else { Ok(()) }
 }
 
 fn differ(said: &Option<String>, known: &Option<String>) -> bool {

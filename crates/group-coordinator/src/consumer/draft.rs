@@ -77,7 +77,8 @@ impl<'a> Draft<'a> {
             events.extend(causes.into_iter().map(Event::Caused));
         }
         if !self.records.is_empty() && !self.is_rebalancing() {
-            let (generation, members) = (self.group.epoch, self.group.members.len());
+            let generation = self.group.epoch;
+            let members = self.group.members.len();
             events.push(Event::Ended { at: self.now, generation, members });
         }
         events
@@ -202,7 +203,8 @@ impl<'a> Draft<'a> {
     }
 
     fn regex_key(&self, regex: &str) -> ConsumerGroupRegularExpressionKey {
-        let (group_id, regular_expression) = (self.group_id(), regex.to_owned());
+        let group_id = self.group_id();
+        let regular_expression = regex.to_owned();
         ConsumerGroupRegularExpressionKey { group_id, regular_expression }
     }
 
@@ -215,19 +217,22 @@ impl<'a> Draft<'a> {
     }
 
     fn forget_current(&mut self, member_id: &str) {
-        let (group_id, member_id) = (self.group_id(), member_id.to_owned());
+        let group_id = self.group_id();
+        let member_id = member_id.to_owned();
         let key = ConsumerGroupCurrentMemberAssignmentKey { group_id, member_id };
         self.write(ConsumerRecord::CurrentMember(Entry { key, value: None }));
     }
 
     fn forget_target(&mut self, member_id: &str) {
-        let (group_id, member_id) = (self.group_id(), member_id.to_owned());
+        let group_id = self.group_id();
+        let member_id = member_id.to_owned();
         let key = ConsumerGroupTargetAssignmentMemberKey { group_id, member_id };
         self.write(ConsumerRecord::TargetMember(Entry { key, value: None }));
     }
 
     fn forget_subscription(&mut self, member_id: &str) {
-        let (group_id, member_id) = (self.group_id(), member_id.to_owned());
+        let group_id = self.group_id();
+        let member_id = member_id.to_owned();
         let key = ConsumerGroupMemberMetadataKey { group_id, member_id };
         self.write(ConsumerRecord::Member(Entry { key, value: None }));
     }

@@ -58,9 +58,10 @@ impl Draft<'_> {
     fn drop_idle_timers(&mut self, overdue: &BTreeSet<String>) {
         let due: Vec<String> = self.group.soft.due(self.now).map(|(id, _)| id.clone()).collect();
         for member_id in due.iter().filter(|member_id| !overdue.contains(*member_id)) {
-            match self.group.members.contains_key(member_id) {
-                true => self.group.soft.set(member_id, |timers| timers.revocation = None),
-                false => self.group.soft.forget(member_id),
+            if self.group.members.contains_key(member_id) {
+                self.group.soft.set(member_id, |timers| timers.revocation = None)
+            } else {
+                self.group.soft.forget(member_id)
             }
         }
     }

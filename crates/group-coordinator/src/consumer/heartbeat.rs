@@ -147,9 +147,10 @@ impl Draft<'_> {
         request: &ConsumerGroupHeartbeatRequest,
     ) -> Result<ConsumerGroupHeartbeatResponse, Refusal> {
         self.check_room(&request.member_id)?;
-        let member_id = match request.member_id.is_empty() {
-            true => random_member_id(caller),
-            false => request.member_id.clone(),
+        let member_id = if request.member_id.is_empty() {
+            random_member_id(caller)
+        } else {
+            request.member_id.clone()
         };
         let before = self.find_member(&member_id, request)?;
         let mut updated = before.clone();
@@ -178,7 +179,8 @@ impl Draft<'_> {
         let deadline = self.after(settings.session_timeout_ms);
         self.group.soft.set(&member_id, |timers| {
             timers.session = Some(deadline);
-            (timers.join, timers.sync) = (None, None);
+            timers.join = None;
+            timers.sync = None;
         });
         let is_full_request = request.member_epoch == 0 || is_full(request);
         let assignment =
@@ -282,7 +284,8 @@ fn update(member: &mut Member, caller: &Caller, request: &ConsumerGroupHeartbeat
 /// Validates the member epoch. The previous epoch is also accepted if the member merely missed the
 /// response with the new epoch.
 fn check_epoch(member: &Member, request: &ConsumerGroupHeartbeatRequest) -> Result<(), Refusal> {
-    let (received, known) = (request.member_epoch, member.epoch);
+    let received = request.member_epoch;
+    let known = member.epoch;
     let is_lost_answer = received == member.previous_epoch
         && request.topic_partitions.as_ref().is_some_and(|claimed| is_within(claimed, member));
     if received == 0 || received == known || received < known && is_lost_answer {

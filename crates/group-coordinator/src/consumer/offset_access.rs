@@ -43,9 +43,10 @@ impl OlderEpoch {
 }
 
 fn stale(member: &Member) -> ErrorCode {
-    match member.uses_classic_protocol() {
-        true => ErrorCode::IllegalGeneration,
-        false => ErrorCode::StaleMemberEpoch,
+    if member.uses_classic_protocol() {
+        ErrorCode::IllegalGeneration
+    } else {
+        ErrorCode::StaleMemberEpoch
     }
 }
 

@@ -114,7 +114,8 @@ impl Draft<'_> {
         if !has_subscription_changed && member.is_reconciled_to(self.group.target_epoch) {
             return Ok(member);
         }
-        let (target, subscribed) = (self.group.target_of(member_id), self.topic_ids(&member));
+        let target = self.group.target_of(member_id);
+        let subscribed = self.topic_ids(&member);
         let reconciliation = Reconciliation {
             target_epoch: self.group.target_epoch,
             target: &target,

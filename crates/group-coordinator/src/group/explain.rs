@@ -27,18 +27,19 @@ impl GroupCoordinator {
     fn explanation_of(&self, group: &Group, now: Millis) -> GroupExplanation {
         // Histories use monotonic time, so that a wall-clock jump does not affect durations.
         let rebalances =
-            self.history_of(group.id()).into_iter().flat_map(|history| history.rebalances());
-        let rebalances = rebalances.map(|rebalance| Rebalance {
-            began_at_ms: self.wall_time(rebalance.began_at_ms),
-            ..rebalance.clone()
-        });
-        let topics = self.offsets().of_group(group.id()).into_iter().flatten();
-        let topics = topics.map(|(topic, partitions)| {
-            let offsets = partitions.iter().map(|(partition, committed)| {
-                self.explain(group, topic, *partition, committed, now)
+            self.history_of(group.id()).into_iter().flat_map(|history| history.rebalances()).map(
+                |rebalance| Rebalance {
+                    began_at_ms: self.wall_time(rebalance.began_at_ms),
+                    ..rebalance.clone()
+                },
+            );
+        let topics =
+            self.offsets().of_group(group.id()).into_iter().flatten().map(|(topic, partitions)| {
+                let offsets = partitions.iter().map(|(partition, committed)| {
+                    self.explain(group, topic, *partition, committed, now)
+                });
+                ExplainedTopic { name: topic.clone(), offsets: offsets.collect() }
             });
-            ExplainedTopic { name: topic.clone(), offsets: offsets.collect() }
-        });
         GroupExplanation {
             known_since_ms: self.started_at().map_or(NONE, |at| self.wall_time(at)),
             rebalances: rebalances.collect(),

@@ -52,7 +52,8 @@ fn streams_group(epoch: i32) -> Record {
 
 /// A member with epoch 3, and a topology that reads `topic`.
 fn streams_member() -> [Record; 4] {
-    let (group_id, member_id) = (GROUP.to_owned(), MEMBER.to_owned());
+    let group_id = GROUP.to_owned();
+    let member_id = MEMBER.to_owned();
     let member = StreamsGroupMemberMetadataKey { group_id: group_id.clone(), member_id };
     let topology = StreamsGroupTopologyValue {
         subtopologies: vec![Subtopology {

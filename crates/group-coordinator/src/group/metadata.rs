@@ -167,8 +167,8 @@ impl Metadata {
         for index in 0..count {
             bytes.extend(index.to_le_bytes());
             let replicas = topic.partition(index).map_or(&[][..], |partition| &partition.replicas);
-            let racks = replicas.iter().filter_map(|id| self.image.broker(*id)?.rack.as_deref());
-            let mut racks: Vec<&str> = racks.collect();
+            let mut racks: Vec<&str> =
+                replicas.iter().filter_map(|id| self.image.broker(*id)?.rack.as_deref()).collect();
             racks.sort_unstable();
             for rack in racks {
                 bytes.extend(units(rack).to_le_bytes());

@@ -51,8 +51,5 @@ impl Request {
 }
 
 fn require_name(group_id: &str) -> Result<(), ErrorCode> {
-    match group_id.is_empty() {
-        true => Err(ErrorCode::InvalidGroupId),
-        false => Ok(()),
-    }
+    if group_id.is_empty() { Err(ErrorCode::InvalidGroupId) } else { Ok(()) }
 }

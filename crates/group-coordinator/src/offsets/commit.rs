@@ -34,8 +34,8 @@ impl GroupCoordinator {
         request: OffsetCommitRequest,
         now: Millis,
     ) -> Decision<Self> {
-        let permitted = self.permit_commit(caller, &request);
-        let permitted = permitted
+        let permitted = self
+            .permit_commit(caller, &request)
             .and_then(|permit| self.check_partitions(&permit, &request.topics).map(|()| permit));
         let permit = match permitted {
             Ok(permit) => permit,

@@ -75,8 +75,8 @@ impl Committed {
     /// Carries over the rate samples from `previous`, the commit that this commit replaces.
     fn follow(&mut self, previous: &mut Self) {
         let before = previous.samples.take();
-        let (from, to) =
-            ((previous.committed_at, previous.offset), (self.committed_at, self.offset));
+        let from = (previous.committed_at, previous.offset);
+        let to = (self.committed_at, self.offset);
         self.samples = Samples::after(before, from, to);
     }
 }
@@ -177,12 +177,12 @@ impl Offsets {
 
     /// Returns tombstones for all of a group's offsets.
     pub(crate) fn tombstones_of(&self, group_id: &str) -> impl Iterator<Item = Record> {
-        let committed = self.of_group(group_id).into_iter().flatten();
-        let committed = committed.flat_map(move |(topic, partitions)| {
-            partitions
-                .keys()
-                .map(move |partition| Record::offset_tombstone(group_id, topic, *partition))
-        });
+        let committed =
+            self.of_group(group_id).into_iter().flatten().flat_map(move |(topic, partitions)| {
+                partitions
+                    .keys()
+                    .map(move |partition| Record::offset_tombstone(group_id, topic, *partition))
+            });
         let pending = self.pending.of_group(group_id);
         let only_pending = pending
             .filter(move |(topic, index)| self.get(group_id, topic, *index).is_none())

@@ -111,11 +111,12 @@ impl GroupCoordinator {
     fn forget(&self, is_gone: impl Fn(&str, Uuid) -> bool) -> Decision<Self> {
         let mut decision = Decision::nothing();
         for group in self.groups() {
-            let committed = self.offsets().of_group(group.id()).into_iter().flatten();
-            let committed = committed.flat_map(|(topic, partitions)| {
-                let gone = partitions.iter().filter(|(_, each)| is_gone(topic, each.topic_id));
-                gone.map(|(index, _)| (topic.as_str(), *index))
-            });
+            let committed = self.offsets().of_group(group.id()).into_iter().flatten().flat_map(
+                |(topic, partitions)| {
+                    let gone = partitions.iter().filter(|(_, each)| is_gone(topic, each.topic_id));
+                    gone.map(|(index, _)| (topic.as_str(), *index))
+                },
+            );
             let mut gone: BTreeSet<(&str, i32)> = committed.collect();
             gone.extend(self.offsets().pending().gone(group.id(), &is_gone));
             let tombstone = |(topic, index)| Record::offset_tombstone(group.id(), topic, index);
@@ -126,9 +127,10 @@ impl GroupCoordinator {
 }
 
 fn outcome(group: &Group, topic: OffsetDeleteRequestTopic) -> OffsetDeleteResponseTopic {
-    let error = match group.is_subscribed_to(&topic.name) {
-        true => ErrorCode::GroupSubscribedToTopic,
-        false => ErrorCode::None,
+    let error = if group.is_subscribed_to(&topic.name) {
+        ErrorCode::GroupSubscribedToTopic
+    } else {
+        ErrorCode::None
     };
     let partitions = topic
         .partitions

@@ -155,8 +155,9 @@ impl Offsets {
             named => named,
         };
         let fetch = |index: &i32| {
-            let committed = self.get(group_id, &topic.name, *index);
-            let committed = committed.filter(|known| is_same_topic(known.topic_id, wanted));
+            let committed = self
+                .get(group_id, &topic.name, *index)
+                .filter(|known| is_same_topic(known.topic_id, wanted));
             response_partition(*index, committed)
         };
         OffsetFetchResponseTopics {
@@ -168,8 +169,7 @@ impl Offsets {
     }
 
     fn fetch_all(&self, group_id: &str, metadata: &Metadata) -> Vec<OffsetFetchResponseTopics> {
-        let topics = self.of_group(group_id).into_iter().flatten();
-        let topics = topics.map(|(name, partitions)| {
+        let topics = self.of_group(group_id).into_iter().flatten().map(|(name, partitions)| {
             let current = metadata.id_of(name).unwrap_or_default();
             OffsetFetchResponseTopics {
                 name: name.clone(),

@@ -356,11 +356,13 @@ fn offsets_applied_together_equal_those_applied_one_by_one() {
         offset("two", "b", 1, 15),
     ];
     let harness = Harness::new(Config::default());
-    let (mut together, mut one_by_one) = (harness.subject.start(), harness.subject.start());
+    let mut together = harness.subject.start();
+    let mut one_by_one = harness.subject.start();
     together.apply_all((0..).zip(&records));
     (0..).zip(&records).for_each(|(offset, record)| one_by_one.apply(offset, record));
-    let committed = together.committed_offsets();
-    let committed = committed.map(|each| (each.group_id, each.topic, each.partition, each.offset));
+    let committed = together
+        .committed_offsets()
+        .map(|each| (each.group_id, each.topic, each.partition, each.offset));
     assert_eq!(
         committed.collect::<Vec<_>>(),
         [("one", "a", 0, 11), ("one", "a", 1, 12), ("one", "b", 0, 13), ("two", "b", 1, 15)]

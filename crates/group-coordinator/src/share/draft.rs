@@ -79,14 +79,16 @@ impl<'a> Draft<'a> {
     }
 
     pub(super) fn write_member(&mut self, member: &Member) {
-        let (group_id, member_id) = (self.group_id(), member.id.clone());
+        let group_id = self.group_id();
+        let member_id = member.id.clone();
         let key = ShareGroupMemberMetadataKey { group_id, member_id };
         let value = Some(member.subscription_record());
         self.write(ShareRecord::Member(Entry { key, value }));
     }
 
     pub(super) fn write_current(&mut self, member: &Member) {
-        let (group_id, member_id) = (self.group_id(), member.id.clone());
+        let group_id = self.group_id();
+        let member_id = member.id.clone();
         let key = ShareGroupCurrentMemberAssignmentKey { group_id, member_id };
         let value = Some(member.assignment_record());
         self.write(ShareRecord::CurrentMember(Entry { key, value }));
@@ -102,7 +104,8 @@ impl<'a> Draft<'a> {
             topic_partitions: topics.collect(),
             ..Default::default()
         };
-        let (group_id, member_id) = (self.group_id(), member_id.to_owned());
+        let group_id = self.group_id();
+        let member_id = member_id.to_owned();
         let key = ShareGroupTargetAssignmentMemberKey { group_id, member_id };
         self.write(ShareRecord::TargetMember(Entry { key, value: Some(value) }));
     }
@@ -135,19 +138,22 @@ impl<'a> Draft<'a> {
     }
 
     fn forget_current(&mut self, member_id: &str) {
-        let (group_id, member_id) = (self.group_id(), member_id.to_owned());
+        let group_id = self.group_id();
+        let member_id = member_id.to_owned();
         let key = ShareGroupCurrentMemberAssignmentKey { group_id, member_id };
         self.write(ShareRecord::CurrentMember(Entry { key, value: None }));
     }
 
     fn forget_target(&mut self, member_id: &str) {
-        let (group_id, member_id) = (self.group_id(), member_id.to_owned());
+        let group_id = self.group_id();
+        let member_id = member_id.to_owned();
         let key = ShareGroupTargetAssignmentMemberKey { group_id, member_id };
         self.write(ShareRecord::TargetMember(Entry { key, value: None }));
     }
 
     fn forget_subscription(&mut self, member_id: &str) {
-        let (group_id, member_id) = (self.group_id(), member_id.to_owned());
+        let group_id = self.group_id();
+        let member_id = member_id.to_owned();
         let key = ShareGroupMemberMetadataKey { group_id, member_id };
         self.write(ShareRecord::Member(Entry { key, value: None }));
     }

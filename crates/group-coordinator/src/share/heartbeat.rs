@@ -163,7 +163,8 @@ impl Draft<'_> {
     fn reconcile(&mut self, member: &Member, has_changed: bool) -> Arc<Member> {
         let mut next = member.clone();
         if member.epoch != self.group.target_epoch {
-            (next.previous_epoch, next.epoch) = (member.epoch, self.group.target_epoch);
+            next.previous_epoch = member.epoch;
+            next.epoch = self.group.target_epoch;
         } else if !has_changed {
             return Arc::new(next);
         }
@@ -171,12 +172,11 @@ impl Draft<'_> {
         let target = self.group.target.get(&member.id).cloned().unwrap_or_default();
         let is_subscribed =
             |topic| self.metadata.name_of(topic).is_some_and(|name| member.topics.contains(name));
-        next.assigned = match target.keys().all(|topic| is_subscribed(*topic)) {
-            true => target,
-            false => {
-                let topics = target.iter().filter(|(topic, _)| is_subscribed(**topic));
-                Arc::new(topics.map(|(topic, partitions)| (*topic, partitions.clone())).collect())
-            }
+        next.assigned = if target.keys().all(|topic| is_subscribed(*topic)) {
+            target
+        } else {
+            let topics = target.iter().filter(|(topic, _)| is_subscribed(**topic));
+            Arc::new(topics.map(|(topic, partitions)| (*topic, partitions.clone())).collect())
         };
         if next != *member {
             self.write_current(&next);
@@ -200,20 +200,22 @@ fn update(member: &mut Member, caller: &Caller, request: &ShareGroupHeartbeatReq
 /// Validates the member epoch. The previous epoch is also accepted, because the response with the
 /// new epoch may have been lost.
 fn check_epoch(member: &Member, received: i32) -> Result<(), Refusal> {
-    let (known, previous) = (member.epoch, member.previous_epoch);
+    let known = member.epoch;
+    let previous = member.previous_epoch;
     if received == 0 || received == known || received < known && received == previous {
         return Ok(());
     }
-    let message = match received > known {
-        true => format!(
+    let message = if received > known {
+        format!(
             "The share group member has a greater member epoch ({received}) than the one known by the group \
              coordinator ({known}). The member must abandon all its partitions and rejoin."
-        ),
-        false => format!(
+        )
+    } else {
+        format!(
             "The share group member has a smaller member epoch ({received}) than the one known by the group \
              coordinator ({known}), and it does not match the previous member epoch ({previous}). The member must \
              abandon all its partitions and rejoin."
-        ),
+        )
     };
     Err(Refusal::new(ErrorCode::FencedMemberEpoch, message))
 }

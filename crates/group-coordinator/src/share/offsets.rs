@@ -134,9 +134,10 @@ impl GroupCoordinator {
 }
 
 fn require_empty(group: &ShareGroup) -> Result<&ShareGroup, Refusal> {
-    match group.is_empty() {
-        true => Ok(group),
-        false => Err(Refusal::new(ErrorCode::NonEmptyGroup, "The group is not empty.")),
+    if group.is_empty() {
+        Ok(group)
+    } else {
+        Err(Refusal::new(ErrorCode::NonEmptyGroup, "The group is not empty."))
     }
 }
 

@@ -114,14 +114,14 @@ fn describe(harness: &mut Harness) -> DescribedGroup {
 
 /// Returns each member's partitions.
 fn assigned(harness: &mut Harness) -> BTreeMap<String, Vec<(String, i32)>> {
-    let members = describe(harness).members.into_iter();
-    let members = members.map(|member| {
+    let members = describe(harness).members.into_iter().map(|member| {
         let topics = member.assignment.topic_partitions.into_iter();
-        let partitions = topics.flat_map(|topic| {
-            let name = topic.topic_name;
-            topic.partitions.into_iter().map(move |partition| (name.clone(), partition))
-        });
-        let mut partitions: Vec<_> = partitions.collect();
+        let mut partitions: Vec<_> = topics
+            .flat_map(|topic| {
+                let name = topic.topic_name;
+                topic.partitions.into_iter().map(move |partition| (name.clone(), partition))
+            })
+            .collect();
         partitions.sort_unstable();
         (member.member_id, partitions)
     });
@@ -422,8 +422,8 @@ fn log_of_kafka_is_read() {
     let Some(Group::Share(group)) = harness.machine().group("shared") else { panic!("no group") };
     assert_eq!((group.epoch, group.target_epoch, group.members.len()), (3, 3, 2));
     let member = |client_id: &str| {
-        let member = group.members.values().find(|member| member.client_id == client_id);
-        let member = member.expect("a member");
+        let member =
+            group.members.values().find(|member| member.client_id == client_id).expect("a member");
         assert_eq!((member.epoch, member.previous_epoch), (3, 2));
         let topics: Vec<&str> = member.topics.iter().map(String::as_str).collect();
         (topics, member.assigned.values().map(|partitions| partitions.len()).sum::<usize>())
@@ -431,9 +431,8 @@ fn log_of_kafka_is_read() {
     assert_eq!(member("one"), (vec!["orders"], 1));
     assert_eq!(member("two"), (vec!["bills", "orders"], 2));
     let state = group.state_partitions.as_ref().expect("partitions");
-    let initialized =
-        state.initialized.values().map(|topic| (&*topic.name, topic.partitions.len()));
-    let mut initialized: Vec<_> = initialized.collect();
+    let mut initialized: Vec<_> =
+        state.initialized.values().map(|topic| (&*topic.name, topic.partitions.len())).collect();
     initialized.sort_unstable();
     assert_eq!(initialized, [("bills", 1), ("orders", 2)]);
     assert_eq!((state.initializing.len(), state.deleting.len()), (0, 0));

@@ -136,7 +136,8 @@ impl ClassicGroupRun {
     /// Stops injecting faults and runs until the group is stable.
     pub(super) fn heal(&mut self) {
         super::end_faults(&mut self.harness);
-        let (mut rest, mut stable_rounds) = (None, 0);
+        let mut rest = None;
+        let mut stable_rounds = 0;
         for round in 0.. {
             let history = self.harness.machine().history_of(GROUP);
             assert!(round < 2_000, "never stable: {:?} {history:?}", self.clients);
@@ -189,8 +190,12 @@ impl ClassicGroupRun {
             }
             owned.extend(positions.keys());
         }
-        let alive = self.clients.iter().filter(|client| !client.is_dead);
-        let alive: BTreeSet<&str> = alive.map(|client| client.member_id.as_str()).collect();
+        let alive: BTreeSet<&str> = self
+            .clients
+            .iter()
+            .filter(|client| !client.is_dead)
+            .map(|client| client.member_id.as_str())
+            .collect();
         let group = self.harness.runner.machine().group(GROUP);
         let has_ghosts = matches!(group, Some(Group::Classic(group))
             if !group.members().map(|member| member.id.as_str()).eq(alive.iter().copied()));
@@ -253,7 +258,8 @@ impl ClassicGroupRun {
         match self.clients[index].phase.clone() {
             Phase::Out => {
                 let client = &self.clients[index];
-                let (version, request) = (client.join_version, client.join_request());
+                let version = client.join_version;
+                let request = client.join_request();
                 let asked = self.ask_maybe_twice(version, Body::JoinGroup(request), faults);
                 if let Some(token) = asked {
                     self.clients[index].phase = Phase::Joining(token);

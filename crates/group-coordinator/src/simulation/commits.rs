@@ -207,8 +207,8 @@ impl Account {
             let kept = self.committed.get(partition).map_or(0, |(_, offset)| *offset);
             assert!(kept >= *acknowledged, "partition {partition} lost {acknowledged}");
         }
-        let known = coordinator.committed_offsets();
-        let known: Vec<(i32, i64)> = known.map(|each| (each.partition, each.offset)).collect();
+        let known: Vec<(i32, i64)> =
+            coordinator.committed_offsets().map(|each| (each.partition, each.offset)).collect();
         let said = self.committed.iter().map(|(partition, (_, offset))| (*partition, *offset));
         assert_eq!(known, said.collect::<Vec<_>>(), "the coordinator's offsets match the log");
     }

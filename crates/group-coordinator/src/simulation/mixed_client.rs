@@ -105,7 +105,8 @@ impl MixedClient {
         match &mut self.protocol {
             Protocol::Classic(phase) => *phase = Classic::Out,
             Protocol::Consumer { target, needs_full_heartbeat } => {
-                (*target, *needs_full_heartbeat) = (None, true)
+                *target = None;
+                *needs_full_heartbeat = true
             }
         }
     }

@@ -43,7 +43,8 @@ impl MixedGroup {
             generation: client.epoch,
             positions: client.positions.clone(),
         };
-        let (producer, memberships_lost) = (client.producer, client.memberships_lost);
+        let producer = client.producer;
+        let memberships_lost = client.memberships_lost;
         let is_transactional = faults && client.transaction.is_none() && self.dice.one_in(3);
         if faults && self.dice.one_in(8) {
             return self.late.push(Late { index, memberships_lost, commit, is_transactional });
@@ -54,7 +55,8 @@ impl MixedGroup {
         if is_transactional {
             match result {
                 None | Some(ErrorCode::None) => {
-                    let (positions, is_acknowledged) = (commit.positions, result.is_some());
+                    let positions = commit.positions;
+                    let is_acknowledged = result.is_some();
                     self.clients[index].transaction =
                         Some(Transaction { positions, is_acknowledged });
                 }

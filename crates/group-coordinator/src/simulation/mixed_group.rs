@@ -156,7 +156,8 @@ impl MixedGroup {
     pub(super) fn heal(&mut self) {
         super::end_faults(&mut self.harness);
         self.harness.set_topics(&[(TOPIC, PARTITIONS_MAX)]);
-        let (mut rest, mut stable_rounds) = (None, 0);
+        let mut rest = None;
+        let mut stable_rounds = 0;
         for round in 0.. {
             let history = self.harness.machine().history_of(GROUP);
             assert!(round < 2_000, "never stable: {:?} {history:?}", self.clients);
@@ -175,7 +176,8 @@ impl MixedGroup {
             }
         }
         for index in 0..self.clients.len() {
-            let (before, works) = (self.commits, !self.clients[index].owned.is_empty());
+            let before = self.commits;
+            let works = !self.clients[index].owned.is_empty();
             self.commit(index, false);
             assert!(self.commits > before || !works, "a settled member can commit");
         }

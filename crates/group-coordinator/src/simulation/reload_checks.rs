@@ -57,9 +57,10 @@ fn clean(log: &[Record], end: usize, is_late: bool) -> Vec<usize> {
             }
             Record::EndTransaction(ended) => {
                 let written = open.remove(&ended.producer.producer_id).unwrap_or_default();
-                match ended.is_commit {
-                    true => drop(committed.insert(place, written)),
-                    false => aborted.extend(written),
+                if ended.is_commit {
+                    drop(committed.insert(place, written))
+                } else {
+                    aborted.extend(written)
                 }
             }
             _ => {}
@@ -78,8 +79,10 @@ fn clean(log: &[Record], end: usize, is_late: bool) -> Vec<usize> {
         let written = committed.get(place).into_iter().flatten();
         is_late && !written.clone().any(|place| kept.contains(place))
     };
-    let markers = (0..end).filter(|place| matches!(log[*place], Record::EndTransaction(_)));
-    let markers: BTreeSet<usize> = markers.filter(|place| !is_empty(place)).collect();
+    let markers: BTreeSet<usize> = (0..end)
+        .filter(|place| matches!(log[*place], Record::EndTransaction(_)))
+        .filter(|place| !is_empty(place))
+        .collect();
     let is_left = |place: &usize| kept.contains(place) || markers.contains(place);
     (0..end).filter(is_left).chain(end..log.len()).collect()
 }

@@ -164,7 +164,8 @@ impl ShareGroupRun {
             self.set_topics();
         }
         if self.dice.one_in(3) {
-            let (fails, is_lost) = (self.dice.one_in(5), self.dice.one_in(6));
+            let fails = self.dice.one_in(5);
+            let is_lost = self.dice.one_in(6);
             self.answer_state_request(fails, is_lost);
         }
         if self.dice.one_in(8) && !self.late.is_empty() {
@@ -308,13 +309,15 @@ impl ShareGroupRun {
             assert_eq!(client.epoch, described.assignment_epoch);
             client.assigned.iter().for_each(|one| *owners.entry(*one).or_default() += 1);
         }
-        let all = TOPICS.into_iter().zip(self.partitions);
-        let all: BTreeSet<_> = all
+        let all: BTreeSet<_> = TOPICS
+            .into_iter()
+            .zip(self.partitions)
             .flat_map(|(topic, count)| (0..count).map(move |index| (topic_id(topic), index)))
             .collect();
         assert!(owners.keys().eq(&all), "every partition is read: {owners:?}");
         let shares = self.clients.iter().map(|client| client.assigned.len());
-        let (least, most) = (shares.clone().min(), shares.max());
+        let least = shares.clone().min();
+        let most = shares.max();
         if self.clients.len() <= all.len() {
             assert!(owners.values().all(|owners| *owners == 1), "{owners:?}");
             assert!(most <= least.map(|least| least + 1), "{least:?} to {most:?}");

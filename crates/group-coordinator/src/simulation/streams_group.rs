@@ -102,7 +102,8 @@ impl StreamsGroupRun {
     pub(super) fn heal(&mut self) {
         super::end_faults(&mut self.harness);
         self.harness.set_topics(&TOPICS);
-        let (mut rest, mut stable_rounds) = (None, 0);
+        let mut rest = None;
+        let mut stable_rounds = 0;
         for round in 0.. {
             assert!(round < 2_000, "never stable: {:?}", self.clients);
             self.harness.pass(if stable_rounds > 0 { HEARTBEAT_MS } else { 500 });

@@ -37,8 +37,8 @@ impl Draft<'_> {
         }
         self.take_offsets(request)?;
         let configs = self.settings.assignment_configs();
-        let (has_other_topics, has_other_state) =
-            (hash != self.group.metadata_hash, validated != self.group.validated_topology);
+        let has_other_topics = hash != self.group.metadata_hash;
+        let has_other_state = validated != self.group.validated_topology;
         if has_other_topics || has_other_state {
             self.note(
                 CauseKind::TopicsChanged,

@@ -38,9 +38,10 @@ impl GroupCoordinator {
     ) -> Decision<Self> {
         let groups = request.group_ids.iter().map(|group_id| match self.group(group_id) {
             Some(Group::Streams(group)) => DescribedGroup {
-                topology_description_status: match request.include_topology_description {
-                    true => NOT_STORED,
-                    false => 0,
+                topology_description_status: if request.include_topology_description {
+                    NOT_STORED
+                } else {
+                    0
                 },
                 ..group.described()
             },

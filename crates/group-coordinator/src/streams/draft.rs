@@ -41,7 +41,8 @@ pub(crate) struct Draft<'a> {
 
 impl<'a> Draft<'a> {
     pub(super) fn new(coordinator: &'a GroupCoordinator, now: Millis, group: StreamsGroup) -> Self {
-        let (config, metadata) = (coordinator.config(), coordinator.metadata());
+        let config = coordinator.config();
+        let metadata = coordinator.metadata();
         Self {
             config,
             metadata,
@@ -76,7 +77,8 @@ impl<'a> Draft<'a> {
         }
         let is_at_rest = || matches!(self.group.state(), State::Stable | State::Empty);
         if !self.records.is_empty() && is_at_rest() {
-            let (generation, members) = (self.group.epoch, self.group.members.len());
+            let generation = self.group.epoch;
+            let members = self.group.members.len();
             events.push(Event::Ended { at: self.now, generation, members });
         }
         events
@@ -139,14 +141,16 @@ impl<'a> Draft<'a> {
     }
 
     pub(super) fn write_member(&mut self, member: &Member) {
-        let (group_id, member_id) = (self.group_id(), member.id.clone());
+        let group_id = self.group_id();
+        let member_id = member.id.clone();
         let key = StreamsGroupMemberMetadataKey { group_id, member_id };
         let value = Some(member.metadata_record());
         self.write(StreamsRecord::Member(Entry { key, value }));
     }
 
     pub(super) fn write_current(&mut self, member: &Member) {
-        let (group_id, member_id) = (self.group_id(), member.id.clone());
+        let group_id = self.group_id();
+        let member_id = member.id.clone();
         let key = StreamsGroupCurrentMemberAssignmentKey { group_id, member_id };
         let value = Some(member.assignment_record());
         self.write(StreamsRecord::CurrentMember(Entry { key, value }));
@@ -159,7 +163,8 @@ impl<'a> Draft<'a> {
             warmup_tasks: listed(&target.warmup),
             ..StreamsGroupTargetAssignmentMemberValue::default()
         };
-        let (group_id, member_id) = (self.group_id(), member_id.to_owned());
+        let group_id = self.group_id();
+        let member_id = member_id.to_owned();
         let key = StreamsGroupTargetAssignmentMemberKey { group_id, member_id };
         self.write(StreamsRecord::TargetMember(Entry { key, value: Some(value) }));
     }
@@ -184,19 +189,22 @@ impl<'a> Draft<'a> {
     }
 
     fn forget_current(&mut self, member_id: &str) {
-        let (group_id, member_id) = (self.group_id(), member_id.to_owned());
+        let group_id = self.group_id();
+        let member_id = member_id.to_owned();
         let key = StreamsGroupCurrentMemberAssignmentKey { group_id, member_id };
         self.write(StreamsRecord::CurrentMember(Entry { key, value: None }));
     }
 
     fn forget_target(&mut self, member_id: &str) {
-        let (group_id, member_id) = (self.group_id(), member_id.to_owned());
+        let group_id = self.group_id();
+        let member_id = member_id.to_owned();
         let key = StreamsGroupTargetAssignmentMemberKey { group_id, member_id };
         self.write(StreamsRecord::TargetMember(Entry { key, value: None }));
     }
 
     fn forget_metadata(&mut self, member_id: &str) {
-        let (group_id, member_id) = (self.group_id(), member_id.to_owned());
+        let group_id = self.group_id();
+        let member_id = member_id.to_owned();
         let key = StreamsGroupMemberMetadataKey { group_id, member_id };
         self.write(StreamsRecord::Member(Entry { key, value: None }));
     }

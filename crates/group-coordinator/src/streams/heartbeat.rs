@@ -102,7 +102,8 @@ impl Draft<'_> {
         request: &StreamsGroupHeartbeatRequest,
     ) -> Result<StreamsHeartbeat, Refusal> {
         let joins = request.member_epoch == 0;
-        let (was_empty, is_new) = (self.group.is_empty(), self.group.topology.is_none());
+        let was_empty = self.group.is_empty();
+        let is_new = self.group.topology.is_none();
         let reported = reported_tasks(request);
         let member = self.find_member(request, reported.as_ref())?;
         let updated = update(&member, caller, request);

@@ -63,7 +63,8 @@ impl StreamsGroup {
             std::cmp::Ordering::Equal => Ok(None),
             std::cmp::Ordering::Greater => Err(ErrorCode::StaleMemberEpoch),
             std::cmp::Ordering::Less => {
-                let (member, topology) = (Arc::clone(member), self.topology.clone());
+                let member = Arc::clone(member);
+                let topology = self.topology.clone();
                 Ok(Some(OlderEpoch { member, topology, epoch }))
             }
         }
@@ -82,9 +83,10 @@ impl StreamsGroup {
             return Ok(());
         }
         let member = member_id.and_then(|id| self.member(id));
-        match member.ok_or(ErrorCode::UnknownMemberId)?.epoch == epoch {
-            true => Ok(()),
-            false => Err(ErrorCode::StaleMemberEpoch),
+        if member.ok_or(ErrorCode::UnknownMemberId)?.epoch == epoch {
+            Ok(())
+        } else {
+            Err(ErrorCode::StaleMemberEpoch)
         }
     }
 }

@@ -131,8 +131,10 @@ impl Reconciliation<'_> {
         let (kept, lost): (BTreeMap<_, _>, BTreeMap<_, _>) =
             assigned.active.clone().into_iter().partition(|(task, _)| wanted.contains(task));
         let missing = wanted.iter().filter(|task| !kept.contains_key(*task));
-        let gained = missing.filter(|task| is_free(task));
-        let gained = gained.map(|task| (task.clone(), self.group.target_epoch)).collect();
+        let gained = missing
+            .filter(|task| is_free(task))
+            .map(|task| (task.clone(), self.group.target_epoch))
+            .collect();
         Change { kept, lost, gained }
     }
 

@@ -59,15 +59,17 @@ fn from_hex(text: &str) -> Option<Vec<u8>> {
 /// base-36 digits. The high byte of that number is 127 plus their sum, and the low byte is 127 plus
 /// their difference. A `U` prefix marks a non-ASCII pair, whose high byte is the byte itself.
 fn reveal(hidden: &str) -> Option<String> {
-    let (mut rest, mut bytes) = (hidden, Vec::new());
+    let mut rest = hidden;
+    let mut bytes = Vec::new();
     while !rest.is_empty() {
         let is_beyond_ascii = rest.starts_with('U');
         rest = rest.strip_prefix('U').unwrap_or(rest);
         let number = u32::from_str_radix(rest.get(..4)?, 36).ok()?;
         rest = &rest[4..];
-        bytes.push(match is_beyond_ascii {
-            true => u8::try_from(number >> 8).ok()?,
-            false => u8::try_from((number / 256 + number % 256).checked_sub(254)? / 2).ok()?,
+        bytes.push(if is_beyond_ascii {
+            u8::try_from(number >> 8).ok()?
+        } else {
+            u8::try_from((number / 256 + number % 256).checked_sub(254)? / 2).ok()?
         });
     }
     String::from_utf8(bytes).ok()

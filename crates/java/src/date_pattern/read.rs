@@ -70,9 +70,10 @@ impl Pattern {
             text = match item {
                 Item::Text(literal) => {
                     let (start, rest) = text.split_at_checked(literal.len())?;
-                    let is_same = match self.is_simple() {
-                        true => start == literal,
-                        false => start.eq_ignore_ascii_case(literal),
+                    let is_same = if self.is_simple() {
+                        start == literal
+                    } else {
+                        start.eq_ignore_ascii_case(literal)
                     };
                     is_same.then_some(rest)?
                 }
@@ -235,9 +236,10 @@ fn width((letter, count): (char, usize), following: &[Item], available: usize) -
         Item::Field(letter, count) if is_fixed(*letter, *count) => Some(*count),
         _ => None,
     });
-    let width = match is_fixed(letter, count) {
-        true => count,
-        false => available.saturating_sub(reserved.sum()).max(1),
+    let width = if is_fixed(letter, count) {
+        count
+    } else {
+        available.saturating_sub(reserved.sum()).max(1)
     };
     let least = if matches!(letter, 'y' | 'u') { count } else { 1 };
     (least..=available).contains(&width).then_some(width)

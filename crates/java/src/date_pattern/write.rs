@@ -50,7 +50,8 @@ impl Pattern {
     fn field_text(&self, letter: char, count: usize, local: DateTime) -> String {
         let is_simple = self.is_simple();
         let DateTime { year, month, ms_of_day, .. } = local;
-        let (hour, ms) = (ms_of_day / 3_600_000, ms_of_day % 1000);
+        let hour = ms_of_day / 3_600_000;
+        let ms = ms_of_day % 1000;
         let name = |name: &str| match count {
             5 if !is_simple => name[..1].to_owned(),
             4.. => name.to_owned(),
@@ -122,7 +123,8 @@ impl Pattern {
 fn offset_text(letter: char, count: usize, offset_ms: i64) -> String {
     let sign = if offset_ms < 0 { '-' } else { '+' };
     let minutes = offset_ms.abs() / 60_000;
-    let (hours, minutes) = (minutes / 60, minutes % 60);
+    let hours = minutes / 60;
+    let minutes = minutes % 60;
     match (letter, count) {
         ('X', _) | ('Z', 5) if offset_ms == 0 => "Z".to_owned(),
         ('O', _) | ('Z', 4) if offset_ms == 0 => "GMT".to_owned(),

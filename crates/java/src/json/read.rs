@@ -144,8 +144,10 @@ impl<'t> Reader<'t> {
         let mut string = String::new();
         loop {
             let rest = &self.text[self.at..];
-            let plain = rest.iter().position(|byte| matches!(byte, b'"' | b'\\' | ..b' '));
-            let plain = plain.unwrap_or(rest.len());
+            let plain = rest
+                .iter()
+                .position(|byte| matches!(byte, b'"' | b'\\' | ..b' '))
+                .unwrap_or(rest.len());
             string.push_str(utf8(&rest[..plain])?);
             self.at += plain;
             if self.takes(b'"') {
@@ -216,8 +218,9 @@ fn without_repeated(members: Vec<(String, Json)>) -> Vec<(String, Json)> {
         let mut names = HashSet::with_capacity(members.len());
         !members.iter().all(|(name, _)| names.insert(name))
     };
-    match is_repeated {
-        true => members.into_iter().collect::<IndexMap<_, _>>().into_iter().collect(),
-        false => members,
+    if is_repeated {
+        members.into_iter().collect::<IndexMap<_, _>>().into_iter().collect()
+    } else {
+        members
     }
 }

@@ -48,7 +48,8 @@ pub(super) fn gather<L: LeaderLog>(
     let found: Vec<_> = turns.iter().map(|(turn, log)| find(turn, log.as_ref())).collect();
     let sizes = found.iter().flatten().flatten().map(|(batches, _)| batches.bytes());
     let share_bytes = share_bytes(sizes.collect(), bytes_max);
-    let (mut outcomes, mut bytes) = (Vec::new(), 0);
+    let mut outcomes = Vec::new();
+    let mut bytes = 0;
     for ((turn, log), found) in turns.into_iter().zip(found) {
         if bytes >= bytes_max {
             break;
@@ -83,7 +84,8 @@ pub(super) fn gather<L: LeaderLog>(
 /// [`Error::Contended`] if a snapshot is needed first.
 fn find(turn: &Turn, log: &impl LeaderLog) -> Result<Option<(Batches, i64)>> {
     locked(log, |log| {
-        let (stored, end) = (turn.stored, end_in_epoch(log, turn.leader_epoch));
+        let stored = turn.stored;
+        let end = end_in_epoch(log, turn.leader_epoch);
         let log_start = log.log_start_offset().min(end);
         if stored.covers(Journaled { end, log_start }) {
             return Ok(None);

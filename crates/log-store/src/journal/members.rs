@@ -100,7 +100,8 @@ impl<L> Member<L> {
 
 impl<L> Members<L> {
     pub(super) fn new() -> Self {
-        let (by_key, queue) = (BTreeMap::new(), VecDeque::new());
+        let by_key = BTreeMap::new();
+        let queue = VecDeque::new();
         Self { by_key, queue, next: 0, is_in_flight: false, written_bytes: 0 }
     }
 
@@ -210,7 +211,8 @@ impl<L> Members<L> {
 
     /// Pins the next object for an entry. Returns false if the entry must be omitted.
     pub(super) fn send(&mut self, turn: &Turn, sent: Journaled) -> bool {
-        let (last, bytes_before) = (self.next, self.written_bytes);
+        let last = self.next;
+        let bytes_before = self.written_bytes;
         let Some(member) = self.active(turn) else { return false };
         member.sent = member.sent.with(sent);
         member.pin.get_or_insert(Pin { first: last, last, bytes_before, trims: 0 }).last = last;

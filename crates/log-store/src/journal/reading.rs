@@ -142,7 +142,8 @@ impl LogStore {
         numbers: Range<u64>,
         fronts: &mut Fronts,
     ) -> Result<(Tail, Option<String>)> {
-        let (id, first) = (claim.journal, numbers.start.max(claim.first));
+        let id = claim.journal;
+        let first = numbers.start.max(claim.first);
         let numbers = first..numbers.end.max(first);
         self.read_fronts(id, numbers.clone(), fronts).await?;
         let sources = claim.moved.iter().map(|piece| Source::piece(key, piece)).collect();
@@ -164,7 +165,8 @@ impl LogStore {
                 }
             };
             let Some(entry) = index.entry(key, manifest.rank.leader_epoch) else { continue };
-            (tail.log_start, tail.time_ms) = (tail.log_start.max(entry.log_start), index.time_ms);
+            tail.log_start = tail.log_start.max(entry.log_start);
+            tail.time_ms = index.time_ms;
             if entry.bytes > 0 {
                 doubt = None;
                 missing = None;
@@ -222,7 +224,8 @@ impl LogStore {
 
     /// Reads an object's index and leading batches. Returns `None` if the object does not exist.
     pub(super) async fn read_front(&self, id: JournalId, number: u64) -> Result<Option<Front>> {
-        let (key, mut wanted) = (id.object(number), FRONT_BYTES.min(self.object_bytes));
+        let key = id.object(number);
+        let mut wanted = FRONT_BYTES.min(self.object_bytes);
         loop {
             let bytes = match self.get_range(&key, 0..wanted as u64).await {
                 // An empty object has no range to read.

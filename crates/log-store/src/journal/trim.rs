@@ -31,7 +31,8 @@ impl<L: LeaderLog> Journal<L> {
         let mut trimmed = self.trimmed.lock().await;
         let (overdue, departed) = self.review();
         overdue.iter().for_each(|log| log.wants_snapshot());
-        let (mut fronts, mut outcome) = (Fronts::default(), Ok(()));
+        let mut fronts = Fronts::default();
+        let mut outcome = Ok(());
         for (key, ticket, pin) in departed {
             outcome = outcome.and(self.release(key, ticket, pin, &mut fronts).await);
         }
@@ -98,10 +99,12 @@ impl<L: LeaderLog> Journal<L> {
         mut claim: Claim,
         tail: Tail,
     ) -> Result<()> {
-        let (store, number) = (self.store.as_ref(), manifest.number + 1);
+        let store = self.store.as_ref();
+        let number = manifest.number + 1;
         let mut writer = PieceWriter::new(key, number);
         let mut start = claim.moved.last().map_or(manifest.end, |last| last.offsets.end);
-        let (mut end, mut batches) = (start, Vec::new());
+        let mut end = start;
+        let mut batches = Vec::new();
         for (index, source) in tail.sources.iter().enumerate() {
             if source.offsets.start > end {
                 return Err(store.gap_before(source, end));

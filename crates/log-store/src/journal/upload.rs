@@ -127,7 +127,8 @@ impl<L: LeaderLog> Journal<L> {
         let silence_ms = since_ms.map_or(0, |since_ms| self.store.now_ms() - since_ms);
 
         let mut members = self.members.lock();
-        (members.next, members.is_in_flight) = (object.number + 1, false);
+        members.next = object.number + 1;
+        members.is_in_flight = false;
         let fence = match &other {
             Some(Ok(index)) if index.entries.is_empty() => Some(index.fenced.as_slice()),
             _ => None,
@@ -150,7 +151,8 @@ impl<L: LeaderLog> Journal<L> {
         }
         fenced.iter().for_each(|log| log.fenced());
         stored.iter().for_each(|(log, reach)| log.journaled(*reach));
-        let (bytes, partitions) = (object.bytes.len() as u64, object.entries.len());
+        let bytes = object.bytes.len() as u64;
+        let partitions = object.entries.len();
         Ok(other.is_none().then_some(Uploaded { bytes, partitions }))
     }
 
@@ -161,7 +163,9 @@ impl<L: LeaderLog> Journal<L> {
         }
         let made_ms = self.store.now_ms();
         let outcomes = self.store.blocking(move || Ok(gather(turns, bytes_max))).await?;
-        let (mut shares, mut idle, mut waiting) = (Vec::new(), Vec::new(), Vec::new());
+        let mut shares = Vec::new();
+        let mut idle = Vec::new();
+        let mut waiting = Vec::new();
         let mut members = self.members.lock();
         let number = members.next;
         for (turn, log, outcome) in &outcomes {
@@ -200,7 +204,8 @@ impl<L: LeaderLog> Journal<L> {
     /// Records a successful upload and returns the logs to notify.
     fn apply(members: &mut Members<L>, object: &Pending) -> Vec<(Arc<L>, Journaled)> {
         members.written_bytes += object.bytes.len() as u64;
-        let (mut stored, mut served) = (Vec::new(), Vec::new());
+        let mut stored = Vec::new();
+        let mut served = Vec::new();
         for (turn, reach, is_all) in &object.entries {
             let Some(member) = members.active(turn) else { continue };
             member.stored = member.stored.with(*reach);

@@ -117,7 +117,8 @@ impl LogStore {
     /// Returns [`Error::Contended`] if another writer won. After any error, the manifest may still
     /// have been added to the chain.
     pub(crate) async fn commit(&self, partition: PartitionKey, manifest: &Manifest) -> Result<()> {
-        let (key, bytes) = (partition.manifest(manifest.number), manifest.encode());
+        let key = partition.manifest(manifest.number);
+        let bytes = manifest.encode();
         let is_written = hedged(bytes.len(), || self.put_if_absent(&key, bytes.clone())).await?
             || self.get(&key).await?.is_some_and(|found| found == bytes);
         // The write also succeeds if a manifest with this number has already been replaced and
@@ -137,8 +138,11 @@ impl LogStore {
         manifest: &Manifest,
     ) {
         let needed: BTreeSet<_> = manifest.objects().collect();
-        let pieces = replaced.into_iter().flat_map(Manifest::objects);
-        let pieces = pieces.filter(|id| !needed.contains(id)).map(|id| partition.piece(id));
+        let pieces = replaced
+            .into_iter()
+            .flat_map(Manifest::objects)
+            .filter(|id| !needed.contains(id))
+            .map(|id| partition.piece(id));
         let before = (manifest.number > 1).then(|| partition.manifest(manifest.number - 1));
         let keys = pieces.chain(before).collect();
         if let Err(error) = self.delete(keys).await {

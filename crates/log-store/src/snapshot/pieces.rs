@@ -54,7 +54,8 @@ impl PieceWriter {
         for index in (1..kept.len()).rev() {
             are_stale[index - 1] |= are_stale[index] && is_small(index - 1);
         }
-        let (mut pieces, mut run) = (Vec::new(), None);
+        let mut pieces = Vec::new();
+        let mut run = None;
         for ((piece, batches), is_stale) in kept.into_iter().zip(are_stale) {
             match batches.filter(|_| is_stale) {
                 Some(batches) => run = Some(joined(run, batches)),

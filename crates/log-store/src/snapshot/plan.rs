@@ -58,16 +58,21 @@ pub(crate) struct Plan {
 
 impl Plan {
     pub(crate) fn of(log: &Log, wish: &Wish<'_>) -> Result<Self> {
-        let (log_start, log_end) = (log.log_start_offset(), end_in_epoch(log, wish.leader_epoch));
+        let log_start = log.log_start_offset();
+        let log_end = end_in_epoch(log, wish.leader_epoch);
         if log_end < log.local_log_start_offset() {
             return Err(Error::Over);
         }
         let previous = wish.previous;
-        let shared = previous.and_then(|previous| match wish.is_own {
-            true => Some(previous.end.min(log_end)),
-            false => Lineage::up_to(log.leader_epochs(), log_end).shared_end(&previous.lineage()),
-        });
-        let shared = shared.unwrap_or(-1);
+        let shared = previous
+            .and_then(|previous| {
+                if wish.is_own {
+                    Some(previous.end.min(log_end))
+                } else {
+                    Lineage::up_to(log.leader_epochs(), log_end).shared_end(&previous.lineage())
+                }
+            })
+            .unwrap_or(-1);
         let start = first_in_pieces(log, previous, shared).min(log_end);
         // The high watermark of a new leader may be behind what was committed.
         let committed = log.high_watermark().max(shared).clamp(start, log_end);
@@ -91,10 +96,12 @@ impl Plan {
 
         // Producer state cannot be compared, so it is not taken from another leader's snapshot that is in doubt.
         let is_trusted = wish.is_own || !wish.must_compare;
-        let at_end = previous.filter(|previous| is_trusted && previous.end <= shared);
-        let at_end = at_end.map(|previous| (previous.end, &previous.producers));
-        let at_start = previous.filter(|previous| previous.start <= shared);
-        let at_start = at_start.and_then(|it| Some((it.start, &it.remote.as_ref()?.producers)));
+        let at_end = previous
+            .filter(|previous| is_trusted && previous.end <= shared)
+            .map(|previous| (previous.end, &previous.producers));
+        let at_start = previous
+            .filter(|previous| previous.start <= shared)
+            .and_then(|it| Some((it.start, &it.remote.as_ref()?.producers)));
         let remote_producers = (start > log_start).then(|| log.producers_at(start, at_start));
         Ok(Self {
             log_start,
@@ -141,12 +148,14 @@ fn usable_pieces(previous: Option<&Manifest>, start: i64, shared: i64) -> Vec<Pi
 /// merged only into a piece at least 1.5 times its size, so both the number of times a record is
 /// uploaded and the number of small pieces are logarithmic.
 fn unmerged_count(pieces: &[Piece], new_bytes: usize, piece_bytes: usize) -> usize {
-    let (mut count, mut bytes) = (pieces.len(), new_bytes);
+    let mut count = pieces.len();
+    let mut bytes = new_bytes;
     while let Some(last) = pieces[..count].last()
         && last.bytes <= 2 * bytes
         && last.bytes + bytes <= piece_bytes
     {
-        (count, bytes) = (count - 1, bytes + last.bytes);
+        count = count - 1;
+        bytes = bytes + last.bytes;
     }
     count
 }

@@ -72,7 +72,8 @@ impl LogStore {
 
 fn encode(partition: &PartitionId, segments: Vec<RemoteSegment>) -> Result<Bytes> {
     let record = |segment| {
-        let (partition, change) = (partition.clone(), Change::Added(segment));
+        let partition = partition.clone();
+        let change = Change::Added(segment);
         let event = Event { partition, broker_id: -1, timestamp_ms: -1, change, writer: None };
         event.encode().map_err(|error| Error::Batch { detail: error.to_string() })
     };

@@ -29,8 +29,11 @@ pub fn batches_of(log: &Log, offsets: Range<i64>) -> ottla_log::Result<Vec<Batch
     let mut batches = Vec::new();
     for slice in log.slices(offsets)? {
         for batch in BatchViews::new(&slice.read()?).map(Result::unwrap) {
-            let records = batch.plain_records().unwrap().unwrap().map(Result::unwrap);
-            let records = records
+            let records = batch
+                .plain_records()
+                .unwrap()
+                .unwrap()
+                .map(Result::unwrap)
                 .map(|it| (it.offset, it.key.unwrap().to_vec(), it.value.map(<[u8]>::to_vec)));
             batches.push(Batch { header: *batch.header(), records: records.collect() });
         }
@@ -80,7 +83,8 @@ impl History {
     /// Checks a log against the history, up to the end of whichever is shorter. Returns an error
     /// only if the disk has stopped.
     pub fn check(&self, log: &Log) -> ottla_log::Result<()> {
-        let (start, end) = (log.local_log_start_offset(), log.log_end_offset().min(self.end()));
+        let start = log.local_log_start_offset();
+        let end = log.log_end_offset().min(self.end());
         assert!(log.log_start_offset() <= self.floor, "records are deleted without a reason");
         let local = batches_of(log, start..end)?;
         local.iter().for_each(|batch| self.check_known(batch));
@@ -93,14 +97,18 @@ impl History {
             let epoch = log.epoch_for_offset(header.base_offset);
             assert_eq!(epoch, Some(header.partition_leader_epoch), "offset {}", header.base_offset);
         }
-        let all = self.batches.iter().map(|(batch, _)| batch);
-        let all: Vec<&Batch> = all.filter(|batch| batch.header.next_offset() <= end).collect();
+        let all: Vec<&Batch> = self
+            .batches
+            .iter()
+            .map(|(batch, _)| batch)
+            .filter(|batch| batch.header.next_offset() <= end)
+            .collect();
         if log.config().cleanup_policy.compact {
             assert_eq!(values(local.iter(), from), values(all.iter().copied(), from));
         } else {
             let is_kept = |batch: &&Batch| from < end && batch.header.next_offset() > from;
-            let (found, expected) =
-                (local.iter().filter(is_kept), all.iter().copied().filter(is_kept));
+            let found = local.iter().filter(is_kept);
+            let expected = all.iter().copied().filter(is_kept);
             assert_eq!(found.count(), expected.count(), "acknowledged batches are lost");
             self.check_aborted(log, &all)?;
         }
@@ -111,7 +119,8 @@ impl History {
 
     fn check_aborted(&self, log: &Log, all: &[&Batch]) -> ottla_log::Result<()> {
         let start = log.local_log_start_offset();
-        let (aborted, mut open) = (log.aborted_transactions(start, i64::MAX)?, BTreeMap::new());
+        let aborted = log.aborted_transactions(start, i64::MAX)?;
+        let mut open = BTreeMap::new();
         for batch in all.iter().filter(|batch| batch.header.is_transactional()) {
             let BatchHeader { producer_id, base_offset, .. } = batch.header;
             let first = *open.entry(producer_id).or_insert(base_offset);
@@ -144,9 +153,10 @@ impl History {
         }
         let producers = log.active_producers();
         for (id, state) in expected {
-            let found = producers.iter().find(|producer| producer.producer_id == id);
-            let found =
-                found.map(|it| (it.last_sequence, it.current_transaction_start_offset >= 0));
+            let found = producers
+                .iter()
+                .find(|producer| producer.producer_id == id)
+                .map(|it| (it.last_sequence, it.current_transaction_start_offset >= 0));
             assert_eq!(found, Some(state), "producer {id}");
         }
     }
@@ -154,7 +164,8 @@ impl History {
 
 /// Returns the latest committed value of each key, starting at offset `from`.
 fn values<'a>(batches: impl Iterator<Item = &'a Batch>, from: i64) -> BTreeMap<Vec<u8>, Vec<u8>> {
-    let (mut committed, mut open) = (Vec::new(), BTreeMap::<i64, Vec<&Record>>::new());
+    let mut committed = Vec::new();
+    let mut open = BTreeMap::<i64, Vec<&Record>>::new();
     for batch in batches {
         if batch.header.is_control() {
             let records = open.remove(&batch.header.producer_id).unwrap_or_default();

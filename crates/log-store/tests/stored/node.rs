@@ -111,7 +111,8 @@ impl World {
     }
 
     pub fn parts(&self) -> Parts {
-        let (clock, random) = (Arc::new(self.clone()), self.random.clone());
+        let clock = Arc::new(self.clone());
+        let random = self.random.clone();
         Parts {
             store: self.store.clone(),
             clock,
@@ -213,8 +214,10 @@ impl Node {
     }
 
     fn start(world: &World, id: JournalId, disk: MemoryDisk, checkpoints: &[i64]) -> Self {
-        let (link, catalogue) = (Link::new(&world.store), Arc::new(Catalogue::new()));
-        let (topic, applied) = (Arc::clone(&world.topic), Mutex::new(0));
+        let link = Link::new(&world.store);
+        let catalogue = Arc::new(Catalogue::new());
+        let topic = Arc::clone(&world.topic);
+        let applied = Mutex::new(0);
         let feed = Arc::new(Feed { topic, catalogue: Arc::clone(&catalogue), applied });
         let remote = ottla_remote_log::Parts {
             store: link.clone(),
@@ -265,12 +268,14 @@ impl Node {
         let replica = Arc::clone(&self.replicas[index]);
         {
             let replica = &mut *replica.lock();
-            (replica.epoch, replica.is_diskless, replica.journaled) =
-                (Some(epoch), is_diskless, None);
+            replica.epoch = Some(epoch);
+            replica.is_diskless = is_diskless;
+            replica.journaled = None;
             let _ = replica.log.assign_epoch_start(epoch);
         }
         let history = Arc::clone(&self.world.histories[index]);
-        let (wants_snapshot, is_fenced) = (Notify::new(), Mutex::new(false));
+        let wants_snapshot = Notify::new();
+        let is_fenced = Mutex::new(false);
         let handle = Arc::new(Handle { replica, wants_snapshot, is_fenced, history, epoch });
         let leadership = Leadership {
             partition: partition(index),
@@ -282,7 +287,8 @@ impl Node {
 
     pub fn resign(&self, index: usize) {
         let replica = &mut *self.replicas[index].lock();
-        (replica.epoch, replica.is_serving) = (None, false);
+        replica.epoch = None;
+        replica.is_serving = false;
     }
 
     /// Appends a batch of a producer, if the replica serves. Every third producer writes transactions.
@@ -318,7 +324,8 @@ impl Node {
     fn append(&self, index: usize, records: bytes::Bytes, origin: AppendOrigin) {
         let replica = &mut *self.replicas[index].lock();
         let Some(leader_epoch) = replica.epoch.filter(|_| replica.is_serving) else { return };
-        let (now_ms, verification) = (self.world.now_ms(), Verification::NotRequired);
+        let now_ms = self.world.now_ms();
+        let verification = Verification::NotRequired;
         let options = LeaderAppend { leader_epoch, now_ms, transaction_version: 0, verification };
         if let Err(AppendError::Refused(refusal)) = replica.log.append(records, origin, options) {
             panic!("{refusal}");
@@ -336,7 +343,8 @@ impl Node {
 
     /// Runs retention and compaction. These fail only if the disk has stopped.
     pub fn maintain(&self, index: usize) {
-        let (now_ms, mut history) = (self.world.now_ms(), self.world.histories[index].lock());
+        let now_ms = self.world.now_ms();
+        let mut history = self.world.histories[index].lock();
         self.feed.read_to_end();
         let Replica { log, checkpoint, .. } = &mut *self.replicas[index].lock();
         let mut run = || {
@@ -420,7 +428,8 @@ impl Handle {
         let may_lack_start = !replica.is_diskless || deleted_in > self.epoch || went_on;
         assert!(may_lack_start || offsets.log_start >= deleted_before, "deleted records are back");
         if history.check(&replica.log).is_ok() {
-            (replica.is_serving, replica.acknowledged) = (true, offsets.log_end.min(history.end()));
+            replica.is_serving = true;
+            replica.acknowledged = offsets.log_end.min(history.end());
             replica.commit(history);
         }
     }
@@ -438,8 +447,8 @@ impl LeaderLog for Handle {
         let replica = &mut *self.replica.lock();
         if replica.epoch == Some(self.epoch) {
             let known = replica.journaled.unwrap_or(stored);
-            let (end, log_start) =
-                (known.end.max(stored.end), known.log_start.max(stored.log_start));
+            let end = known.end.max(stored.end);
+            let log_start = known.log_start.max(stored.log_start);
             replica.journaled = Some(Journaled { end, log_start });
             replica.commit(&mut self.history.lock());
         }

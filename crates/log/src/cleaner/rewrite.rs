@@ -250,7 +250,9 @@ impl Compaction {
         let mut rest = &self.sources[..];
         std::iter::from_fn(move || {
             let first = rest.first().filter(|first| first.base_offset < end)?;
-            let (mut count, mut bytes, mut index_bytes) = (1, first.bytes, first.index_bytes);
+            let mut count = 1;
+            let mut bytes = first.bytes;
+            let mut index_bytes = first.index_bytes;
             while let Some(next) = rest.get(count) {
                 bytes += next.bytes;
                 index_bytes += next.index_bytes;
@@ -277,8 +279,8 @@ impl Compaction {
         budget: Budget<'_>,
         now_ms: i64,
     ) -> Result<u64> {
-        let (first, last) =
-            (group.first().expect("never empty"), group.last().expect("never empty"));
+        let first = group.first().expect("never empty");
+        let last = group.last().expect("never empty");
         let home = Arc::new(Home {
             disk: Arc::clone(&self.disk),
             descriptors: Arc::clone(&self.descriptors),
@@ -334,8 +336,8 @@ impl Compaction {
                 }
                 Fate::Rewritten(bytes) => {
                     self.spend(budget, bytes.len())?;
-                    let header = BatchHeader::read(&bytes);
-                    let header = header.map_err(|error| damaged(source, &located, error))?;
+                    let header = BatchHeader::read(&bytes)
+                        .map_err(|error| damaged(source, &located, error))?;
                     append(cleaned, &header, &bytes, interval)?;
                 }
             }

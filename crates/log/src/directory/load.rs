@@ -112,7 +112,8 @@ impl LogDirectory {
     /// # Errors
     /// Returns [`Error::Stopped`] if the recovery was canceled through `watch`.
     pub fn open_log(&self, found: UnopenedLog, watch: &RecoveryWatch) -> Result<Log> {
-        let (now_ms, synced_to) = (found.now_ms(), found.recovery_point());
+        let now_ms = found.now_ms();
+        let synced_to = found.recovery_point();
         let mut log = self.restore(found.open(watch), synced_to, now_ms)?;
         log.attach_inventory(Arc::clone(&self.inventory));
         if let Some(high_watermark) = self.high_watermarks.get(log.partition()) {

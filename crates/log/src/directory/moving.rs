@@ -113,7 +113,8 @@ impl LogDirectory {
         options.descriptors = Arc::clone(&self.descriptors);
         options.clean = closed.is_some();
         let Closed { end, log_start } = closed.unwrap_or_default();
-        (options.recovery_point, options.log_start_offset) = (end, log_start);
+        options.recovery_point = end;
+        options.log_start_offset = log_start;
         Log::open(Arc::clone(&self.disk), options)
     }
 }

@@ -162,7 +162,8 @@ fn new_folder_and_parents_survive_a_power_loss() {
 /// Otherwise, a log that was modified after a kill and restart would appear to be cleanly closed.
 #[test]
 fn clean_shutdown_marker_is_used_once() {
-    let (mut killed, mut used_up) = (0, 0);
+    let mut killed = 0;
+    let mut used_up = 0;
     for (seed, operations) in (0..40).flat_map(|seed| (0..4).map(move |after| (seed, after))) {
         let disk = MemoryDisk::new(seed);
         open(&disk).mark_clean_shutdown(7).unwrap();

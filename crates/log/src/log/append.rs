@@ -331,13 +331,15 @@ impl Log {
         now_ms: i64,
     ) -> Result<u64> {
         let segment_bytes = u64::try_from(self.config.segment_bytes).unwrap_or(0);
-        let (mut rest, mut position) = (batches, 0);
+        let mut rest = batches;
+        let mut position = 0;
         while !rest.is_empty() {
             let mut room = segment_bytes.saturating_sub(self.active().bytes());
             if (rest[0].header.size() as u64) > room {
                 room = segment_bytes;
             }
-            let (mut count, mut len) = (0, 0);
+            let mut count = 0;
+            let mut len = 0;
             while let Some(batch) = rest.get(count)
                 && (count == 0 || (len + batch.header.size()) as u64 <= room)
             {
@@ -382,7 +384,8 @@ impl Log {
                 self.active_mut().append_aborted(aborted)?;
             }
         }
-        let (base_offset, last_offset) = (first.header.base_offset, last.header.last_offset());
+        let base_offset = first.header.base_offset;
+        let last_offset = last.header.last_offset();
         self.journal(base_offset, last_offset, last.header.partition_leader_epoch, pieces)?;
         self.log_end = last.header.next_offset();
         self.records_end = self.log_end;

@@ -69,7 +69,8 @@ impl Log {
 
     /// Rolls the in-memory state and the files back to the log end offset.
     fn take_back_failed_append(&mut self) -> Result<()> {
-        let (log_end, config) = (self.log_end, Arc::clone(&self.config));
+        let log_end = self.log_end;
+        let config = Arc::clone(&self.config);
         while self.segments.len() > 1 && self.active().base_offset() > log_end {
             let base_offset = self.active().base_offset();
             self.remove_segment_now(base_offset)?;

@@ -14,7 +14,8 @@ impl Log {
     /// Wraps in-memory records of this log in a slice. The slice has no file descriptor, and
     /// reading it never fails.
     pub fn slice_of(&self, records: Bytes) -> FileSlice {
-        let (name, len) = (self.active().records().name().clone(), records.len());
+        let name = self.active().records().name().clone();
+        let len = records.len();
         let range = Range { file: Arc::new(InMemory(records)), name, position: 0, len };
         FileSlice(Some(range)).truncated(len)
     }

@@ -63,7 +63,8 @@ impl AbortedTransaction {
     ) -> bool {
         ranges.iter().any(|range| {
             if range.last_offset >= read.start && range.first_offset < read.end {
-                let (producer_id, first_offset) = (range.producer_id, range.first_offset);
+                let producer_id = range.producer_id;
+                let first_offset = range.first_offset;
                 aborted.push(AbortedTransaction { producer_id, first_offset });
             }
             // All later entries belong to transactions that began after the range.
@@ -183,7 +184,8 @@ impl Log {
             };
             let len = self.position_of(segment, offsets.end)?.saturating_sub(position) as usize;
             if len > 0 {
-                let (file, name) = (segment.records().handle()?, segment.records().name().clone());
+                let file = segment.records().handle()?;
+                let name = segment.records().name().clone();
                 slices.push(FileSlice(Some(Range { file, name, position, len })));
             }
         }

@@ -62,7 +62,8 @@ impl Log {
 
     /// Returns the offset that is about `bytes_max` bytes before `end`.
     pub(super) fn read_back_from(&self, end: i64, bytes_max: u64) -> Result<i64> {
-        let (mut start, mut left) = (end, bytes_max);
+        let mut start = end;
+        let mut left = bytes_max;
         for (base_offset, segment) in self.segments.range(..end).rev() {
             let bytes = segment.find_offset(end)?.map_or(segment.bytes(), |place| place.position);
             if bytes > left {
@@ -70,7 +71,8 @@ impl Log {
                 start = bound.map_or(start, |bound| bound.min(start));
                 break;
             }
-            (start, left) = (*base_offset, left - bytes);
+            start = *base_offset;
+            left = left - bytes;
         }
         Ok(start.max(self.log_start))
     }

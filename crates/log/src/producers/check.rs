@@ -126,7 +126,8 @@ fn check_epoch(
     append: &ProducerAppend<'_>,
     transaction_version: i16,
 ) -> Result<(), Refusal> {
-    let (epoch, current) = (append.header.producer_epoch, producer.epoch);
+    let epoch = append.header.producer_epoch;
+    let current = producer.epoch;
     let strictly = transaction_version >= 2;
     let stale = if strictly { epoch <= current } else { epoch < current };
     // Allow a coordinator to retry the marker of a completed transaction.

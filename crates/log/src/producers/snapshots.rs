@@ -30,9 +30,10 @@ impl Producers {
             let path = self.snapshot_path(offset);
             match snapshot::read(self.disk.as_ref(), &path) {
                 Ok(producers) => {
-                    let alive =
-                        producers.into_iter().filter(|producer| !self.is_expired(producer, now_ms));
-                    let alive: Vec<Producer> = alive.collect();
+                    let alive: Vec<Producer> = producers
+                        .into_iter()
+                        .filter(|producer| !self.is_expired(producer, now_ms))
+                        .collect();
                     self.load(offset, alive);
                     break;
                 }
@@ -140,9 +141,11 @@ impl Producers {
 
     /// Returns an empty state for a replay starting at `offset`.
     pub(crate) fn beginning_at(&self, offset: i64) -> Producers {
-        let (disk, snapshots) = (Arc::clone(&self.disk), BTreeSet::new());
+        let disk = Arc::clone(&self.disk);
+        let snapshots = BTreeSet::new();
         let mut beginning = Producers::open(disk, &self.directory, self.expiration_ms, snapshots);
-        (beginning.end_offset, beginning.saves_earlier) = (offset, self.saves_earlier);
+        beginning.end_offset = offset;
+        beginning.saves_earlier = self.saves_earlier;
         beginning
     }
 

@@ -133,7 +133,8 @@ impl Producers {
 
     /// Starts at `offset` without having read the earlier records.
     pub(crate) fn begin_unread_at(&mut self, offset: i64) {
-        (self.end_offset, self.ends_unread_before) = (offset, offset);
+        self.end_offset = offset;
+        self.ends_unread_before = offset;
     }
 
     pub(super) fn forget(&mut self) {

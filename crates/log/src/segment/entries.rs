@@ -175,7 +175,8 @@ impl<const N: usize> EntryFile<N> {
         if let Some(index) = in_tail.checked_sub(1) {
             return Ok(Some((self.written()? + index, self.tail[index])));
         }
-        let (mut low, mut high) = (0, self.written()?);
+        let mut low = 0;
+        let mut high = self.written()?;
         let near = self.found.load(Ordering::Relaxed);
         if near < high && high > BLOCK_ENTRIES {
             let end = high.min(near + BLOCK_ENTRIES);

@@ -62,7 +62,8 @@ impl LazyFile {
 
     /// Returns an independent handle for a reader that runs concurrently with the writer.
     pub(crate) fn duplicate(&self) -> LazyFile {
-        let (open, is_written) = (Mutex::default(), AtomicBool::new(false));
+        let open = Mutex::default();
+        let is_written = AtomicBool::new(false);
         LazyFile { name: self.name.clone(), open, is_written }
     }
 

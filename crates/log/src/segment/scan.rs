@@ -80,7 +80,8 @@ impl<'a> Scan<'a> {
         let bytes = self.bytes_at(self.position, wanted)?;
         match BatchHeader::read(bytes) {
             Ok(header) if header.size() as u64 > remaining => {
-                let (needed, available) = (header.size(), remaining as usize);
+                let needed = header.size();
+                let available = remaining as usize;
                 Ok(Found::Broken(BatchError::Truncated { needed, available }))
             }
             Ok(header) => {

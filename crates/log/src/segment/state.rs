@@ -62,7 +62,8 @@ impl Segment {
         now_ms: i64,
     ) -> Segment {
         let file = |kind| LazyFile::new(home, base_offset, kind);
-        let (base, index_bytes) = (base_offset, index_bytes(config));
+        let base = base_offset;
+        let index_bytes = index_bytes(config);
         let records = file(FileKind::Records);
         Segment {
             base_offset,
@@ -88,7 +89,8 @@ impl Segment {
         now_ms: i64,
     ) -> Result<Segment> {
         let file = |kind| LazyFile::new(home, base_offset, kind);
-        let (base, index_bytes) = (base_offset, index_bytes(config));
+        let base = base_offset;
+        let index_bytes = index_bytes(config);
         let records = file(FileKind::Records);
         records.create()?;
         let mut room = Room::default();
@@ -206,7 +208,8 @@ impl Segment {
         let mut scan = Scan::headers(&self.records, 0, self.bytes);
         while let Some(Located { header, .. }) = scan.next()? {
             if header.max_timestamp > largest.timestamp {
-                let (timestamp, offset) = (header.max_timestamp, header.last_offset());
+                let timestamp = header.max_timestamp;
+                let offset = header.last_offset();
                 largest = TimestampAt { timestamp, offset };
             }
         }

@@ -80,8 +80,8 @@ impl TransactionIndex {
     pub(super) fn append(&mut self, aborted: AbortedRange) -> Result<()> {
         let AbortedRange { producer_id, first_offset, last_offset, last_stable_offset } = aborted;
         let aborted = AbortedTxn { producer_id, first_offset, last_offset, last_stable_offset };
-        let entry = encode_numbered(VERSION, VERSION, &aborted);
-        let entry = entry.map_err(|error| Error::corrupt(&self.file.path(), error.to_string()))?;
+        let entry = encode_numbered(VERSION, VERSION, &aborted)
+            .map_err(|error| Error::corrupt(&self.file.path(), error.to_string()))?;
         let bytes = self.bytes()?;
         self.file.write(&mut [IoSlice::new(&entry)], bytes)?;
         self.bytes = OnceLock::from(bytes + ENTRY_BYTES as u64);

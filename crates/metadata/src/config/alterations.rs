@@ -51,8 +51,9 @@ pub fn take_refused(
                 operation: 0,
                 lacks_value: config.value.is_none(),
             });
-            let (kind, name, loggers_too) =
-                (resource.resource_type, &resource.resource_name, false);
+            let kind = resource.resource_type;
+            let name = &resource.resource_name;
+            let loggers_too = false;
             refusal(node_id, (kind, name, loggers_too), is_repeated, changes.collect())
         },
     );
@@ -84,7 +85,9 @@ pub fn take_refused_incremental(
                 operation: config.config_operation,
                 lacks_value: config.value.is_none() && config.config_operation != DELETE,
             });
-            let (kind, name, loggers_too) = (resource.resource_type, &resource.resource_name, true);
+            let kind = resource.resource_type;
+            let name = &resource.resource_name;
+            let loggers_too = true;
             refusal(node_id, (kind, name, loggers_too), is_repeated, changes.collect())
         },
     );
@@ -260,7 +263,8 @@ mod tests {
 
     #[test]
     fn resources_named_twice_are_refused_twice() {
-        let (twice, once) = (resource(2, "t", &[]), resource(2, "u", &[]));
+        let twice = resource(2, "t", &[]);
+        let once = resource(2, "u", &[]);
         let mut request = IncrementalAlterConfigsRequest {
             resources: vec![twice.clone(), once.clone(), twice],
             ..IncrementalAlterConfigsRequest::default()

@@ -112,7 +112,8 @@ mod tests {
 
     #[test]
     fn clients_get_the_union_at_the_shortest_interval() {
-        let (one, other) = (subscription("b., a.", " 5000"), subscription("b.,c.", "1000"));
+        let one = subscription("b., a.", " 5000");
+        let other = subscription("b.,c.", "1000");
         let requested = RequestedMetrics::of(&[&one, &other]);
         assert_eq!(BTreeSet::from_iter(&requested.prefixes).len(), 3);
         assert_eq!((requested.prefixes.len(), requested.interval_ms), (3, 1_000));

@@ -133,7 +133,8 @@ mod tests {
             let set = config(ResourceType::Group.code(), group, key, Some("1"));
             delta.apply(&set).expect("a known type");
         }
-        let (found, expected) = (warnings(&delta), format!("{key}=1 of 3 groups has no effect: "));
+        let found = warnings(&delta);
+        let expected = format!("{key}=1 of 3 groups has no effect: ");
         assert!(matches!(&found[..], [only] if only.starts_with(&expected)), "{found:?}");
     }
 }

@@ -83,9 +83,12 @@ impl InForce<'_> {
     }
 
     fn early_listeners(&self) -> Option<Invalid> {
-        let (early, listeners) = (self.text("early.start.listeners"), self.text("listeners"));
-        let names = list_items(&listeners).filter_map(|endpoint| endpoint.split_once("://"));
-        let names: Vec<String> = names.map(|(name, _)| name.to_ascii_uppercase()).collect();
+        let early = self.text("early.start.listeners");
+        let listeners = self.text("listeners");
+        let names: Vec<String> = list_items(&listeners)
+            .filter_map(|endpoint| endpoint.split_once("://"))
+            .map(|(name, _)| name.to_ascii_uppercase())
+            .collect();
         let unknown = list_items(&early).find(|early| !names.iter().any(|name| name == early))?;
         Some(sentence(format!(
             "early.start.listeners contains listener {unknown}, but this is not contained in listeners or \
@@ -109,8 +112,10 @@ impl InForce<'_> {
     /// Rejects Java policy and quota classes. Ignoring them would let clients do what the classes
     /// are meant to prevent.
     fn guards(&self) -> Vec<Invalid> {
-        let given = GUARDS.iter().map(|(key, instead)| (key, self.text(key), instead));
-        let given = given.filter(|(_, class, _)| !class.trim().is_empty());
+        let given = GUARDS
+            .iter()
+            .map(|(key, instead)| (key, self.text(key), instead))
+            .filter(|(_, class, _)| !class.trim().is_empty());
         let refused = given.map(|(key, class, instead)| {
             let class = class.trim();
             sentence(format!("{key}={class} is a Java class, which Ottla can't load; {instead}"))
@@ -166,9 +171,11 @@ impl InForce<'_> {
     }
 
     fn cleaner(&self) -> Option<Invalid> {
-        let (bytes, threads) = (self.number(DEDUPE_BUFFER)?, self.number(CLEANER_THREADS)?);
+        let bytes = self.number(DEDUPE_BUFFER)?;
+        let threads = self.number(CLEANER_THREADS)?;
         let Some(each) = bytes.checked_div(threads) else {
-            let (key, value) = (CLEANER_THREADS.to_owned(), Some(threads.to_string()));
+            let key = CLEANER_THREADS.to_owned();
+            let value = Some(threads.to_string());
             return Some(Invalid { key, value, reason: "/ by zero".to_owned() });
         };
         let reason = "log.cleaner.dedupe.buffer.size must be at least 1MB per cleaner thread.";
@@ -199,7 +206,8 @@ impl InForce<'_> {
         let overrides = match connection_overrides(&text) {
             Ok(overrides) => overrides,
             Err(reason) => {
-                let (key, value) = (CONNECTION_OVERRIDES.to_owned(), Some(text.clone()));
+                let key = CONNECTION_OVERRIDES.to_owned();
+                let value = Some(text.clone());
                 return Some(Invalid { key, value, reason });
             }
         };
@@ -226,16 +234,18 @@ impl InForce<'_> {
         for name in ["heartbeat.interval.ms", "session.timeout.ms", "assignment.interval.ms"] {
             let own = format!("group.{group_type}.{name}");
             let bound = |side: &str| format!("group.{group_type}.{side}.{name}");
-            let (least, most) = (bound("min"), bound("max"));
+            let least = bound("min");
+            let most = bound("max");
             for (lesser, greater, is_upper_bound) in
                 [(&least, &most, false), (&least, &own, false), (&own, &most, true)]
             {
                 if self.number(lesser) <= self.number(greater) {
                     continue;
                 }
-                reasons.push(match is_upper_bound {
-                    true => format!("{lesser} must be less than or equal to {greater}"),
-                    false => format!("{greater} must be greater than or equal to {lesser}"),
+                reasons.push(if is_upper_bound {
+                    format!("{lesser} must be less than or equal to {greater}")
+                } else {
+                    format!("{greater} must be greater than or equal to {lesser}")
                 });
             }
         }
@@ -254,8 +264,8 @@ impl InForce<'_> {
             ["delivery.count.limit", "partition.max.record.locks", "record.lock.duration.ms"]
         {
             let own = format!("group.share.{name}");
-            let (least, most) =
-                (format!("group.share.min.{name}"), format!("group.share.max.{name}"));
+            let least = format!("group.share.min.{name}");
+            let most = format!("group.share.max.{name}");
             for (greater, lesser) in [(&most, &own), (&own, &least)] {
                 if self.number(greater) < self.number(lesser) {
                     reasons.push(format!("{greater} must be greater than or equal to {lesser}"));
@@ -266,8 +276,8 @@ impl InForce<'_> {
     }
 
     fn standby_replicas(&self) -> Option<Invalid> {
-        let (own, most) =
-            ("group.streams.num.standby.replicas", "group.streams.max.standby.replicas");
+        let own = "group.streams.num.standby.replicas";
+        let most = "group.streams.max.standby.replicas";
         (self.number(own) > self.number(most))
             .then(|| sentence(format!("{own} must be less than or equal to {most}")))
     }
@@ -287,7 +297,8 @@ fn connection_override(entry: &str) -> Result<(&str, i32), String> {
             entry.encode_utf16().count()
         ));
     };
-    let (host, count) = (host.trim(), count.trim());
+    let host = host.trim();
+    let count = count.trim();
     let number = count.parse().map_err(|_| format!("For input string: \"{count}\""))?;
     if !host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-%._:".contains(&byte)) {
         return Err(format!("{CONNECTION_OVERRIDES} contains invalid addresses : {host}"));

@@ -225,7 +225,8 @@ mod tests {
     fn values_in_other_units_follow_one_in_the_keys_unit() {
         let retention = find("retention.ms").expect("a topic key");
         let described = |own: &[(&str, &str)], file: &[(&str, &str)]| {
-            let (own, file) = (values(own), values(file));
+            let own = values(own);
+            let file = values(file);
             let layers = Layers { broker: None, cluster: None, file: &file };
             let layers = topic_told(retention, Some(&own), layers).into_iter();
             layers
@@ -239,7 +240,8 @@ mod tests {
                 })
                 .collect::<Vec<_>>()
         };
-        let (hours, ms) = (("log.retention.hours", "2"), ("log.retention.ms", "5"));
+        let hours = ("log.retention.hours", "2");
+        let ms = ("log.retention.ms", "5");
         let default = "log.retention.hours=168 5";
         assert_eq!(described(&[], &[]), [""; 0]);
         assert_eq!(described(&[], &[hours]), [""; 0]);

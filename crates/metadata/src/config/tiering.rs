@@ -93,8 +93,8 @@ fn flag(own: &Values, name: &str) -> Option<bool> {
 /// any table; the node reads them at startup.
 pub(super) fn is_of_plug_in(given: &Values, name: &str) -> bool {
     [STORAGE_PREFIX, METADATA_PREFIX].into_iter().any(|key| {
-        let prefix = given.get(key).map(|prefix| prefix.trim());
-        let prefix = prefix.or_else(|| broker::find(key)?.key.default);
+        let prefix =
+            given.get(key).map(|prefix| prefix.trim()).or_else(|| broker::find(key)?.key.default);
         prefix.is_some_and(|prefix| name.starts_with(prefix))
     })
 }

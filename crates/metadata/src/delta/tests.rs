@@ -121,7 +121,9 @@ fn metadata_transactions_become_visible_as_a_whole_or_not_at_all() {
     let feed = |replayer: &mut Replayer, records: &[&MetadataRecord], offset: i64| {
         replayer.batch(records.iter().copied(), at(offset)).expect("the records fit")
     };
-    let (a, b, c) = (topic("a", TOPIC), topic("b", new), topic("c", Uuid::from_halves(7, 7)));
+    let a = topic("a", TOPIC);
+    let b = topic("b", new);
+    let c = topic("c", Uuid::from_halves(7, 7));
 
     let mut replayer = Replayer::default();
     let delta = feed(&mut replayer, &[&a, &begin, &b], 2).expect("a came before the transaction");

@@ -170,7 +170,8 @@ impl MetadataImage {
 
     fn create_topic(&mut self, record: &TopicRecord) -> Result<(), ApplyError> {
         if let Some(existing) = self.topics.id_of(&record.name) {
-            let (name, id) = (record.name.clone(), record.topic_id);
+            let name = record.name.clone();
+            let id = record.topic_id;
             return Err(ApplyError::TopicExists { name, existing, id });
         }
         self.topics.insert(TopicImage {
@@ -192,7 +193,8 @@ impl MetadataImage {
 
     fn change_partition(&mut self, change: &PartitionChangeRecord) -> Result<(), ApplyError> {
         const RECORD: &str = "PartitionChangeRecord";
-        let (id, partition) = (change.topic_id, change.partition_id);
+        let id = change.topic_id;
+        let partition = change.partition_id;
         if self.partition(id, partition).is_none() {
             return Err(match self.topics.by_id(id) {
                 None => ApplyError::NoSuchTopicId { record: RECORD, id },
@@ -260,7 +262,8 @@ impl MetadataImage {
     }
 
     fn set_producer_ids(&mut self, record: &ProducerIdsRecord) -> Result<(), ApplyError> {
-        let (current, next) = (self.next_producer_id, record.next_producer_id);
+        let current = self.next_producer_id;
+        let next = record.next_producer_id;
         if next <= current && !(next == 0 && current == 0) {
             return Err(ApplyError::ProducerIdsGoBack { current, next });
         }

@@ -54,13 +54,15 @@ pub(crate) fn follow_changes(
     if followers.listeners.is_empty() && followers.peers.is_empty() {
         return;
     }
-    let (followers, values) = (Arc::new(followers), Arc::new(values));
+    let followers = Arc::new(followers);
+    let values = Arc::new(values);
     let job = jobs.job(&RELOAD);
     tokio::spawn(async move {
         loop {
             // Check after a notification and after a timeout alike.
             let _ = tokio::time::timeout(FILE_CHECK_INTERVAL, changed.notified()).await;
-            let (followers, values) = (Arc::clone(&followers), Arc::clone(&values));
+            let followers = Arc::clone(&followers);
+            let values = Arc::clone(&values);
             // Loading a store reads from disk, and deriving a key from its password is
             // CPU-intensive.
             let looking = tokio::task::spawn_blocking(move || followers.follow(&values()));

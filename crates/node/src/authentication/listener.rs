@@ -35,15 +35,20 @@ impl ListenerAuthentication {
         values: &ListenerValues<'_>,
         parts: &LoginParts,
     ) -> Result<Self, StartError> {
-        let (name, protocol) = (endpoint.name.clone(), endpoint.protocol);
-        let tls =
-            protocol.has_tls().then(|| ServerTls::load(&|key| setting(values, protocol, key)));
-        let tls = tls.transpose().map_err(|error| {
-            StartError::caused(format!("listener {name} can't serve TLS"), &error).hint(format!(
-                "correct the ssl.… or listener.name.{}.ssl.… settings",
-                name.to_lowercase()
-            ))
-        })?;
+        let name = endpoint.name.clone();
+        let protocol = endpoint.protocol;
+        let tls = protocol
+            .has_tls()
+            .then(|| ServerTls::load(&|key| setting(values, protocol, key)))
+            .transpose()
+            .map_err(|error| {
+                StartError::caused(format!("listener {name} can't serve TLS"), &error).hint(
+                    format!(
+                        "correct the ssl.… or listener.name.{}.ssl.… settings",
+                        name.to_lowercase()
+                    ),
+                )
+            })?;
         if protocol == SecurityProtocol::SaslSsl
             && values.own(CLIENT_AUTH).is_none()
             && values.text(CLIENT_AUTH).is_some_and(|value| value != "none")
@@ -55,8 +60,10 @@ impl ListenerAuthentication {
                 name.to_lowercase()
             );
         }
-        let logins = protocol.has_login().then(|| Logins::load(&name, values, parts).map(Arc::new));
-        let logins = logins.transpose()?;
+        let logins = protocol
+            .has_login()
+            .then(|| Logins::load(&name, values, parts).map(Arc::new))
+            .transpose()?;
         let counts = logins.as_ref().map(|logins| Arc::clone(&logins.counts)).unwrap_or_default();
         Ok(Self { name, protocol, tls, logins, counts, stores: StoreWatch::new(values) })
     }

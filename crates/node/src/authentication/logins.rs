@@ -100,7 +100,8 @@ impl Logins {
             let module = |error| {
                 StartError::new(format!("listener {listener} can't serve {mechanism}"), error)
             };
-            let (raw, file) = (|name: &str| values.raw(name), parts.file.as_deref());
+            let raw = |name: &str| values.raw(name);
+            let file = parts.file.as_deref();
             let modules = server_modules(listener, mechanism, raw, file).map_err(module)?;
             match mechanism {
                 Mechanism::Plain => logins.users = modules,
@@ -118,8 +119,10 @@ impl Logins {
                 }
                 Mechanism::Scram(_) => {}
             }
-            let lifetime = values.of_mechanism(name, "connections.max.reauth.ms");
-            let lifetime = lifetime.and_then(|value| value.parse().ok()).unwrap_or(0);
+            let lifetime = values
+                .of_mechanism(name, "connections.max.reauth.ms")
+                .and_then(|value| value.parse().ok())
+                .unwrap_or(0);
             logins.settings.mechanisms.push((mechanism, lifetime));
         }
         if logins.settings.mechanisms.is_empty() {

@@ -63,8 +63,9 @@ impl NodeAuthentication {
         let NodeContext { config, environment, node_id, .. } = *node;
         let file = Arc::new(config.values().clone());
         let image = Arc::<OnceLock<ImageSource>>::default();
-        let (known, values, clock) =
-            (Arc::clone(&image), Arc::clone(&file), Arc::clone(&environment.clock));
+        let known = Arc::clone(&image);
+        let values = Arc::clone(&file);
+        let clock = Arc::clone(&environment.clock);
         let random = Arc::clone(&environment.random);
         let stored = move || {
             let image = known.get()?();
@@ -82,11 +83,12 @@ impl NodeAuthentication {
             file: login_file.clone(),
         };
         let endpoints = endpoints.broker.iter().chain(&endpoints.controller);
-        let listeners = endpoints.map(|endpoint| {
-            ListenerAuthentication::load(endpoint, &config.listener(&endpoint.name), &parts)
-                .map(Arc::new)
-        });
-        let listeners = listeners.collect::<Result<Vec<_>, _>>()?;
+        let listeners = endpoints
+            .map(|endpoint| {
+                ListenerAuthentication::load(endpoint, &config.listener(&endpoint.name), &parts)
+                    .map(Arc::new)
+            })
+            .collect::<Result<Vec<_>, _>>()?;
         if listeners.iter().any(|listener| listener.protocol != SecurityProtocol::Plaintext) {
             core_files::forbid();
         }
@@ -114,7 +116,8 @@ impl NodeAuthentication {
     ) -> Result<Peers, StartError> {
         let mut stores = Vec::new();
         let mut security_at = |listener: PeerListener<'_>| {
-            let (name, values) = (listener.name, config.listener(listener.name));
+            let name = listener.name;
+            let values = config.listener(listener.name);
             // Controllers may be configured differently, but all brokers share the same settings.
             let mut alike = self.listeners.iter().filter(|_| listener.mechanism_key == BROKERS);
             let own = alike.find(|own| own.name == name).and_then(|own| own.tls.as_ref());
@@ -143,7 +146,8 @@ impl NodeAuthentication {
         }
         let brokers = endpoints.broker.iter();
         for own in brokers.filter(|endpoint| endpoint.name == endpoints.inter_broker) {
-            let (name, protocol) = (own.name.as_str(), own.protocol);
+            let name = own.name.as_str();
+            let protocol = own.protocol;
             peers.brokers = security_at(PeerListener { name, protocol, mechanism_key: BROKERS })?;
         }
         peers.stores = stores;
@@ -155,7 +159,8 @@ impl NodeAuthentication {
     pub(crate) fn follow(&self, image: ImageSource, peers: Vec<PeerStores>) {
         // A node has one metadata log.
         let _ = self.image.set(Arc::clone(&image));
-        let (file, node_id) = (Arc::clone(&self.file), self.node_id);
+        let file = Arc::clone(&self.file);
+        let node_id = self.node_id;
         let values = move || BrokerValues::new(Arc::clone(&file), node_id, &image());
         let followers = Followers { listeners: self.listeners.clone(), peers };
         follow_changes(followers, values, Arc::clone(&self.changed), &self.jobs);
@@ -190,8 +195,10 @@ impl NodeAuthentication {
 
     /// Returns the validator for dynamic changes to this node's configuration.
     pub(crate) fn check(&self) -> ValuesCheck {
-        let (file, node_id) = (Arc::clone(&self.file), self.node_id);
-        let (image, changed) = (Arc::clone(&self.image), Arc::clone(&self.changed));
+        let file = Arc::clone(&self.file);
+        let node_id = self.node_id;
+        let image = Arc::clone(&self.image);
+        let changed = Arc::clone(&self.changed);
         let listeners = self.listeners.clone();
         Box::new(move |then| {
             let Some(image) = image.get() else { return Ok(()) };
@@ -217,8 +224,11 @@ impl NodeAuthentication {
     /// Pairs each bound listener with its authentication state.
     pub(crate) fn protect(&self, bound: Vec<Bound>) -> SecuredListeners {
         let protected = bound.into_iter().map(|bound| {
-            let own = self.listeners.iter().find(|security| security.name == bound.endpoint.name);
-            let own = own.expect("every endpoint of the configuration has one");
+            let own = self
+                .listeners
+                .iter()
+                .find(|security| security.name == bound.endpoint.name)
+                .expect("every endpoint of the configuration has one");
             (bound, Arc::clone(own))
         });
         protected.collect()

@@ -98,8 +98,11 @@ impl ProtocolMap {
         let controllers = config.list("controller.listener.names");
         let controllers: Vec<String> = controllers.iter().map(|name| upper(name)).collect();
         let listeners = config.list("listeners");
-        let names = listeners.iter().filter_map(|entry| entry.split_once("://"));
-        let names: Vec<String> = names.map(|(name, _)| upper(name)).collect();
+        let names: Vec<String> = listeners
+            .iter()
+            .filter_map(|entry| entry.split_once("://"))
+            .map(|(name, _)| upper(name))
+            .collect();
         let mut map = Self { mapped, controllers, is_plaintext: true };
         let mut used = names.iter().chain(&map.controllers).filter_map(|name| map.mapped(name));
         map.is_plaintext = !used.any(|protocol| protocol != SecurityProtocol::Plaintext);

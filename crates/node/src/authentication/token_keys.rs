@@ -77,10 +77,16 @@ impl TokenCheck {
         let value = |key: &str| values.of_mechanism(mechanism.name(), key);
         let handler = value("sasl.server.callback.handler.class").unwrap_or_default();
         if !handler.ends_with(&format!(".{SIGNED_TOKENS_HANDLER}")) {
-            let module = modules.iter().find(|module| module.class == mechanism.login_module());
-            let module = module.or(modules.first()).ok_or_else(|| {
-                JaasError(format!("there is no login module of class {}", mechanism.login_module()))
-            })?;
+            let module = modules
+                .iter()
+                .find(|module| module.class == mechanism.login_module())
+                .or(modules.first())
+                .ok_or_else(|| {
+                    JaasError(format!(
+                        "there is no login module of class {}",
+                        mechanism.login_module()
+                    ))
+                })?;
             return UnsecuredSettings::new(module).map(Self::Unsecured);
         }
         let settings = TokenSettings::new(value)?;
@@ -110,7 +116,8 @@ impl Keys {
             wanted: Arc::default(),
             task: OnceLock::new(),
         });
-        let (weak, wanted) = (Arc::downgrade(&keys), Arc::clone(&keys.wanted));
+        let weak = Arc::downgrade(&keys);
+        let wanted = Arc::clone(&keys.wanted);
         let task = tokio::spawn(async move {
             let mut pause = source.pause_min;
             loop {
@@ -176,10 +183,12 @@ impl KeySource {
         value: impl Fn(&str) -> Option<String>,
         disk: &Arc<dyn Disk>,
     ) -> Result<Self, JaasError> {
-        let url = value(URL).map(|url| url.trim().to_owned()).filter(|url| !url.is_empty());
-        let url = url.ok_or_else(|| {
-            JaasError(format!("The OAuth configuration option {URL} value must be non-null"))
-        })?;
+        let url = value(URL)
+            .map(|url| url.trim().to_owned())
+            .filter(|url| !url.is_empty())
+            .ok_or_else(|| {
+                JaasError(format!("The OAuth configuration option {URL} value must be non-null"))
+            })?;
         let place = match url.strip_prefix("file:") {
             // `file:/path` and `file:///path` are the same.
             Some(path) => {
@@ -208,7 +217,8 @@ impl KeySource {
     async fn fetch(&self) -> Result<KeySet, String> {
         let text = match &self.place {
             Place::File(path, disk) => {
-                let (path, disk) = (path.clone(), Arc::clone(disk));
+                let path = path.clone();
+                let disk = Arc::clone(disk);
                 let reading = move || read_file(disk.as_ref(), &path, FILE_BYTES_MAX);
                 let read = tokio::task::spawn_blocking(reading).await;
                 let bytes = read.map_err(|error| error.to_string())?;

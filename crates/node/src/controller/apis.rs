@@ -67,7 +67,8 @@ impl ControllerApis {
     ) -> Result<Option<Frame>, String> {
         let mut reader = Reader::bounded(&frame, REQUEST_ELEMENT_BYTES_MAX);
         let start = decode_request_header(&mut reader).map_err(|error| error.to_string())?;
-        let (api, version) = (start.api_key, start.header.request_api_version);
+        let api = start.api_key;
+        let version = start.header.request_api_version;
         let address = Address { api, version, correlation_id: start.header.correlation_id };
         let client_id = start.header.client_id.unwrap_or_default();
         if !self.versions(api).contains(&version) {
@@ -112,9 +113,10 @@ impl ControllerApis {
                 }
             }
             body => {
-                let decided = match is_of_node {
-                    true => self.quorum.ask(body, version, sender).await,
-                    false => self.gate.ask(body, version, sender).await,
+                let decided = if is_of_node {
+                    self.quorum.ask(body, version, sender).await
+                } else {
+                    self.gate.ask(body, version, sender).await
                 };
                 match decided.map_err(|code| (code, node_error(api, code))) {
                     Ok(response) | Err((_, Some(response))) => response,
@@ -201,7 +203,8 @@ impl ControllerApis {
             Err(UnsealError::Sender(code)) => return Ok(error(code)),
             Err(malformed) => return Err(format!("malformed envelope: {malformed}")),
         };
-        let (body, version) = (unsealed.body.clone(), unsealed.version);
+        let body = unsealed.body.clone();
+        let version = unsealed.version;
         let answered = self.gate.ask(body, version, unsealed.sender.requester()).await;
         Ok(match answered.map(|response| unsealed.answer(&response)) {
             Ok(Ok(data)) => {
@@ -234,7 +237,9 @@ pub(crate) async fn ask_broker(
                 match piece {
                     Piece::Bytes(bytes) => framed.extend_from_slice(&bytes),
                     Piece::File(_) => {
-                        return Err(format!("{api} cannot return records on a controller listener"));
+                        return Err(format!(
+                            "{api} cannot return records on a controller listener"
+                        ));
                     }
                 }
             }

@@ -76,7 +76,8 @@ mod tests {
     use crate::authentication::SecurityProtocol;
 
     fn own() -> Endpoint {
-        let (name, host) = ("INTERNAL".to_owned(), "localhost".to_owned());
+        let name = "INTERNAL".to_owned();
+        let host = "localhost".to_owned();
         Endpoint { name, host, port: 1, protocol: SecurityProtocol::Ssl }
     }
 

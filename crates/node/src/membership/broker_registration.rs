@@ -88,7 +88,8 @@ pub struct BrokerRegistration {
 
 impl std::fmt::Debug for BrokerRegistration {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (node_id, epoch) = (self.node_id, self.epoch);
+        let node_id = self.node_id;
+        let epoch = self.epoch;
         write!(formatter, "BrokerRegistration({node_id}, epoch {epoch})")
     }
 }
@@ -248,7 +249,8 @@ impl BrokerRegistration {
     /// to other brokers, or after `wait_max`.
     pub async fn shut_down(&self, wait_max: Duration) {
         let shutting_down = async {
-            let (mut pause, mut answered) = (FAST_HEARTBEAT_INTERVAL, Instant::now());
+            let mut pause = FAST_HEARTBEAT_INTERVAL;
+            let mut answered = Instant::now();
             loop {
                 // A hung controller never responds.
                 let left = CONTROLLER_TIMEOUT.saturating_sub(answered.elapsed());

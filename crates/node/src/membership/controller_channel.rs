@@ -96,7 +96,8 @@ impl ActiveControllerChannel {
         security: Security,
         heartbeat_timeout: Duration,
     ) -> Self {
-        let (client_id, connections) = (node_id.to_string(), Connections::default());
+        let client_id = node_id.to_string();
+        let connections = Connections::default();
         let versions = ArcSwapOption::empty();
         Self {
             node_id,
@@ -132,8 +133,10 @@ impl ActiveControllerChannel {
             let time = deadline.saturating_duration_since(Instant::now());
             let attempt = async {
                 if controller.id == self.node_id {
-                    let sender = forwarded.as_ref().map(|forwarded| forwarded.sender.requester());
-                    let sender = sender.unwrap_or(Requester::BROKER);
+                    let sender = forwarded
+                        .as_ref()
+                        .map(|forwarded| forwarded.sender.requester())
+                        .unwrap_or(Requester::BROKER);
                     return self.decide_here(&request, version, sender, time).await;
                 }
                 let connection = self.connection(slot, &controller).await?;
@@ -267,16 +270,15 @@ impl ControllerChannel for ActiveControllerChannel {
         version: i16,
         requester: Requester<'_>,
     ) -> ControllerAnswer<'_> {
-        let forwarded = match requester.is_node {
-            true => None,
-            false => {
-                let sender = Sender::from(requester);
-                match envelope::seal(&request, version, &sender) {
-                    Ok(envelope) => Some(Forwarded { sender, envelope }),
-                    Err(error) => {
-                        tracing::warn!(%error, "a request can't be forwarded");
-                        return Box::pin(std::future::ready(Err(ErrorCode::InvalidRequest)));
-                    }
+        let forwarded = if requester.is_node {
+            None
+        } else {
+            let sender = Sender::from(requester);
+            match envelope::seal(&request, version, &sender) {
+                Ok(envelope) => Some(Forwarded { sender, envelope }),
+                Err(error) => {
+                    tracing::warn!(%error, "a request can't be forwarded");
+                    return Box::pin(std::future::ready(Err(ErrorCode::InvalidRequest)));
                 }
             }
         };
@@ -334,10 +336,7 @@ async fn own(
         }
         other => unreachable!("{} is not a request that nodes send", other.api_key()),
     };
-    match code == ErrorCode::NotController.code() {
-        true => Err(not_active(controller)),
-        false => Ok(response),
-    }
+    if code == ErrorCode::NotController.code() { Err(not_active(controller)) } else { Ok(response) }
 }
 
 /// Sends a request in the newest version up to `version` that the controller supports.

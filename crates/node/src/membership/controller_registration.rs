@@ -21,10 +21,12 @@ pub(crate) fn keep_registered(
     quorum: Arc<QuorumHandle>,
     controller: Arc<dyn ControllerChannel>,
 ) -> JoinHandle<()> {
-    let (node_id, incarnation_id) = (request.controller_id, request.incarnation_id);
+    let node_id = request.controller_id;
+    let incarnation_id = request.incarnation_id;
     let request = RequestBody::from(request);
     tokio::spawn(async move {
-        let (mut pause, mut state) = (PAUSE_MIN, quorum.state());
+        let mut pause = PAUSE_MIN;
+        let mut state = quorum.state();
         loop {
             state.mark_unchanged();
             if is_registered(&quorum, node_id, incarnation_id) {

@@ -127,7 +127,8 @@ pub(crate) enum UnsealError {
 pub(crate) fn unseal(envelope: &EnvelopeRequest) -> Result<Unsealed, UnsealError> {
     let mut reader = Reader::bounded(&envelope.request_data, ELEMENT_BYTES_MAX);
     let start = decode_request_header(&mut reader)?;
-    let (api, version) = (start.api_key, start.header.request_api_version);
+    let api = start.api_key;
+    let version = start.header.request_api_version;
     if !api.versions().contains(&version) {
         return Err(UnsealError::Version { api, version });
     }

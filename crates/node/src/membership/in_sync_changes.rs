@@ -72,9 +72,12 @@ pub(crate) fn settle(
 ) {
     let decisions = decisions(response);
     for (partition, proposal) in proposals {
-        let decision = decisions.get(&(partition.topic_id(), partition.index())).cloned();
-        let decision = decision.unwrap_or(InSyncDecision::Refused(ErrorCode::UnknownServerError));
-        let (topic, index) = (partition.topic(), partition.index());
+        let decision = decisions
+            .get(&(partition.topic_id(), partition.index()))
+            .cloned()
+            .unwrap_or(InSyncDecision::Refused(ErrorCode::UnknownServerError));
+        let topic = partition.topic();
+        let index = partition.index();
         tracing::debug!(%topic, partition = index, ?decision, "controller responded to ISR change");
         if partition.in_sync_decided(proposal, decision) {
             partitions.propose_again(partition);

@@ -85,7 +85,8 @@ struct Pulse {
 
 impl Pulse {
     fn new(link: Link, epoch: i64) -> Self {
-        let (heard, intervals) = (Instant::now(), [None; 2]);
+        let heard = Instant::now();
+        let intervals = [None; 2];
         Self { link, epoch, is_closed: false, heard, intervals }
     }
 
@@ -142,8 +143,9 @@ impl Liveness {
     }
 
     fn note(self: &Arc<Self>, connection: u64, request: &BrokerHeartbeatRequest) {
-        let (broker, epoch, link) =
-            (request.broker_id, request.broker_epoch, Link::Heartbeats(connection));
+        let broker = request.broker_id;
+        let epoch = request.broker_epoch;
+        let link = Link::Heartbeats(connection);
         if let Some(pulse) = self.pulses.lock().get_mut(&broker).filter(|known| known.link == link)
         {
             *pulse = pulse.next(epoch, Instant::now());
@@ -236,7 +238,8 @@ impl Liveness {
     /// Checks all brokers when this node becomes the active controller.
     async fn follow_controllers(self: Arc<Self>) {
         let mut state = self.quorum.state();
-        let (mut former, mut led_epoch) = (None, None);
+        let mut former = None;
+        let mut led_epoch = None;
         loop {
             let controller = state.borrow_and_update().controller.clone();
             match controller {
@@ -257,9 +260,10 @@ impl Liveness {
         let image = self.quorum.image();
         let others = image.brokers.values().filter(|broker| broker.id != self.node_id);
         for broker in others.filter(|broker| !broker.fenced).map(|broker| broker.id) {
-            let sign = match Some(broker) == former {
-                true => Sign::Answer(SHORT_ANSWER_TIMEOUT),
-                false => Sign::Connection,
+            let sign = if Some(broker) == former {
+                Sign::Answer(SHORT_ANSWER_TIMEOUT)
+            } else {
+                Sign::Connection
             };
             tokio::spawn(Arc::clone(self).take_over(broker, sign, Link::Own(epoch)));
         }
@@ -324,7 +328,8 @@ mod tests {
 
     #[test]
     fn a_broker_is_asked_by_the_pace_of_its_heartbeats() {
-        let (begun, second) = (Instant::now(), Duration::from_secs(1));
+        let begun = Instant::now();
+        let second = Duration::from_secs(1);
         let mut pulse = Pulse { heard: begun, ..Pulse::new(Link::Heartbeats(1), 1) };
         let silence = |pulse: Pulse| pulse.due() - pulse.heard;
         assert_eq!((silence(pulse), pulse.stuck()), (SILENCE_MIN, None));

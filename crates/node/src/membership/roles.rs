@@ -66,7 +66,8 @@ impl Membership {
             });
         }
         let has_listener = !endpoints.controller.is_empty();
-        let (voters, servers) = (config.list(VOTERS), config.list(SERVERS));
+        let voters = config.list(VOTERS);
+        let servers = config.list(SERVERS);
         let own = format!("{node_id}@");
         let is_by_itself = match voters.as_slice() {
             // Without a controller listener, a single bootstrap server can only be this node.

@@ -75,7 +75,8 @@ mod tests {
         let supported = [(METADATA_VERSION, latest.0), ("group.version", 1), ("future.version", 0)];
         assert_eq!(first_unsupported(supported), None);
         let newer = first_unsupported([(METADATA_VERSION, latest.0 + 1)]).expect("unsupported");
-        let (name, max) = (latest.name().expect("a known level"), latest.0);
+        let name = latest.name().expect("a known level");
+        let max = latest.0;
         assert_eq!(
             newer.to_string(),
             format!(

@@ -271,8 +271,10 @@ impl MetadataLog {
     /// # Errors
     /// The log or its latest snapshot cannot be read.
     pub fn index(&self, static_voters: VoterSet) -> Result<LogIndex, LogError> {
-        let (start, end) = (self.log.log_start_offset(), self.end());
-        let (mut epochs, mut offset) = (Vec::new(), start);
+        let start = self.log.log_start_offset();
+        let end = self.end();
+        let mut epochs = Vec::new();
+        let mut offset = start;
         while offset < end
             && let Some(epoch) = self.log.epoch_for_offset(offset)
             && let Some(known) = self.log.end_offset_for_epoch(epoch)

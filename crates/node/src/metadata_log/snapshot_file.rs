@@ -338,7 +338,8 @@ pub(crate) fn parse(file: Bytes, id: SnapshotId) -> Result<Snapshot, LogError> {
     let failed = |detail: String| unreadable(id, detail);
     let mut snapshot =
         Snapshot { records: Vec::new(), quorum: QuorumRecords::default(), timestamp_ms: -1 };
-    let (mut has_header, mut has_footer) = (false, false);
+    let mut has_header = false;
+    let mut has_footer = false;
     for batch in Batches::new(file) {
         let batch = batch.map_err(|error| failed(error.to_string()))?;
         batch.check_crc().map_err(|error| failed(error.to_string()))?;

@@ -183,7 +183,8 @@ impl SnapshotStore {
         position: i64,
         bytes: &Bytes,
     ) -> Result<(), LogError> {
-        let (disk, directory) = (self.disk.as_ref(), &self.directory);
+        let disk = self.disk.as_ref();
+        let directory = &self.directory;
         let failed = |error: std::io::Error| LogError::Write(format!("snapshot {id}: {error}"));
         if position == 0
             && let Some(unfinished) = self.copied.replace(id).filter(|unfinished| *unfinished != id)
@@ -197,7 +198,8 @@ impl SnapshotStore {
     /// removed so that it is fetched again after a restart.
     pub(super) fn install(&mut self, id: SnapshotId, steady_ms: i64) -> Result<Snapshot, LogError> {
         self.finish();
-        let (disk, directory) = (self.disk.as_ref(), &self.directory);
+        let disk = self.disk.as_ref();
+        let directory = &self.directory;
         let failed = |error: std::io::Error| LogError::Write(format!("snapshot {id}: {error}"));
         let read =
             snapshot_file::read_copied(disk, directory, id).and_then(
@@ -221,7 +223,9 @@ impl SnapshotStore {
         }
         self.kept.retain(|kept, _| *kept > id);
         self.kept.insert(id, SnapshotSummary { bytes, timestamp_ms });
-        (self.copied, self.bytes_since, self.last_ms) = (None, 0, steady_ms);
+        self.copied = None;
+        self.bytes_since = 0;
+        self.last_ms = steady_ms;
         Ok(read)
     }
 
@@ -243,9 +247,12 @@ impl SnapshotStore {
         if !is_due || self.writing.is_some() || newest.is_some_and(|newest| newest >= id) {
             return;
         }
-        (self.bytes_since, self.last_ms) = (0, steady_ms);
-        let (disk, directory) = (Arc::clone(&self.disk), self.directory.clone());
-        let (image, quorum) = (image.clone(), quorum(id));
+        self.bytes_since = 0;
+        self.last_ms = steady_ms;
+        let disk = Arc::clone(&self.disk);
+        let directory = self.directory.clone();
+        let image = image.clone();
+        let quorum = quorum(id);
         let write = move || {
             let bytes = snapshot_file::write(disk.as_ref(), &directory, &image, &quorum)?;
             tracing::info!(snapshot = %id, bytes, "metadata snapshot written");

@@ -125,7 +125,8 @@ fn log_before_the_oldest_snapshot_is_deleted() {
     assert!((2..9).contains(&ids.len()), "{ids:?}");
     assert!(loaded.log.start() > 10, "the log before the oldest snapshot is gone");
     assert!(loaded.log.start() <= ids[0].offset);
-    let (metadata, end) = (loaded.metadata(), loaded.log.end());
+    let metadata = loaded.metadata();
+    let end = loaded.log.end();
     let now_ms = loaded.now_ms;
     loaded.log.close(now_ms).expect("closed");
     let again = LoadedLog::open(&disk, &config, now_ms).expect("a log with snapshots");
@@ -193,7 +194,8 @@ fn log_that_ends_before_its_snapshot_continues_after_it() {
     for record in [level(), topic(1), topic(2)] {
         loaded.decide(record);
     }
-    let (metadata, now_ms) = (loaded.metadata(), loaded.now_ms);
+    let metadata = loaded.metadata();
+    let now_ms = loaded.now_ms;
     let newest = *loaded.snapshots().last().expect("a snapshot");
     drop(loaded);
     let segment = Path::new("/data").join(DIRECTORY).join("00000000000000000000.log");
@@ -230,7 +232,8 @@ fn damaged_copy_of_a_snapshot_does_not_hinder_the_next_start() {
     let mut loaded = LoadedLog::open(&disk, &config, NOW).expect("a new log");
     loaded.decide(level());
     loaded.decide(topic(1));
-    let (known, metadata) = (loaded.snapshots(), loaded.metadata());
+    let known = loaded.snapshots();
+    let metadata = loaded.metadata();
     let newer = LogPosition { epoch: EPOCH, offset: 1_000 };
     loaded.log.write_snapshot(newer, 0, &vec![7; 500].into()).expect("written");
     let refused = loaded.log.install_snapshot(newer, at(NOW)).expect_err("it is damaged");

@@ -144,7 +144,9 @@ impl ConnectionRates {
     /// Applies the per-IP quotas. Resolves any new hostnames, which may block.
     pub fn publish(&self, image: &MetadataImage) {
         let mut known = std::mem::take(&mut self.state.lock().hosts);
-        let (mut default, mut limits, mut hosts) = (None, Vec::new(), HashMap::new());
+        let mut default = None;
+        let mut limits = Vec::new();
+        let mut hosts = HashMap::new();
         for (entity, values) in &image.security.client_quotas {
             let Some(limit) = values.get(CONNECTION_CREATION_RATE).copied() else { continue };
             match entity.get(IP) {

@@ -81,9 +81,12 @@ impl ControllerConnection<'_> {
             self.connection = Arc::clone(login.connection());
             return Ok(());
         }
-        let response = self.apis.answer(&self.connection, frame).await;
-        let response = response.map_err(|reason| Disconnect::End(End::Refused(reason)))?;
-        let response = response.ok_or(Disconnect::End(End::Closed))?;
+        let response = self
+            .apis
+            .answer(&self.connection, frame)
+            .await
+            .map_err(|reason| Disconnect::End(End::Refused(reason)))?
+            .ok_or(Disconnect::End(End::Closed))?;
         Ok(write_all(writing, &response, idle).await?)
     }
 }

@@ -71,7 +71,8 @@ impl Endpoints {
                         "add controller.listener.names=CONTROLLER, and CONTROLLER://:9093 here",
                     ));
             }
-            let (advertised, inter_broker) = (Vec::new(), String::new());
+            let advertised = Vec::new();
+            let inter_broker = String::new();
             return Ok(Self {
                 broker,
                 controller,
@@ -149,7 +150,8 @@ fn name_own_host(endpoints: &mut [Endpoint]) {
 /// Returns the name of the inter-broker listener, which is either configured explicitly or named
 /// after the security protocol. It must be advertised so that other brokers can find it.
 fn inter_broker(config: &ServerConfig, advertised: &[Endpoint]) -> Result<String, StartError> {
-    let (by_name, by_protocol) = ("inter.broker.listener.name", "security.inter.broker.protocol");
+    let by_name = "inter.broker.listener.name";
+    let by_protocol = "security.inter.broker.protocol";
     let named = config.text(by_name).map(upper);
     let protocol = config.text(by_protocol).filter(|_| config.is_given(by_protocol)).map(upper);
     let is_known = |name: &str| advertised.iter().any(|endpoint| endpoint.name == name);

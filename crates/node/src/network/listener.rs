@@ -264,7 +264,8 @@ impl Network {
         };
         let mut accepting = JoinSet::new();
         // Separate pools, so that clients cannot prevent other brokers from authenticating.
-        let (of_clients, of_brokers) = (Arc::<LoginSlots>::default(), Arc::<LoginSlots>::default());
+        let of_clients = Arc::<LoginSlots>::default();
+        let of_brokers = Arc::<LoginSlots>::default();
         for (listener, security) in bound {
             let is_for_brokers = limits.is_for_brokers(&listener.endpoint.name);
             let slots = if is_for_brokers { &of_brokers } else { &of_clients };
@@ -446,7 +447,8 @@ impl Guard {
         limits: ConnectionLimits,
     ) {
         let local = stream.local_addr();
-        let (security, slots) = (Arc::clone(&self.security), Arc::clone(&self.slots));
+        let security = Arc::clone(&self.security);
+        let slots = Arc::clone(&self.slots);
         let served = Arc::clone(&connection);
         match secured::serve(service.clone(), stream, served, security, slots, limits).await {
             End::Unauthenticated { is_renewal, reason, claim } => {
@@ -475,9 +477,10 @@ impl Guard {
         reason: &str,
         claim: Option<&Claim>,
     ) {
-        self.security.counts.add(match is_renewal {
-            true => LoginOutcome::RenewalFailed,
-            false => LoginOutcome::Failed,
+        self.security.counts.add(if is_renewal {
+            LoginOutcome::RenewalFailed
+        } else {
+            LoginOutcome::Failed
         });
         let kind = if connection.is_controller_listener { "CONTROLLER" } else { "BROKER" };
         let attempt = if is_renewal { "re-authentication" } else { "authentication" };

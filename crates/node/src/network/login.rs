@@ -156,7 +156,8 @@ impl Login {
     }
 
     fn answer_token(&mut self, token: &[u8]) -> LoginAnswer {
-        let (settings, now_ms) = (&self.logins.settings, self.logins.now_ms());
+        let settings = &self.logins.settings;
+        let now_ms = self.logins.now_ms();
         match self.session.authenticate_bare(settings, self.logins.as_ref(), token, now_ms) {
             Answer::Respond(bytes) => {
                 let mut frame = BytesMut::with_capacity(4 + bytes.len());
@@ -173,13 +174,15 @@ impl Login {
     fn answer_request(&mut self, frame: &Bytes) -> Result<LoginAnswer, String> {
         let mut reader = Reader::bounded(frame, ELEMENT_BYTES_MAX);
         let start = decode_request_header(&mut reader).map_err(|error| error.to_string())?;
-        let (api, version) = (start.api_key, start.header.request_api_version);
+        let api = start.api_key;
+        let version = start.header.request_api_version;
         let request = Request { api, version, correlation_id: start.header.correlation_id };
         if !api.versions().contains(&version) {
             return Err(format!("version {version} of {api} is not supported"));
         }
         let malformed = |error: &dyn std::fmt::Display| format!("malformed {api} request: {error}");
-        let (settings, now_ms) = (&self.logins.settings, self.logins.now_ms());
+        let settings = &self.logins.settings;
+        let now_ms = self.logins.now_ms();
         match api {
             ApiKey::SaslHandshake => {
                 let body = SaslHandshakeRequest::decode(&mut reader, version)

@@ -82,8 +82,8 @@ impl State {
         let is_share_taken = self.by_network.get(&network) >= Some(&SLOTS_PER_NETWORK);
         if is_share_taken || self.taken.len() >= SLOTS {
             let silence_max = if is_share_taken { SILENCE_MAX_IN_SHARE } else { SILENCE_MAX };
-            let rivals = self.taken.iter();
-            let rivals = rivals.filter(|(_, taken)| !is_share_taken || taken.network == network);
+            let rivals =
+                self.taken.iter().filter(|(_, taken)| !is_share_taken || taken.network == network);
             let silent = rivals.min_by_key(|(_, taken)| taken.heard_at);
             let Some((id, heard_at)) = silent.map(|(id, taken)| (*id, taken.heard_at)) else {
                 return Err(now + silence_max);

@@ -45,7 +45,8 @@ impl NodeLimits {
 
     /// Returns a metadata subscriber that updates the limits on a controller-only node.
     pub fn publisher(&self, config: &ServerConfig, node_id: i32) -> Publish {
-        let (limits, file) = (self.clone(), Arc::new(config.values().clone()));
+        let limits = self.clone();
+        let file = Arc::new(config.values().clone());
         Box::new(move |image: &Arc<MetadataImage>, delta: &MetadataDelta| {
             let values = BrokerValues::new(Arc::clone(&file), node_id, image);
             limits.publish(&values, image, delta);

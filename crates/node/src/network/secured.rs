@@ -90,8 +90,9 @@ async fn open(
             let (session, arrived) = tls.open(&mut stream).await.map_err(handshake_failed)?;
             slot.heard();
             if security.logins.is_none() {
-                let principal = tls.principal_of(&session);
-                let principal = principal.map_err(|error| unauthenticated(error.to_string()))?;
+                let principal = tls
+                    .principal_of(&session)
+                    .map_err(|error| unauthenticated(error.to_string()))?;
                 connection = Arc::new(Connection { principal, ..Connection::clone(&connection) });
             }
             Channel::Tls(Box::new(TlsStream::new(stream, session, arrived)))

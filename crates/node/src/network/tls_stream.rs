@@ -159,7 +159,8 @@ impl Sending {
             end += self.session.seal(length, &mut buffer[end..]).map_err(io::Error::other)?;
             taken += length;
         }
-        (self.buffer, self.records) = (buffer, 0..end);
+        self.buffer = buffer;
+        self.records = 0..end;
         Ok(taken)
     }
 }
@@ -208,7 +209,8 @@ impl Received {
             larger[..left.len()].copy_from_slice(&self.buffer[left.clone()]);
             self.buffer = larger;
         }
-        (self.encrypted, self.data) = (0..left.len(), 0..0);
+        self.encrypted = 0..left.len();
+        self.data = 0..0;
     }
 
     /// Makes the buffer this thread's spare once it is drained.
@@ -218,7 +220,8 @@ impl Received {
             if buffer.len() >= BUFFER_BYTES {
                 SPARE.set(Some(buffer));
             }
-            (self.encrypted, self.data) = (0..0, 0..0);
+            self.encrypted = 0..0;
+            self.data = 0..0;
         }
     }
 }

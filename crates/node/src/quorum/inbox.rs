@@ -89,9 +89,12 @@ impl Inbox {
             &request.request.body,
             ControllerCall::Call { body: RequestBody::BrokerHeartbeat(_), .. }
         );
-        self.add(|queues| match is_heartbeat {
-            true => (&mut queues.heartbeats, request, REQUESTS_MAX),
-            false => (&mut queues.requests, request, REQUESTS_MAX),
+        self.add(|queues| {
+            if is_heartbeat {
+                (&mut queues.heartbeats, request, REQUESTS_MAX)
+            } else {
+                (&mut queues.requests, request, REQUESTS_MAX)
+            }
         })
     }
 

@@ -130,7 +130,8 @@ mod tests {
         let controller = ControllerAddress { id: 1, epoch: 7, address: String::new() };
         let state = QuorumState { controller: Some(controller), ..QuorumState::default() };
         let page_of = |node_id, is_controller| {
-            let (state, image) = (state.clone(), image.clone());
+            let state = state.clone();
+            let image = image.clone();
             page(move |metrics| write(metrics, node_id, is_controller, &state, &image))
         };
         let text = page_of(1, true);

@@ -167,8 +167,12 @@ impl Replica {
         }
         let mut config = parts.quorum.clone();
         let voters = index.voters();
-        let only = voters.iter().next().filter(|_| voters.len() == 1).map(|voter| voter.key);
-        let only = only.filter(|voter| voter.id == config.replica.id);
+        let only = voters
+            .iter()
+            .next()
+            .filter(|_| voters.len() == 1)
+            .map(|voter| voter.key)
+            .filter(|voter| voter.id == config.replica.id);
         if let Some(voter) =
             only.filter(|voter| parts.is_by_itself && !voter.matches(config.replica))
         {
@@ -183,7 +187,8 @@ impl Replica {
         // Check this first, because unreadable records may come from a newer version.
         require_supported(publisher.image(), parts.controller.as_ref())?;
         let replayed_bytes = replayed.map_err(damaged)?;
-        let (seed, now_ms) = (parts.random.next_u64(), parts.steady.now_ms());
+        let seed = parts.random.next_u64();
+        let now_ms = parts.steady.now_ms();
         let (quorum, effects) = Quorum::start(config, index, election, seed, now_ms);
         let replica = Self {
             parts: Arc::clone(parts),
@@ -484,7 +489,8 @@ impl Replica {
             epoch: id.epoch,
             timestamp_ms: snapshot.timestamp_ms,
         };
-        let (name, records) = (SnapshotId::from(id), snapshot.records.len());
+        let name = SnapshotId::from(id);
+        let records = snapshot.records.len();
         tracing::info!(snapshot = %name, records, "metadata snapshot copied from the controller");
         self.publisher.load(&snapshot.records, provenance).map_err(|error| LogError::Apply {
             offset: id.offset,
@@ -644,8 +650,10 @@ fn require_supported(
     if let Some(level) = first_unsupported(levels) {
         return Err(unsupported(&level));
     }
-    let bootstrap = controller.into_iter().flat_map(|settings| &settings.bootstrap_features);
-    let bootstrap = bootstrap.map(|(name, level)| (name.as_str(), *level));
+    let bootstrap = controller
+        .into_iter()
+        .flat_map(|settings| &settings.bootstrap_features)
+        .map(|(name, level)| (name.as_str(), *level));
     match first_unsupported(bootstrap).filter(|_| image.metadata_version().is_none()) {
         Some(level) => Err(StartError::new(
             "cannot bootstrap a cluster with the formatted feature levels",

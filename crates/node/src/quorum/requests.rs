@@ -49,7 +49,8 @@ pub(super) fn host_and_port(address: &Address) -> String {
 
 impl Messenger for QuorumRequests {
     fn send(&self, to: &Address, request: RequestBody, answered: Answered) {
-        let (requests, address) = (self.clone(), host_and_port(to));
+        let requests = self.clone();
+        let address = host_and_port(to);
         self.runtime.spawn(async move {
             let outcome = requests.exchange(&address, request).await;
             if let Err(error) = &outcome {
@@ -126,7 +127,8 @@ impl QuorumRequests {
         let mut refusals = self.refusals.lock();
         let (last, count) = refusals.entry(address.to_owned()).or_default();
         if *last != reason {
-            (*last, *count) = (reason.clone(), 0);
+            *last = reason.clone();
+            *count = 0;
         }
         *count = count.saturating_add(1);
         if *count == due {

@@ -75,14 +75,13 @@ fn endpoints(config: &ServerConfig, own: &OwnReplica<'_>) -> Endpoints {
         .endpoints
         .iter()
         .map(|endpoint| (endpoint.name.clone(), endpoint.host.clone(), endpoint.port));
-    match own.endpoints.is_empty() {
-        false => Endpoints::new(named),
-        true => {
-            // Only other voters need the address, and there are none.
-            let voter = own_voter(config, own.key.id, own.key.directory_id);
-            let address = Address { host: voter.host, port: voter.port };
-            Endpoints::one(&listener_name(config), address)
-        }
+    if own.endpoints.is_empty() {
+        // Only other voters need the address, and there are none.
+        let voter = own_voter(config, own.key.id, own.key.directory_id);
+        let address = Address { host: voter.host, port: voter.port };
+        Endpoints::one(&listener_name(config), address)
+    } else {
+        Endpoints::new(named)
     }
 }
 
@@ -111,9 +110,10 @@ fn timeouts(config: &ServerConfig) -> Timeouts {
     Timeouts {
         election_ms: millis("election.timeout"),
         fetch_ms: millis("fetch.timeout"),
-        silent_leader_ms: match is_given("fetch.timeout") {
-            true => millis("fetch.timeout"),
-            false => SILENT_LEADER_MS,
+        silent_leader_ms: if is_given("fetch.timeout") {
+            millis("fetch.timeout")
+        } else {
+            SILENT_LEADER_MS
         },
         election_backoff_max_ms: millis("election.backoff.max"),
         request_ms: millis("request.timeout"),

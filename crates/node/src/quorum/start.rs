@@ -162,7 +162,8 @@ fn reopen(
 fn refuse(handover: &mut Handover, parts: &ReplicaParts, surroundings: &Surroundings) -> bool {
     let Surroundings { inbox, state, .. } = surroundings;
     let take_for_active = |controller| state.send_modify(|state| state.controller = controller);
-    let (due, mut guess_due) = (parts.clock.monotonic() + REOPEN_PAUSE, Duration::ZERO);
+    let due = parts.clock.monotonic() + REOPEN_PAUSE;
+    let mut guess_due = Duration::ZERO;
     loop {
         let now = parts.clock.monotonic();
         if due <= now {

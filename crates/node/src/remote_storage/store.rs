@@ -126,8 +126,9 @@ pub(crate) fn store_url(config: &ServerConfig) -> Option<String> {
 
 /// Returns the part of the plugin's key prefix after the last slash.
 fn name_prefix(config: &ServerConfig) -> &str {
-    let prefix = PlugInKeys::new(config, STORAGE_PREFIX).text(KEY_PREFIX);
-    let prefix = prefix.filter(|_| own(config, STORE_URL).is_none());
+    let prefix = PlugInKeys::new(config, STORAGE_PREFIX)
+        .text(KEY_PREFIX)
+        .filter(|_| own(config, STORE_URL).is_none());
     prefix.and_then(|prefix| prefix.rsplit('/').next()).unwrap_or_default()
 }
 

@@ -130,8 +130,9 @@ impl Reporter {
             let report = reports.entry(observed.topic.to_owned()).or_default();
             if let Ok(lag @ 1..) = u64::try_from(observed.end_offset - observed.table_offset) {
                 let target = previous_targets.get(&name).copied();
-                let target = target.filter(|target| target.offset > observed.table_offset);
-                let target = target.unwrap_or(Target { offset: observed.end_offset, since: now });
+                let target = target
+                    .filter(|target| target.offset > observed.table_offset)
+                    .unwrap_or(Target { offset: observed.end_offset, since: now });
                 let waited = now.saturating_sub(target.since);
                 report.lag_offsets += lag;
                 report.lag_seconds = report.lag_seconds.max(waited.as_secs());

@@ -64,8 +64,9 @@ impl HttpService for Connections {
         let (head, mut body) = answer.map_err(of_library)?.into_parts();
         let mut read = BytesMut::new();
         loop {
-            let next = tokio::time::timeout(SILENCE_MAX, body.next()).await;
-            let next = next.map_err(|late| HttpError::new(HttpErrorKind::Timeout, late))?;
+            let next = tokio::time::timeout(SILENCE_MAX, body.next())
+                .await
+                .map_err(|late| HttpError::new(HttpErrorKind::Timeout, late))?;
             match next.map_err(of_library)? {
                 Some(bytes) => read.extend_from_slice(&bytes),
                 None => return Ok(Response::from_parts(head, read.freeze().into())),

@@ -36,8 +36,10 @@ impl Profile {
     /// Reads the profile. Returns `None` if the default profile has no access key. An explicitly
     /// named profile without a key is an error, so that a different identity is never used instead.
     pub(super) fn open(environment: &Environment) -> Result<Option<Self>, String> {
-        let path = environment.get("AWS_SHARED_CREDENTIALS_FILE").map(str::to_owned);
-        let path = path.or_else(|| Some(format!("{}/.aws/credentials", environment.get("HOME")?)));
+        let path = environment
+            .get("AWS_SHARED_CREDENTIALS_FILE")
+            .map(str::to_owned)
+            .or_else(|| Some(format!("{}/.aws/credentials", environment.get("HOME")?)));
         let named = environment.get("AWS_PROFILE");
         let name = named.unwrap_or("default").to_owned();
         if let Some(path) = path.clone()

@@ -64,7 +64,8 @@ async fn listings(store: &dyn ObjectStore, count: usize) {
 }
 
 async fn uploads(store: Arc<dyn ObjectStore>) {
-    let (key, content) = ("large/t+0", b"0123456".repeat(PART_BYTES_MIN / 6));
+    let key = "large/t+0";
+    let content = b"0123456".repeat(PART_BYTES_MIN / 6);
     let begin = async || {
         let mut upload = Upload::new(Arc::clone(&store), key.to_owned(), PART_BYTES_MIN);
         upload.write(&content).await.expect("a part");

@@ -27,7 +27,8 @@ async fn a_folder_and_the_memory_keep_the_contract() {
 
 #[tokio::test(start_paused = true)]
 async fn a_late_write_outlives_the_deletion_that_followed_it() {
-    let (store, late_max) = (MemoryStore::new(1, 0), Duration::from_secs(3600));
+    let store = MemoryStore::new(1, 0);
+    let late_max = Duration::from_secs(3600);
     store.set_faults(Faults { late: 1, late_max, ..Faults::default() });
     store.put("a", Bytes::new()).await.expect_err("no answer");
     store.set_faults(Faults::default());

@@ -76,7 +76,8 @@ impl Queue {
         if begins {
             let Some(permit) = memory.take() else { return Ok(None) };
             let Rules { compression, is_transactional, .. } = *rules;
-            let (partition, memory) = (partition.clone(), Some(permit));
+            let partition = partition.clone();
+            let memory = Some(permit);
             let batch = OpenBatch::new(partition, compression, is_transactional, now, memory, size);
             self.open.push_back(batch);
         }

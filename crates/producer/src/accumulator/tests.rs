@@ -134,7 +134,8 @@ fn returned_batches_are_not_overtaken() {
     assert_eq!(second.base_sequence, Some(1 + first.count));
     assert!(accumulator.is_next(&first) && !accumulator.is_next(&second));
     // The second batch is rejected as out of order while the first is still in flight.
-    let (order, sequence) = (second.order.clone(), second.base_sequence);
+    let order = second.order.clone();
+    let sequence = second.base_sequence;
     accumulator.returned(&order, vec![second]);
     assert!(drain(&mut accumulator, 23, Some(IDENTITY)).by_leader.is_empty());
     let order = first.order.clone();
@@ -231,10 +232,12 @@ fn possibly_written_batches_keep_their_sequence_until_settled() {
             add(&mut accumulator, 0, now);
             only(drain(&mut accumulator, now, Some(IDENTITY)))
         };
-        let (mut lost, mut behind) = (send(0), send(1));
+        let mut lost = send(0);
+        let mut behind = send(1);
         let number = behind.base_sequence;
         // The connection closed, so either batch may have been written. The first has expired.
-        (lost.may_be_written, behind.may_be_written) = (true, true);
+        lost.may_be_written = true;
+        behind.may_be_written = true;
         let order = behind.order.clone();
         accumulator.returned(&order, vec![behind]);
         accumulator.abandoned(&lost);
@@ -268,9 +271,11 @@ fn batches_before_a_gap_keep_their_sequence() {
         add(&mut accumulator, 0, now);
         only(drain(&mut accumulator, now, Some(IDENTITY)))
     };
-    let (mut before, refused) = (send(0), send(1));
+    let mut before = send(0);
+    let refused = send(1);
     before.may_be_written = true;
-    let (order, bytes) = (before.order.clone(), before.bytes.clone());
+    let order = before.order.clone();
+    let bytes = before.bytes.clone();
     accumulator.returned(&order, vec![before]);
     accumulator.abandoned(&refused);
     let drained = drain(&mut accumulator, 2, Some(IDENTITY));
@@ -290,7 +295,8 @@ fn partitions_without_a_gap_keep_their_sequences_when_the_epoch_is_bumped() {
     let mut first = only(drain(&mut accumulator, 0, Some(IDENTITY)));
     let next = IDENTITY.next().expect("epochs left");
     first.may_be_written = true;
-    let (order, bytes) = (first.order.clone(), first.bytes.clone());
+    let order = first.order.clone();
+    let bytes = first.bytes.clone();
     accumulator.returned(&order, vec![first]);
     add(&mut accumulator, 0, 1);
     let first = only(drain(&mut accumulator, 1, Some(next)));
@@ -362,7 +368,8 @@ fn batches_of_an_aborted_transaction_fail_unless_they_may_be_written() {
         outcomes.push(add(&mut accumulator, 0, now).delivery.outcome);
         only(drain(&mut accumulator, now, Some(IDENTITY)))
     };
-    let (refused, behind) = (send(0), send(1));
+    let refused = send(0);
+    let behind = send(1);
     let order = behind.order.clone();
     accumulator.returned(&order, vec![behind]);
     let unsent = add(&mut accumulator, 0, 2).delivery.outcome;

@@ -148,7 +148,8 @@ impl Exchange<'_> {
         };
         let response = self.call(i16::MAX, |_| request).await?;
         ApiError::check(response.error_code, None)?;
-        let (producer_id, epoch) = (response.producer_id, response.producer_epoch);
+        let producer_id = response.producer_id;
+        let epoch = response.producer_epoch;
         Ok(Answer::Identified(Identity { producer_id, epoch }))
     }
 

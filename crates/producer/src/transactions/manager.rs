@@ -440,9 +440,10 @@ impl TransactionManager {
             ),
         };
         let cause = Box::new(cause);
-        Some(match is_fatal {
-            true => Error::ProducerFailed { detail, cause },
-            false => Error::TransactionFailed { detail, cause },
+        Some(if is_fatal {
+            Error::ProducerFailed { detail, cause }
+        } else {
+            Error::TransactionFailed { detail, cause }
         })
     }
 

@@ -203,7 +203,8 @@ impl Cluster {
     fn check_leader(&mut self, id: i32) -> Result<(), String> {
         let node = &self.nodes[&id];
         let Some(quorum) = &node.quorum else { return Ok(()) };
-        let (role, epoch) = (quorum.role(), quorum.epoch());
+        let role = quorum.role();
+        let epoch = quorum.epoch();
         let digest =
             [self.now as u64, id as u64, role as u64, epoch as u64, quorum.log().end() as u64];
         for number in digest {
@@ -223,13 +224,14 @@ impl Cluster {
             return Ok(());
         }
         let committed = self.history.last();
-        match contains(node, committed) {
-            true => Ok(()),
-            false => Err(format!(
+        if contains(node, committed) {
+            Ok(())
+        } else {
+            Err(format!(
                 "{} leads epoch {epoch} without the committed records before {}",
                 node.key(),
                 committed.end
-            )),
+            ))
         }
     }
 
@@ -242,7 +244,8 @@ impl Cluster {
             Happening::Response { caller, .. } => caller.id,
         };
         let Some(node) = self.nodes.get(&receiver) else { return Ok(()) };
-        let (paused_until, life) = (node.paused_until, node.life);
+        let paused_until = node.paused_until;
+        let life = node.life;
         if paused_until > self.now {
             self.schedule(paused_until - self.now, happening);
             return Ok(());
@@ -311,12 +314,13 @@ impl Cluster {
         let api = body.api_key();
         let version = newest(&api, is_old);
         let is_encoded = is_old || self.dice.one_in(ENCODED);
-        let sent = match is_encoded {
-            true => transfer(
+        let sent = if is_encoded {
+            transfer(
                 |writer| body.encode(writer, version),
                 |reader| RequestBody::decode(api, reader, version).expect("an encoded request"),
-            ),
-            false => Ok(body),
+            )
+        } else {
+            Ok(body)
         };
         let Ok(body) = sent else {
             let outcome = Err(SendFailure::UnsupportedVersion);

@@ -59,11 +59,14 @@ pub fn cause_fault(cluster: &mut Cluster) -> Result<(), String> {
 /// Heals all faults.
 pub fn heal(cluster: &mut Cluster) -> Result<(), String> {
     cluster.links.cut.clear();
-    (cluster.links.loss, cluster.links.doubling, cluster.links.delay_max_ms) = (0, 0, 2);
+    cluster.links.loss = 0;
+    cluster.links.doubling = 0;
+    cluster.links.delay_max_ms = 2;
     let ids: Vec<i32> = cluster.nodes.keys().copied().collect();
     for id in ids {
         let node = cluster.nodes.get_mut(&id).expect("a known node");
-        (node.effects_left, node.paused_until) = (None, 0);
+        node.effects_left = None;
+        node.paused_until = 0;
         let is_ending = node.quorum.is_some() && cluster.dice.one_in(10);
         if is_ending {
             cluster.crash(id);
@@ -130,17 +133,19 @@ pub fn administer(cluster: &mut Cluster) -> Result<(), String> {
     };
     if quorum.log().kraft_version() == 0 {
         let is_possible = quorum.check_kraft_version(1).is_ok();
-        return match is_possible && cluster.dice.one_in(3) {
-            true => cluster.step(leader, Event::UpgradeKRaftVersion(1)),
-            false => Ok(()),
+        return if is_possible && cluster.dice.one_in(3) {
+            cluster.step(leader, Event::UpgradeKRaftVersion(1))
+        } else {
+            Ok(())
         };
     }
     let voters = quorum.log().voters().clone();
     let nodes = cluster.nodes.values().filter(|node| node.config.is_controller);
     let keys: Vec<ReplicaKey> = nodes.map(|node| node.key()).collect();
-    let key = match cluster.dice.one_in(2) {
-        true => cluster.dice.pick(&keys),
-        false => cluster.dice.pick(&voters.iter().map(|voter| voter.key).collect::<Vec<_>>()),
+    let key = if cluster.dice.one_in(2) {
+        cluster.dice.pick(&keys)
+    } else {
+        cluster.dice.pick(&voters.iter().map(|voter| voter.key).collect::<Vec<_>>())
     };
     if !voters.contains(key) {
         let address = address_of(key.id);

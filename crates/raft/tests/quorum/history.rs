@@ -45,9 +45,10 @@ impl History {
     /// Records what a replica has committed.
     pub fn commit(&mut self, replica: ReplicaKey, applied: Applied) -> Result<(), String> {
         let known = self.committed.insert(applied.end, applied.digest);
-        match known.is_some_and(|digest| digest != applied.digest) {
-            true => Err(format!("{replica} has other records before offset {}", applied.end)),
-            false => Ok(()),
+        if known.is_some_and(|digest| digest != applied.digest) {
+            Err(format!("{replica} has other records before offset {}", applied.end))
+        } else {
+            Ok(())
         }
     }
 
@@ -58,11 +59,10 @@ impl History {
         }
         let end = self.end();
         self.first_high_watermarks.insert(epoch, high_watermark);
-        match self.leaders.keys().next_back() == Some(&epoch) && high_watermark < end {
-            true => Err(format!(
-                "high watermark of epoch {epoch} begins at {high_watermark}, after {end}"
-            )),
-            false => Ok(()),
+        if self.leaders.keys().next_back() == Some(&epoch) && high_watermark < end {
+            Err(format!("high watermark of epoch {epoch} begins at {high_watermark}, after {end}"))
+        } else {
+            Ok(())
         }
     }
 

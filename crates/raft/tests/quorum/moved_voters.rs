@@ -31,8 +31,9 @@ fn is_elected(
                 let receiver = replicas
                     .get_mut(&to.address)
                     .filter(|_| matches!(request, RequestBody::Vote(_)));
-                let outcome = receiver.map(|receiver| response(&receiver.ask(request)).clone());
-                let outcome = outcome.ok_or(SendFailure::Refused);
+                let outcome = receiver
+                    .map(|receiver| response(&receiver.ask(request)).clone())
+                    .ok_or(SendFailure::Refused);
                 effects.extend(candidate.step(Event::Response { correlation, outcome }));
             }
             Some(_) => {}

@@ -291,9 +291,10 @@ pub fn config(replica: ReplicaKey, is_controller: bool) -> QuorumConfig {
         cluster_id: "simulated".to_owned(),
         replica,
         listener: LISTENER.to_owned(),
-        endpoints: match is_controller {
-            true => Endpoints::one(LISTENER, address_of(replica.id)),
-            false => Endpoints::default(),
+        endpoints: if is_controller {
+            Endpoints::one(LISTENER, address_of(replica.id))
+        } else {
+            Endpoints::default()
         },
         kraft_versions: VersionRange { min: 0, max: 1 },
         is_controller,

@@ -181,11 +181,13 @@ pub fn sent(effects: &[Effect], api: ApiKey) -> Option<u64> {
 
 /// Returns the only response in `effects`.
 pub fn response(effects: &[Effect]) -> &ResponseBody {
-    let responses = effects.iter().filter_map(|effect| match effect {
-        Effect::Respond { response, .. } => Some(response),
-        _ => None,
-    });
-    let responses: Vec<_> = responses.collect();
+    let responses: Vec<_> = effects
+        .iter()
+        .filter_map(|effect| match effect {
+            Effect::Respond { response, .. } => Some(response),
+            _ => None,
+        })
+        .collect();
     assert_eq!(responses.len(), 1, "{effects:?}");
     responses[0]
 }

@@ -266,7 +266,8 @@ fn fetch_waits_for_records() {
     );
     assert!(is_in_order, "records are sent while the leader syncs: {effects:?}");
     let mut later = up_to_date;
-    (later.topics[0].partitions[0].fetch_offset, later.max_wait_ms) = (4, 100);
+    later.topics[0].partitions[0].fetch_offset = 4;
+    later.max_wait_ms = 100;
     replica.ask(later.clone());
     later.topics[0].partitions[0].high_watermark = 4;
     assert_eq!(replica.ask(later), []);

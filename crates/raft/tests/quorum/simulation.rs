@@ -61,7 +61,8 @@ pub fn simulate(seed: u64, broken: Option<BrokenPromise>) -> Result<Summary, Str
     }
     heal(&mut cluster)?;
     recover(&mut cluster, value)?;
-    let (epochs, committed) = (cluster.history.epochs(), cluster.history.end());
+    let epochs = cluster.history.epochs();
+    let committed = cluster.history.end();
     Ok(Summary { trace: cluster.trace, epochs, committed })
 }
 
@@ -72,9 +73,10 @@ fn nodes(dice: &Dice, broken: Option<BrokenPromise>) -> Vec<Node> {
     let brokers = dice.pick(&[0, 1]);
     let key = |id: i32| ReplicaKey { id, directory_id: Uuid::from_random([100 + id as u8; 16]) };
     let is_static = dice.one_in(3);
-    let static_voters = match is_static {
-        true => VoterSet::from_addresses(LISTENER, (1..=voters).map(|id| (id, address_of(id)))),
-        false => VoterSet::default(),
+    let static_voters = if is_static {
+        VoterSet::from_addresses(LISTENER, (1..=voters).map(|id| (id, address_of(id))))
+    } else {
+        VoterSet::default()
     };
     let first_voters = VoterSet::new((1..=voters).map(|id| Voter {
         key: key(id),
@@ -127,7 +129,8 @@ fn append(cluster: &mut Cluster, value: &mut u64) -> Result<(), String> {
 
 /// Waits for a leader that commits, and for all replicas to have its records.
 fn recover(cluster: &mut Cluster, mut value: u64) -> Result<(), String> {
-    let (begun, end) = (cluster.now, cluster.history.end());
+    let begun = cluster.now;
+    let end = cluster.history.end();
     let mut committed = end;
     while cluster.now < begun + RECOVERY_MS {
         append(cluster, &mut value)?;
@@ -142,7 +145,10 @@ fn recover(cluster: &mut Cluster, mut value: u64) -> Result<(), String> {
     if committed == end {
         return Err(format!("nothing is committed within {RECOVERY_MS} ms after the faults"));
     }
-    let late = cluster.nodes.values().find(|node| node.applied.end < committed);
-    let late = late.expect("one of them is late");
+    let late = cluster
+        .nodes
+        .values()
+        .find(|node| node.applied.end < committed)
+        .expect("one of them is late");
     Err(format!("{} has applied {} of {committed}", late.key(), late.applied.end))
 }

@@ -218,7 +218,8 @@ fn upgrade_needs_the_directories_of_all_voters() {
 #[test]
 fn replaced_replica_removes_its_old_self_and_joins() {
     let mut settings = config(key(1), true);
-    (settings.auto_join, settings.replica.directory_id) = (true, Uuid::ONE);
+    settings.auto_join = true;
+    settings.replica.directory_id = Uuid::ONE;
     let (mut replica, _) = Replica::start_with(settings, dynamic_log(&[1, 2, 3]), None);
     let mut leader = begin_epoch(2, 1);
     leader.voter_id = -1;

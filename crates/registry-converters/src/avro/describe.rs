@@ -160,14 +160,12 @@ impl Describer<'_> {
             None => known == schema,
         };
         let Some((known, name)) = self.declared.iter().find(is_it) else { return Ok(None) };
-        match has_same_data(known, schema) {
-            true => Ok(Some(name.as_str().into())),
-            false => {
-                let message = format!(
-                    "the schema has two types with the name {name}, which Avro does not allow"
-                );
-                Err(ConnectError::data(message))
-            }
+        if has_same_data(known, schema) {
+            Ok(Some(name.as_str().into()))
+        } else {
+            let message =
+                format!("the schema has two types with the name {name}, which Avro does not allow");
+            Err(ConnectError::data(message))
         }
     }
 
@@ -230,7 +228,8 @@ impl Describer<'_> {
     /// Describes a map as an Avro map if its keys are strings, and as an array of entries
     /// otherwise.
     fn map(&mut self, schema: &Schema, members: &mut Members) -> Result<(), ConnectError> {
-        let (key, value) = (key(schema)?, element(schema)?);
+        let key = key(schema)?;
+        let value = element(schema)?;
         if write::has_text_keys(schema) {
             members.insert("values".to_owned(), self.schema(value, false)?);
             return Ok(());
@@ -303,9 +302,12 @@ impl Describer<'_> {
         let flag = format!("{NAMESPACE}.field.default");
         // Avro expresses recursion through type names, so the struct ID is not needed.
         let is_kept = |(name, _): &&(String, String)| *name != flag && name != STRUCT_ID;
-        let parameters = schema.parameters.iter().filter(is_kept);
-        let parameters: Members =
-            parameters.map(|(name, value)| (name.clone(), value.as_str().into())).collect();
+        let parameters: Members = schema
+            .parameters
+            .iter()
+            .filter(is_kept)
+            .map(|(name, value)| (name.clone(), value.as_str().into()))
+            .collect();
         if !parameters.is_empty() {
             add("parameters", Json::Object(parameters));
         }

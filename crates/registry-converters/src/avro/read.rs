@@ -127,7 +127,8 @@ impl Reader<'_> {
         let entry = |json: Json| {
             let Json::Object(mut members) = json else { return Err(mismatch(schema, &json)) };
             let mut part = |name: &str| members.swap_remove(name).unwrap_or(Json::Null);
-            let (own_key, own_value) = (part("key"), part("value"));
+            let own_key = part("key");
+            let own_value = part("value");
             let key = self.value(keys, key, own_key, around)?;
             Ok((key, self.value(values, element, own_value, around)?))
         };
@@ -162,7 +163,8 @@ pub fn anything(json: Json) -> Result<Value, ConnectError> {
             let entry = |json: Json| {
                 let Json::Object(mut members) = json else { return Err(failed()) };
                 let mut part = |name: &str| members.swap_remove(name).unwrap_or(Json::Null);
-                let (key, value) = (part("key"), part("value"));
+                let key = part("key");
+                let value = part("value");
                 Ok((anything(key)?, anything(value)?))
             };
             return Ok(Value::Map(items.into_iter().map(entry).collect::<Result<_, _>>()?));

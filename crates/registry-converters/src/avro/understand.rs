@@ -21,7 +21,9 @@ pub fn schema(
     avro: &AvroSchema,
     version: Option<i32>,
 ) -> Result<Schema, ConnectError> {
-    let (open, repeated, known) = (Vec::new(), BTreeSet::new(), Known::default());
+    let open = Vec::new();
+    let repeated = BTreeSet::new();
+    let known = Known::default();
     let mut understander = Understander { format, avro, open, repeated, known, records: 0 };
     understander.schema(avro.root(), Surroundings { version, ..Surroundings::default() })
 }
@@ -75,7 +77,8 @@ pub fn is_map_entry(avro: &AvroSchema, id: TypeId) -> bool {
 impl Understander<'_> {
     fn schema(&mut self, id: TypeId, around: Surroundings<'_>) -> Result<Schema, ConnectError> {
         let avro = self.avro;
-        let (kind, attributes) = (avro.kind(id), avro.attributes(id));
+        let kind = avro.kind(id);
+        let attributes = avro.attributes(id);
         if let Kind::Union(branches) = kind {
             return self.union(branches, around);
         }
@@ -171,8 +174,10 @@ impl Understander<'_> {
                     .into_iter()
                     .chain(about("default", symbols.default.as_ref()));
                 let name = [(ENUM.to_owned(), named.name.full())];
-                let symbols = symbols.symbols.iter();
-                let symbols = symbols.map(|symbol| (format!("{ENUM}.{symbol}"), symbol.clone()));
+                let symbols = symbols
+                    .symbols
+                    .iter()
+                    .map(|symbol| (format!("{ENUM}.{symbol}"), symbol.clone()));
                 let parameters = about.chain(name).chain(symbols).collect();
                 Schema { parameters, ..Schema::new(SchemaType::String) }
             }

@@ -119,7 +119,8 @@ fn map(
     entries: &[(Value, Value)],
     keeps_nulls: bool,
 ) -> Result<Json, ConnectError> {
-    let (keys, values) = (key(schema)?, element(schema)?);
+    let keys = key(schema)?;
+    let values = element(schema)?;
     if has_text_keys(schema) {
         let mut members = Members::new();
         for (key, inner) in entries {

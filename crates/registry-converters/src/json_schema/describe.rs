@@ -180,9 +180,12 @@ fn text(schema: &Schema) -> Vec<Member> {
         return vec![member("type", "string")];
     }
     let prefix = format!("{ENUM}.");
-    let symbols = schema.parameters.iter().filter_map(|(name, _)| name.strip_prefix(&prefix));
-    let mut symbols: Vec<Option<&str>> =
-        symbols.map(|symbol| (symbol != NULL_SYMBOL).then_some(symbol)).collect();
+    let mut symbols: Vec<Option<&str>> = schema
+        .parameters
+        .iter()
+        .filter_map(|(name, _)| name.strip_prefix(&prefix))
+        .map(|symbol| (symbol != NULL_SYMBOL).then_some(symbol))
+        .collect();
     // Null has the same hash as the empty string.
     sort_as_hash_map(&mut symbols, |symbol| symbol.unwrap_or_default());
     vec![member("enum", Json::Array(symbols.into_iter().map(Json::text_or_null).collect()))]
@@ -265,8 +268,9 @@ fn shortened(number: &str) -> String {
         let decimal = Decimal::parse(number);
         return decimal.map_or_else(|| number.to_owned(), |decimal| decimal.to_string());
     }
-    match number.contains('.') {
-        true => number.trim_end_matches('0').trim_end_matches('.').to_owned(),
-        false => number.to_owned(),
+    if number.contains('.') {
+        number.trim_end_matches('0').trim_end_matches('.').to_owned()
+    } else {
+        number.to_owned()
     }
 }

@@ -241,8 +241,8 @@ mod tests {
         let text = r#"{"type":"object","properties":{"home":{"$ref":"address.json"}}}"#;
         let address = r##"{"type":"object","properties":{"land":{"$ref":"#/definitions/L"}},"definitions":{"L":{"type":"string"}}}"##;
         let dependency = Dependency { name: "address.json".to_owned(), schema: address.to_owned() };
-        let parsed = ParsedSchema::parse(SchemaType::Json, text, &[dependency], true);
-        let parsed = parsed.expect("valid");
+        let parsed =
+            ParsedSchema::parse(SchemaType::Json, text, &[dependency], true).expect("valid");
         let schema = format.understand(&parsed, &[], None).expect("understood");
         let data = br#"{"home":{"land":"CH"}}"#;
         let read = format.read(&parsed, &[], schema.as_ref(), data).expect("read");

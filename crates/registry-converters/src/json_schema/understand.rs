@@ -188,8 +188,10 @@ fn enumeration(symbols: &[Json]) -> Schema {
         };
         (format!("{ENUM}.{text}"), text)
     };
-    let parameters = [(ENUM.to_owned(), String::new())].into_iter();
-    let parameters = parameters.chain(symbols.iter().map(parameter)).collect();
+    let parameters = [(ENUM.to_owned(), String::new())]
+        .into_iter()
+        .chain(symbols.iter().map(parameter))
+        .collect();
     let optional = symbols.iter().any(Json::is_null);
     Schema { parameters, optional, ..Schema::new(SchemaType::String) }
 }

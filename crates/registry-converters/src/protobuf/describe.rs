@@ -44,7 +44,8 @@ pub fn text(format: &Protobuf, schema: &Schema, wording: Wording) -> Result<Stri
         let messages: String = WRAPPERS.iter().map(message).collect();
         return Ok(format!("syntax = \"proto3\";\npackage google.protobuf;\n{options}{messages}"));
     }
-    let (imports, open) = (Vec::new(), Vec::new());
+    let imports = Vec::new();
+    let open = Vec::new();
     let mut file = File { format, wording, imports, unnamed: 0, open };
     let name = file.name(schema);
     let message = file.message(&name, schema)?;
@@ -95,7 +96,8 @@ impl File<'_> {
     }
 
     fn message(&mut self, name: &str, schema: &Schema) -> Result<String, ConnectError> {
-        let (mut inner, mut fields) = (Inner::default(), String::new());
+        let mut inner = Inner::default();
+        let mut fields = String::new();
         let depth = self.open.len();
         self.open.extend(schema.struct_id().map(|id| (id.to_owned(), name.to_owned())));
         let mut next = 0;
@@ -169,8 +171,9 @@ impl File<'_> {
         if schema.is(logical::DECIMAL) {
             self.import("confluent/type/decimal.proto");
             let scale = parameter(schema, "scale").map(|scale| ("scale", scale));
-            let precision = parameter(schema, PRECISION).map(|precision| ("precision", precision));
-            let precision = precision.filter(|_| self.wording == Wording::Confluent);
+            let precision = parameter(schema, PRECISION)
+                .map(|precision| ("precision", precision))
+                .filter(|_| self.wording == Wording::Confluent);
             let params: Vec<_> = precision.into_iter().chain(scale).collect();
             let options = self.meta(&params);
             return Ok(("confluent.type.Decimal".to_owned(), options));
@@ -279,16 +282,18 @@ impl File<'_> {
         if is_earlier {
             self.import("confluent/meta.proto");
         }
-        let param = |(name, value): &(&str, &str)| match is_earlier || *name == "connect.type" {
-            true => format!("{{ key: \"{name}\", value: \"{value}\" }}"),
-            false => format!("{{ value: \"{value}\", key: \"{name}\" }}"),
+        let param = |(name, value): &(&str, &str)| {
+            if is_earlier || *name == "connect.type" {
+                format!("{{ key: \"{name}\", value: \"{value}\" }}")
+            } else {
+                format!("{{ value: \"{value}\", key: \"{name}\" }}")
+            }
         };
         let params: Vec<String> = params.iter().map(param).collect();
-        match params.is_empty() {
-            true => String::new(),
-            false => {
-                format!(" [(confluent.field_meta) = {{ params: [{}] }}]", params.join(", "))
-            }
+        if params.is_empty() {
+            String::new()
+        } else {
+            format!(" [(confluent.field_meta) = {{ params: [{}] }}]", params.join(", "))
         }
     }
 }
@@ -300,11 +305,13 @@ fn enumeration(schema: &Schema, inner: &mut Inner) -> String {
     let name = name.rsplit('.').next().unwrap_or(name).to_owned();
     if inner.names.insert(name.clone()) {
         let prefix = format!("{ENUM}.");
-        let symbols = schema.parameters.iter();
-        let symbols = symbols.filter_map(|(name, number)| {
-            Some(format!("{} = {number};", name.strip_prefix(&prefix)?))
-        });
-        let symbols: Vec<String> = symbols.collect();
+        let symbols: Vec<String> = schema
+            .parameters
+            .iter()
+            .filter_map(|(name, number)| {
+                Some(format!("{} = {number};", name.strip_prefix(&prefix)?))
+            })
+            .collect();
         let _ = writeln!(inner.text, "enum {name} {{\n{}\n}}", symbols.join("\n"));
     }
     name

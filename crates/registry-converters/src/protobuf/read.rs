@@ -45,9 +45,10 @@ pub(super) fn read_message(
         let missing = || ConnectError::data(format!("Cannot find field with name {}", own.name));
         let field = descriptor.get_field_by_name(&own.name).ok_or_else(missing)?;
         let is_present = !field.supports_presence() || message.has_field(&field);
-        values.push(match is_present {
-            true => read_value(&message.get_field(&field), &field, &own.schema, inside)?,
-            false => Value::Null,
+        values.push(if is_present {
+            read_value(&message.get_field(&field), &field, &own.schema, inside)?
+        } else {
+            Value::Null
         });
     }
     Ok(Value::Struct(Struct { schema: Arc::clone(schema), values }))
@@ -100,7 +101,8 @@ pub(super) fn read_value(
                     let value = entry.get_field(field);
                     is_present.then(|| read_value(&value, field, schema, around)).transpose()
                 };
-                let (key, value) = (part(&of_key, key)?, part(&of_value, element)?);
+                let key = part(&of_key, key)?;
+                let value = part(&of_value, element)?;
                 Ok((key.unwrap_or(Value::Null), value.unwrap_or(Value::Null)))
             };
             Value::Map(entries.iter().map(pair).collect::<Result<_, ConnectError>>()?)
@@ -140,7 +142,9 @@ fn logical_value(message: &DynamicMessage, schema: &Schema) -> Option<Value> {
     Some(match schema.name.as_deref()? {
         logical::TIMESTAMP => Value::Date(number("seconds")?.checked_mul(1000)? + ms_of_nanos()?),
         logical::DATE => {
-            let (year, month, day) = (number("year")?, number("month")?, number("day")?);
+            let year = number("year")?;
+            let month = number("month")?;
+            let day = number("day")?;
             Value::Date(DateTime { year, month, day, ms_of_day: 0 }.to_ms())
         }
         logical::TIME => {

@@ -85,7 +85,8 @@ pub(super) async fn of_named_resource(
     call: Call,
 ) -> Result<Reply, Refusal> {
     let given = |name: String| Some(name).filter(|name| name != ANY);
-    let (resource_name, resource_namespace) = (given(name), given(namespace));
+    let resource_name = given(name);
+    let resource_namespace = given(namespace);
     list(&call, &AssociationFilter { resource_name, resource_namespace, ..filter(&call)? })
 }
 
@@ -218,16 +219,18 @@ async fn associate(
         resource_type: body.resource_type,
         associations: associations.collect::<Result<_, _>>()?,
     };
-    let (context, dry_run) = (context(call), call.flag("dryRun"));
-    let response =
-        call.change(move |registry| registry.associate(&context, request, is_create, dry_run));
-    let response = response.await?;
+    let context = context(call);
+    let dry_run = call.flag("dryRun");
+    let response = call
+        .change(move |registry| registry.associate(&context, request, is_create, dry_run))
+        .await?;
     call.read(|registry| Reply::of(&ResourceEntity::of(registry, response)))
 }
 
 pub(super) async fn delete(Path(id): Path<String>, call: Call) -> Result<HttpResponse, Refusal> {
     let filter = AssociationFilter { resource_id: Some(id), lifecycle: None, ..filter(&call)? };
-    let (cascade, dry_run) = (call.flag("cascadeLifecycle"), call.flag("dryRun"));
+    let cascade = call.flag("cascadeLifecycle");
+    let dry_run = call.flag("dryRun");
     call.change(move |registry| Ok(((), registry.dissociate(&filter, cascade, dry_run)?))).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
@@ -300,10 +303,11 @@ async fn change_one(
         resource_type: body.resource_type,
         operations: operations.collect::<Result<_, _>>()?,
     };
-    let (context, dry_run) = (context(call), call.flag("dryRun"));
-    let response =
-        call.change(move |registry| registry.change_associations(&context, request, dry_run));
-    let response = response.await?;
+    let context = context(call);
+    let dry_run = call.flag("dryRun");
+    let response = call
+        .change(move |registry| registry.change_associations(&context, request, dry_run))
+        .await?;
     call.read(|registry| Ok(ResourceEntity::of(registry, response)))
 }
 
@@ -339,7 +343,8 @@ fn find(
 ) -> Result<ResourceEntity, Refusal> {
     let given = |name: Option<String>| name.filter(|name| !name.is_empty());
     let resource_id = given(request.resource_id);
-    let (name, namespace) = (given(request.resource_name), given(request.resource_namespace));
+    let name = given(request.resource_name);
+    let namespace = given(request.resource_namespace);
     if resource_id.is_none() && (name.is_none() || namespace.is_none()) {
         let message = "Error while getting associations: specify a resource ID, or a resource name and \
              namespace";

@@ -43,8 +43,11 @@ impl FromRequest<Arc<App>> for Call {
         app.started().await?;
         let parameters = parameters(request.uri().query().unwrap_or_default());
         let is_repeated = request.headers().contains_key(REPEATED);
-        let context = request.extensions().get::<PathContext>();
-        let context = context.map_or(DEFAULT_CONTEXT, |PathContext(name)| name).to_owned();
+        let context = request
+            .extensions()
+            .get::<PathContext>()
+            .map_or(DEFAULT_CONTEXT, |PathContext(name)| name)
+            .to_owned();
         let body = read_json(request.into_body(), REQUEST_BYTES_MAX).await.map_err(unread)?;
         Ok(Self { app: Arc::clone(app), parameters, context, body, is_repeated })
     }
@@ -57,10 +60,7 @@ pub(super) fn once(
     response: Response,
     entries: Vec<Entry>,
 ) -> (Response, Vec<Entry>) {
-    match is_repeated {
-        true => registry.without_repetition(response, entries),
-        false => (response, entries),
-    }
+    if is_repeated { registry.without_repetition(response, entries) } else { (response, entries) }
 }
 
 /// Returns the error response for a body that could not be read.
@@ -105,7 +105,8 @@ impl Call {
         &self,
         question: impl FnOnce(&Self, &Registry) -> Result<T, Refusal> + Send + 'static,
     ) -> Result<T, Refusal> {
-        let (call, store) = (self.clone(), Arc::clone(&self.service()?.store));
+        let call = self.clone();
+        let store = Arc::clone(&self.service()?.store);
         let answer = move || store.read(|registry| question(&call, registry));
         let answer = tokio::task::spawn_blocking(answer).await;
         answer.map_err(|error| Refusal::plain(500, error.to_string()))?

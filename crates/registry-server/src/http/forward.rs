@@ -153,7 +153,8 @@ async fn forward(
             if let Err(error) = service.store.catch_up().await {
                 tracing::warn!(%error, "cannot read up to the leader's last change: schemas may be stale");
             }
-            let (status, body) = (answer.status(), answer.into_body());
+            let status = answer.status();
+            let body = answer.into_body();
             let mut response = Response::new(Body::from(body));
             *response.status_mut() = status;
             Some(response)

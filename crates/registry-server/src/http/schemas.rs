@@ -119,7 +119,8 @@ fn not_found(guid: &str) -> Refusal {
 
 pub(super) async fn list(call: Call) -> Result<Reply, Refusal> {
     let prefix = Prefix::parse(call.text("subjectPrefix").unwrap_or_default(), &call);
-    let (deleted, latest_only) = (call.flag("deleted"), call.flag("latestOnly"));
+    let deleted = call.flag("deleted");
+    let latest_only = call.flag("latestOnly");
     let rule_types = call.texts("ruleType");
     let entities = call.read(|registry| {
         let mut entities = Vec::new();
@@ -128,8 +129,10 @@ pub(super) async fn list(call: Call) -> Result<Reply, Refusal> {
                 if call.flag("aliases") { registry.aliases_of(&subject) } else { Vec::new() };
             let versions = registry.versions(&subject, deleted)?;
             let count = if latest_only { 1 } else { versions.len() };
-            let shown = versions.iter().skip(versions.len() - count);
-            let shown = shown.filter(|(_, version)| has_rule(&version.content, &rule_types));
+            let shown = versions
+                .iter()
+                .skip(versions.len() - count)
+                .filter(|(_, version)| has_rule(&version.content, &rule_types));
             entities.extend(shown.map(|(number, version)| SchemaEntity {
                 aliases: aliases.iter().map(ToString::to_string).collect(),
                 ..SchemaEntity::of_version(registry, &subject, *number, version)

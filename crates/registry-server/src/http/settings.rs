@@ -28,9 +28,12 @@ pub(super) async fn subject_config(Path(name): Path<String>, call: Call) -> Resu
 }
 
 fn show_config(subject: Option<&Subject>, call: &Call) -> Result<Reply, Refusal> {
-    let config = call.read(|registry| match call.flag("defaultToGlobal") {
-        true => Ok(registry.config_in_scope(subject)),
-        false => Ok(registry.config(subject)?),
+    let config = call.read(|registry| {
+        if call.flag("defaultToGlobal") {
+            Ok(registry.config_in_scope(subject))
+        } else {
+            Ok(registry.config(subject)?)
+        }
     })?;
     Reply::of(&config)
 }
@@ -60,9 +63,10 @@ pub(super) async fn update_subject_config(
 async fn update(subject: Option<Subject>, call: &Call) -> Result<Reply, Refusal> {
     let mut members: Map<String, Value> = call.body()?;
     if let Some(level) = members.remove(LEVEL) {
-        let level = match level.is_null() {
-            true => level,
-            false => level_named(level.as_str().unwrap_or_default())?.name().into(),
+        let level = if level.is_null() {
+            level
+        } else {
+            level_named(level.as_str().unwrap_or_default())?.name().into()
         };
         members.insert(LEVEL_ELSEWHERE.to_owned(), level);
     }
@@ -118,9 +122,12 @@ pub(super) async fn subject_mode(Path(name): Path<String>, call: Call) -> Result
 }
 
 fn show_mode(subject: Option<&Subject>, call: &Call) -> Result<Reply, Refusal> {
-    let mode = call.read(|registry| match call.flag("defaultToGlobal") {
-        true => Ok(registry.mode_in_scope(subject)),
-        false => Ok(registry.mode(subject)?),
+    let mode = call.read(|registry| {
+        if call.flag("defaultToGlobal") {
+            Ok(registry.mode_in_scope(subject))
+        } else {
+            Ok(registry.mode(subject)?)
+        }
     })?;
     Reply::of(&ModeEntity { mode })
 }

@@ -53,7 +53,8 @@ pub(super) async fn list(call: Call) -> Result<Reply, Refusal> {
 
 pub(super) async fn versions(Path(name): Path<String>, call: Call) -> Result<Reply, Refusal> {
     let subject = call.resolved(&name)?;
-    let (deleted, deleted_only) = (call.flag("deleted"), call.flag("deletedOnly"));
+    let deleted = call.flag("deleted");
+    let deleted_only = call.flag("deletedOnly");
     let as_negative = call.flag("deletedAsNegative");
     let numbers = call.read(|registry| {
         // Only `deleted` and `deletedOnly` determine whether the subject is found.
@@ -201,7 +202,8 @@ pub(super) async fn lookup(Path(name): Path<String>, call: Call) -> Result<Reply
 }
 
 pub(super) async fn delete(Path(name): Path<String>, call: Call) -> Result<Reply, Refusal> {
-    let (subject, permanent) = (call.resolved(&name)?, call.flag("permanent"));
+    let subject = call.resolved(&name)?;
+    let permanent = call.flag("permanent");
     match call.write(Request::DeleteSubject { subject, permanent }).await? {
         Response::SubjectDeleted(versions) => Reply::of(&versions),
         _ => Err(unexpected()),
@@ -212,7 +214,8 @@ pub(super) async fn delete_version(
     Path((name, number)): Path<(String, String)>,
     call: Call,
 ) -> Result<Reply, Refusal> {
-    let (subject, permanent) = (call.resolved(&name)?, call.flag("permanent"));
+    let subject = call.resolved(&name)?;
+    let permanent = call.flag("permanent");
     let version = VersionNumber::parse(&number)?;
     match call.write(Request::DeleteVersion { subject, version, permanent }).await? {
         Response::VersionDeleted(version) => Reply::of(&version),
@@ -242,14 +245,14 @@ async fn check(name: &str, version: Option<VersionNumber>, call: &Call) -> Resul
     let subject = call.resolved(name)?;
     let (_, schema) = SchemaBody::of(call)?;
     let is_verbose = call.flag("verbose");
-    let messages =
-        call.compute(move |_, registry| match registry.compatibility(&subject, schema, version) {
+    let messages = call
+        .compute(move |_, registry| match registry.compatibility(&subject, schema, version) {
             Err(error) if is_verbose && error.code == ErrorCode::InvalidSchema => {
                 Ok(vec![error.message])
             }
             messages => Ok(messages?),
-        });
-    let messages = messages.await?;
+        })
+        .await?;
     let is_compatible = messages.is_empty();
     let messages = if is_verbose { messages } else { Vec::new() };
     Reply::of(&Compatibility { is_compatible, messages })

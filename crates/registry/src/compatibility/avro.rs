@@ -148,7 +148,8 @@ impl Check<'_> {
         writer_id: TypeId,
         location: &str,
     ) -> Vec<Incompatibility> {
-        let (reader, writer) = (self.reader.kind(reader_id), self.writer.kind(writer_id));
+        let reader = self.reader.kind(reader_id);
+        let writer = self.writer.kind(writer_id);
         match (reader, writer) {
             (_, Kind::Union(branches)) => {
                 let branches = branches.iter().enumerate();

@@ -46,7 +46,8 @@ pub fn differences(original: &JsonSchema, update: &JsonSchema, policy: Policy) -
         if !comparison.has_assumed || is_settled || comparison.left == 0 {
             return found;
         }
-        (left, incompatible) = (comparison.left, now);
+        left = comparison.left;
+        incompatible = now;
     }
 }
 
@@ -167,7 +168,8 @@ impl<'a> Comparison<'a> {
         if !self.spend(choices(original).saturating_mul(choices(update)), found) {
             return;
         }
-        let (old, new) = (original.node(), update.node());
+        let old = original.node();
+        let new = update.node();
         let is_covered = match (&old.kind, &new.kind) {
             (Kind::Combined(..), Kind::Combined(..)) => false,
             (_, Kind::Combined(criterion, new)) => {

@@ -15,12 +15,14 @@ use crate::schema::protobuf::source::{Enumeration, Message, Type};
 /// Lists all changes from `original` to `update`.
 #[must_use]
 pub fn differences(original: &ProtobufSchema, update: &ProtobufSchema) -> Differences {
-    let (old, new) = (original.source(), update.source());
+    let old = original.source();
+    let new = update.source();
     let mut found = Differences::default();
     if old.package != new.package {
         found.add(changes::PACKAGE_CHANGED, "");
     }
-    let (old_names, new_names) = (original.names(), update.names());
+    let old_names = original.names();
+    let new_names = update.names();
     let mut comparison = Comparison {
         names: (&old_names, &new_names),
         open: HashSet::new(),
@@ -85,7 +87,8 @@ impl<'s> Comparison<'s> {
         path: &str,
         found: &mut Differences,
     ) {
-        let (old_messages, new_messages) = (messages(old), messages(new));
+        let old_messages = messages(old);
+        let new_messages = messages(new);
         for (name, (old_index, message)) in &old_messages {
             let path = format!("{path}/{name}");
             let Some((new_index, update)) = new_messages.get(name) else {
@@ -104,7 +107,8 @@ impl<'s> Comparison<'s> {
                 found.add(changes::MESSAGE_ADDED, format!("{path}/{name}"));
             }
         }
-        let (old, new) = (enumerations(old), enumerations(new));
+        let old = enumerations(old);
+        let new = enumerations(new);
         for (name, kind) in &old {
             let path = format!("{path}/{name}");
             match new.get(name) {
@@ -156,7 +160,8 @@ fn enumeration(old: &Enumeration, new: &Enumeration, path: &str, found: &mut Dif
     let values = |kind: &Enumeration| -> BTreeMap<i32, String> {
         kind.constants.iter().map(|constant| (constant.number, constant.name.clone())).collect()
     };
-    let (old, new) = (values(old), values(new));
+    let old = values(old);
+    let new = values(new);
     for (number, name) in &old {
         let path = format!("{path}/{number}");
         match new.get(number) {

@@ -28,7 +28,8 @@ pub fn differences(original: &str, update: &str, schema: &ParsedSchema) -> Diffe
         let names = list.split(',').map(str::trim).filter(|name| !name.is_empty());
         names.map(str::to_owned).collect()
     };
-    let (before, now) = (names(original), names(update));
+    let before = names(original);
+    let now = names(update);
     let mut found = Differences::default();
     for name in before.difference(&now) {
         found.add(removed, format!("/{name}"));

@@ -34,9 +34,11 @@ type Result<T> = std::result::Result<T, InvalidSchema>;
 impl Model {
     pub(crate) fn from_json_schema(schema: &JsonSchema) -> Result<Self> {
         let linked = schema.linked()?;
-        let linked = linked.iter().map(|schema| Json::parse(schema.to_string().as_bytes()));
-        let linked: Vec<Json> =
-            linked.collect::<std::result::Result<_, _>>().map_err(InvalidSchema)?;
+        let linked: Vec<Json> = linked
+            .iter()
+            .map(|schema| Json::parse(schema.to_string().as_bytes()))
+            .collect::<std::result::Result<_, _>>()
+            .map_err(InvalidSchema)?;
         let mut resolver = Resolver {
             linked: &linked,
             types: Vec::new(),
@@ -371,8 +373,11 @@ impl<'a> Resolver<'a> {
         let text = |keyword: &str| first(keyword).and_then(Json::as_str).map(str::to_owned);
         let parameters = first("connect.parameters");
         let parameter = |name: &str| parameters?.get(name)?.as_str();
-        let pairs = parameters.map(Json::members).unwrap_or_default().iter();
-        let pairs = pairs.filter_map(|(name, value)| Some((name.clone(), value.as_str()?.into())));
+        let pairs = parameters
+            .map(Json::members)
+            .unwrap_or_default()
+            .iter()
+            .filter_map(|(name, value)| Some((name.clone(), value.as_str()?.into())));
         let version = first("connect.version").and_then(Json::as_i64);
 
         resolved.name = text("title");
@@ -461,9 +466,13 @@ impl<'a> Resolver<'a> {
 
     /// Returns the fields in the order of their `connect.index`, or else of their declaration.
     fn fields(&mut self, key: &Key<'a>, members: IndexMap<&str, Member<'a>>) -> Result<Vec<Field>> {
-        let required = key.certain.iter().filter_map(|part| part.get("required"));
-        let required: HashSet<&str> =
-            required.flat_map(Json::elements).filter_map(Json::as_str).collect();
+        let required: HashSet<&str> = key
+            .certain
+            .iter()
+            .filter_map(|part| part.get("required"))
+            .flat_map(Json::elements)
+            .filter_map(Json::as_str)
+            .collect();
         let mut fields = Vec::with_capacity(members.len());
         for (position, (name, member)) in (0..).zip(members) {
             let presence = if required.contains(name) {
@@ -528,11 +537,13 @@ fn cut_union_cycles(types: &mut [Type]) {
     let is_union = |resolved: &Type| matches!(resolved.kind, Kind::Union { .. });
     let mut is_finite: Vec<bool> = types.iter().map(|resolved| !is_union(resolved)).collect();
     for _ in 0..UNION_DEPTH_MAX {
-        let next = types.iter().map(|resolved| match &resolved.kind {
-            Kind::Union { branches, .. } => branches.iter().all(|id| is_finite[id.index()]),
-            _ => true,
-        });
-        let next: Vec<bool> = next.collect();
+        let next: Vec<bool> = types
+            .iter()
+            .map(|resolved| match &resolved.kind {
+                Kind::Union { branches, .. } => branches.iter().all(|id| is_finite[id.index()]),
+                _ => true,
+            })
+            .collect();
         if next == is_finite {
             break;
         }

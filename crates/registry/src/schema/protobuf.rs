@@ -55,8 +55,10 @@ impl ProtobufSchema {
         new: bool,
     ) -> Result<Self, InvalidSchema> {
         let source = source_of(text)?;
-        let references = dependencies.iter().map(|dependency| source_of(&dependency.schema));
-        let references = references.collect::<Result<Vec<_>, _>>()?;
+        let references = dependencies
+            .iter()
+            .map(|dependency| source_of(&dependency.schema))
+            .collect::<Result<Vec<_>, _>>()?;
         let names = Names::of(&source, references.iter());
         let normal = match normal::source(&source, text, &names) {
             Err(_) if !new => source.clone(),
@@ -65,13 +67,13 @@ impl ProtobufSchema {
         let compiled = compile(text, dependencies).ok();
         let is_compiled = compiled.is_some();
         let file = compiled.or_else(|| {
-            let others = dependencies.iter().zip(&references);
-            let others = others.filter_map(|(dependency, reference)| {
-                Some((
-                    dependency.name.as_str(),
-                    normal::source(reference, &dependency.schema, &names).ok()?,
-                ))
-            });
+            let others =
+                dependencies.iter().zip(&references).filter_map(|(dependency, reference)| {
+                    Some((
+                        dependency.name.as_str(),
+                        normal::source(reference, &dependency.schema, &names).ok()?,
+                    ))
+                });
             compile_normal(&normal, others.collect()).ok()
         });
         // A schema that does not compile can be stored, but cannot be used to decode messages.
@@ -175,8 +177,10 @@ impl ProtobufSchema {
             && source.services.is_empty();
         match &*source.public_imports {
             [file] if is_empty => {
-                let known = well_known::sources().iter().find(|(name, _)| name == file);
-                let known = known.map(|(_, source)| source);
+                let known = well_known::sources()
+                    .iter()
+                    .find(|(name, _)| name == file)
+                    .map(|(_, source)| source);
                 self.references.last().or(known).unwrap_or(source)
             }
             _ => source,
@@ -246,8 +250,10 @@ fn plain_text(source: &Source, imported: &[Dependency]) -> String {
         let package = known.package.as_deref().unwrap_or_default();
         known.types.iter().any(|kind| text.contains(&format!(".{package}.{}", kind.name())))
     };
-    let known = well_known::sources().iter().filter(|(_, known)| is_used(known));
-    let known = known.map(|(name, _)| (*name).to_owned());
+    let known = well_known::sources()
+        .iter()
+        .filter(|(_, known)| is_used(known))
+        .map(|(name, _)| (*name).to_owned());
     plain.imports = imported.iter().map(|file| file.name.clone()).chain(known).collect();
     write::text(&plain)
 }
@@ -263,8 +269,12 @@ impl FileResolver for Files {
         if let Ok(file) = self.google.open_file(name) {
             return Ok(file);
         }
-        let text = self.texts.get(name).map(String::as_str).or_else(|| well_known::text(name));
-        let text = text.ok_or_else(|| protox::Error::file_not_found(name))?;
+        let text = self
+            .texts
+            .get(name)
+            .map(String::as_str)
+            .or_else(|| well_known::text(name))
+            .ok_or_else(|| protox::Error::file_not_found(name))?;
         let parsed = protox_parse::parse(name, text);
         let file = parsed.or_else(|error| descriptor(name, text).ok_or(error))?;
         // Drop the source locations. They are never reported, and computing each one costs a pass

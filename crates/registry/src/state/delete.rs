@@ -94,8 +94,12 @@ impl Registry {
             if let Some(referrer) = self.referrers(&subject, true).first() {
                 return Err(RegistryError::referenced(&subject, referrer.target));
             }
-            let versions = self.stored(&subject).into_iter().flatten().rev();
-            let versions = versions.filter(|(_, version)| version.deleted);
+            let versions = self
+                .stored(&subject)
+                .into_iter()
+                .flatten()
+                .rev()
+                .filter(|(_, version)| version.deleted);
             records.extend(versions.map(|(number, _)| gone(&subject, *number)));
         }
         if !records.is_empty() {

@@ -81,7 +81,8 @@ impl Entry {
         match self {
             Self::Subjects(record) => record.key(),
             Self::Context { name, .. } => {
-                let (tenant, context) = (TENANT.to_owned(), name.clone());
+                let tenant = TENANT.to_owned();
+                let context = name.clone();
                 json(&Key::Context { tenant, context, magic: 0 })
             }
             Self::Association { key, .. } => json(&Key::Association { key: key.clone(), magic: 0 }),
@@ -168,11 +169,12 @@ impl Registry {
     /// Converts records to entries, prepending a context record if they register the first schema
     /// in that context.
     pub(super) fn with_contexts(&self, records: Vec<Record>) -> Vec<Entry> {
-        let new = records.iter().find_map(|record| match record {
-            Record::Schema { subject, value: Some(_), .. } => Some(&subject.context),
-            _ => None,
-        });
-        let new = new
+        let new = records
+            .iter()
+            .find_map(|record| match record {
+                Record::Schema { subject, value: Some(_), .. } => Some(&subject.context),
+                _ => None,
+            })
             .filter(|name| *name != DEFAULT_CONTEXT && !self.recorded_contexts.contains(*name))
             .map(|name| Entry::Context { name: name.clone(), exists: true });
         new.into_iter().chain(records.into_iter().map(Entry::from)).collect()

@@ -44,8 +44,10 @@ impl Sought<'_> {
         if texts.into_iter().flatten().any(|content| content.means(known, number)) {
             return true;
         }
-        let canonical = self.registry.canonical_text(&self.context, known);
-        let canonical = canonical.filter(|text| **text == *self.content.schema);
+        let canonical = self
+            .registry
+            .canonical_text(&self.context, known)
+            .filter(|text| **text == *self.content.schema);
         canonical.is_some_and(|text| {
             let known = Content { schema: text.to_string(), ..known.clone() };
             self.content.means(&known, number)
@@ -80,20 +82,19 @@ impl Registry {
         let imports = self.mode_in_scope(Some(subject)).is_import();
         let (request, version) = self.with_tags(subject, request, version)?;
         let force = request.force;
-        let request = match imports {
-            true => request,
-            false => {
-                let request = self.with_text(subject, request);
-                let mut request = self.with_inherited(subject, request, &config);
-                let metadata = request.metadata.as_ref();
-                let is_numbered =
-                    metadata.is_some_and(|metadata| metadata.properties.contains_key(VERSION));
-                if version.is_some() || is_numbered {
-                    let metadata = request.metadata.get_or_insert_default();
-                    metadata.properties.insert(VERSION.to_owned(), next.clone()?.to_string());
-                }
-                request
+        let request = if imports {
+            request
+        } else {
+            let request = self.with_text(subject, request);
+            let mut request = self.with_inherited(subject, request, &config);
+            let metadata = request.metadata.as_ref();
+            let is_numbered =
+                metadata.is_some_and(|metadata| metadata.properties.contains_key(VERSION));
+            if version.is_some() || is_numbered {
+                let metadata = request.metadata.get_or_insert_default();
+                metadata.properties.insert(VERSION.to_owned(), next.clone()?.to_string());
             }
+            request
         };
         let is_checked = id.is_none() && config.validate_new_schemas != Some(false);
         let sought = self.understand(subject, request, &config, is_checked)?;
@@ -121,9 +122,10 @@ impl Registry {
                 if config.compatibility_policy == Some(PolicyName::Logical) && !force {
                     return Err(RegistryError::not_permitted(NO_LOGICAL));
                 }
-                let against = match force {
-                    true => Vec::new(),
-                    false => self.compatibility_with_all(subject, &content, &parsed, &config),
+                let against = if force {
+                    Vec::new()
+                } else {
+                    self.compatibility_with_all(subject, &content, &parsed, &config)
                 };
                 if !against.is_empty() {
                     return Err(incompatible(subject, &against));
@@ -516,9 +518,10 @@ impl Registry {
         } else {
             content.schema = parsed.canonical_text();
         }
-        let earlier = parsed.earlier_text(is_normalized);
-        let earlier = earlier.map(|schema| Content { schema, ..content.clone() });
-        let (registry, context) = (self, subject.context.clone());
+        let earlier =
+            parsed.earlier_text(is_normalized).map(|schema| Content { schema, ..content.clone() });
+        let registry = self;
+        let context = subject.context.clone();
         Ok(Sought { registry, context, content, earlier, parsed })
     }
 
@@ -577,14 +580,15 @@ impl Registry {
                 continue;
             }
             let subject = Subject::parse_within(&reference.subject, context);
-            let version =
-                self.stored(&subject).and_then(|versions| versions.get(&reference.version));
-            let version = version.ok_or_else(|| {
-                InvalidSchema(format!(
-                    "No schema reference found for subject '{subject}' and version {}",
-                    reference.version
-                ))
-            })?;
+            let version = self
+                .stored(&subject)
+                .and_then(|versions| versions.get(&reference.version))
+                .ok_or_else(|| {
+                    InvalidSchema(format!(
+                        "No schema reference found for subject '{subject}' and version {}",
+                        reference.version
+                    ))
+                })?;
             let references = &version.content.references;
             self.collect(&subject.context, references, depth + 1, seen, found)?;
             found.push(Dependency {

@@ -127,8 +127,12 @@ impl Registry {
     /// deleted.
     #[must_use]
     pub fn contexts(&self) -> BTreeSet<&str> {
-        let used = self.contexts.iter().filter(|(_, context)| !context.subjects.is_empty());
-        let used = used.map(|(name, _)| name.as_str()).chain([DEFAULT_CONTEXT]);
+        let used = self
+            .contexts
+            .iter()
+            .filter(|(_, context)| !context.subjects.is_empty())
+            .map(|(name, _)| name.as_str())
+            .chain([DEFAULT_CONTEXT]);
         used.chain(self.recorded_contexts.iter().map(String::as_str)).collect()
     }
 
@@ -190,8 +194,10 @@ impl Registry {
         subject: &Subject,
         deleted: bool,
     ) -> Result<BTreeMap<i32, &Version>, RegistryError> {
-        let versions = self.stored(subject).into_iter().flatten();
-        let versions: BTreeMap<_, _> = versions
+        let versions: BTreeMap<_, _> = self
+            .stored(subject)
+            .into_iter()
+            .flatten()
             .filter(|(_, version)| deleted || !version.deleted)
             .map(|(number, version)| (*number, version))
             .collect();
@@ -240,10 +246,10 @@ impl Registry {
         context: &str,
         id: i32,
     ) -> Result<(&Content, Vec<(Subject, i32)>), RegistryError> {
-        let schema = self.contexts.get(context).and_then(|context| context.schemas.get(&id));
-        let schema = schema.ok_or_else(|| {
-            RegistryError::new(ErrorCode::SchemaNotFound, format!("Schema {id} not found"))
-        })?;
+        let schema =
+            self.contexts.get(context).and_then(|context| context.schemas.get(&id)).ok_or_else(
+                || RegistryError::new(ErrorCode::SchemaNotFound, format!("Schema {id} not found")),
+            )?;
         let subject = |name: &String| Subject { context: context.to_owned(), name: name.clone() };
         let versions = schema.versions.iter().map(|(name, number)| (subject(name), *number));
         Ok((&schema.content, versions.collect()))
@@ -369,12 +375,13 @@ impl Registry {
                 }
             }
             Record::ClearSubject { subject } => {
-                let deleted = self
+                let deleted: Vec<i32> = self
                     .stored(subject)
                     .into_iter()
                     .flatten()
-                    .filter(|(_, version)| version.deleted);
-                let deleted: Vec<i32> = deleted.map(|(number, _)| *number).collect();
+                    .filter(|(_, version)| version.deleted)
+                    .map(|(number, _)| *number)
+                    .collect();
                 deleted.into_iter().for_each(|number| self.remove(subject, number));
             }
             Record::LastIds(last_ids) => {

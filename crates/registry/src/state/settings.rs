@@ -178,8 +178,9 @@ impl From<Config> for ConfigChange {
 /// Returns the scopes that a subject inherits settings from, innermost first. The unnamed global
 /// scope applies only to the default context.
 fn enclosing(subject: Option<&Subject>) -> [Option<Subject>; 2] {
-    let context = subject.filter(|subject| subject.context != DEFAULT_CONTEXT);
-    let context = context.map(|subject| Subject::of_context(&subject.context));
+    let context = subject
+        .filter(|subject| subject.context != DEFAULT_CONTEXT)
+        .map(|subject| Subject::of_context(&subject.context));
     [context, Some(Subject::of_context(GLOBAL_CONTEXT))]
 }
 

@@ -51,9 +51,10 @@ impl Subject {
     /// Returns true if `other` is this subject, or is in this context.
     #[must_use]
     pub fn covers(&self, other: &Self) -> bool {
-        match self.is_context() {
-            true => self.context == GLOBAL_CONTEXT || self.context == other.context,
-            false => self == other,
+        if self.is_context() {
+            self.context == GLOBAL_CONTEXT || self.context == other.context
+        } else {
+            self == other
         }
     }
 

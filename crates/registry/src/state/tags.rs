@@ -95,8 +95,10 @@ impl Registry {
         let before = request
             .new_version
             .map_or(VersionNumber::Latest, |number| VersionNumber::Number(number - 1));
-        let before = self.version(subject, before, false).ok();
-        let before = before.and_then(|(_, version)| version.content.rule_set.clone());
+        let before = self
+            .version(subject, before, false)
+            .ok()
+            .and_then(|(_, version)| version.content.rule_set.clone());
         let mut rules = match (before, request.rules_to_merge.clone()) {
             (Some(before), Some(merged)) => merged.over(&before),
             (before, merged) => before.or(merged)?,

@@ -130,9 +130,10 @@ fn text(kind: &Type, value: &Value) -> String {
             format!("{{{}}}", join(members))
         }
         (Type::Record(fields), Value::Record(values)) => {
-            let members = fields.iter().zip(values);
-            let members =
-                members.map(|((name, kind), value)| format!(r#""{name}":{}"#, text(kind, value)));
+            let members = fields
+                .iter()
+                .zip(values)
+                .map(|((name, kind), value)| format!(r#""{name}":{}"#, text(kind, value)));
             format!("{{{}}}", join(members))
         }
         (Type::Union(branches), Value::Branch(index, value)) => text(&branches[*index], value),

@@ -37,8 +37,10 @@ fn type_name(kind: &Type, definitions: &mut Vec<String>) -> String {
         Type::Enum(symbol) => format!("enum {name} {{ NONE_{index} = 0; {symbol} = 1; }}"),
         Type::Chain => format!("message {name} {{ string text = 1; {name} next = 2; }}"),
         Type::Record(fields) => {
-            let fields = fields.iter().enumerate();
-            let fields = fields.map(|(index, (name, kind))| field(index, name, kind, definitions));
+            let fields = fields
+                .iter()
+                .enumerate()
+                .map(|(index, (name, kind))| field(index, name, kind, definitions));
             format!("message {name} {{ {} }}", fields.collect::<String>())
         }
         Type::Union(_) => panic!("a union is a field"),
@@ -63,9 +65,10 @@ fn field(index: usize, name: &str, kind: &Type, definitions: &mut Vec<String>) -
         )
     };
     let Type::Union(branches) = kind else { return declare(name, 0, kind) };
-    let branches = branches.iter().enumerate();
-    let branches =
-        branches.map(|(branch, kind)| declare(&format!("{name}_b{branch}"), branch, kind));
+    let branches = branches
+        .iter()
+        .enumerate()
+        .map(|(branch, kind)| declare(&format!("{name}_b{branch}"), branch, kind));
     format!("oneof {name} {{ {} }}", branches.collect::<String>())
 }
 

@@ -43,8 +43,8 @@ impl<'a> SegmentCopy<'a> {
             bytes: summary.bytes,
             is_transaction_index_empty: !closed.has_aborted(),
         };
-        let (keys, writer) =
-            (Keys::of(partition, &segment), Writer { leader_epoch, spares_finished: false });
+        let keys = Keys::of(partition, &segment);
+        let writer = Writer { leader_epoch, spares_finished: false };
         Self { storage, partition, writer, closed: Arc::new(closed), segment, keys }
     }
 
@@ -67,7 +67,8 @@ impl<'a> SegmentCopy<'a> {
     }
 
     async fn copy_in_time(&self, log: &impl LockedLog, is_store_in_doubt: bool) -> Result<()> {
-        let (storage, key) = (self.storage, &self.keys.manifest);
+        let storage = self.storage;
+        let key = &self.keys.manifest;
         if self.segment.leader_epochs.is_empty() {
             return Err(self.not_copied("its records have no leader epoch"));
         }
@@ -83,7 +84,9 @@ impl<'a> SegmentCopy<'a> {
     }
 
     async fn copy(&self, log: &impl LockedLog) -> Result<()> {
-        let (storage, store, keys) = (self.storage, &self.storage.parts.store, &self.keys);
+        let storage = self.storage;
+        let store = &self.storage.parts.store;
+        let keys = &self.keys;
         with_tiered(log, |_| Ok(()))?;
         let closed = Arc::clone(&self.closed);
         let indexes = storage.blocking(move || closed.read_indexes()).await??;
@@ -110,13 +113,15 @@ impl<'a> SegmentCopy<'a> {
     }
 
     async fn upload_records(&self, log: &impl LockedLog) -> Result<()> {
-        let (storage, key, bytes) = (self.storage, &self.keys.records, self.segment.bytes);
+        let storage = self.storage;
+        let key = &self.keys.records;
+        let bytes = self.segment.bytes;
         let mut upload =
             Upload::new(Arc::clone(&storage.parts.store), key.clone(), storage.part_bytes);
         for start in (0..bytes).step_by(storage.part_bytes) {
             self.require(log, SegmentState::CopyStarted)?;
-            let (closed, end) =
-                (Arc::clone(&self.closed), bytes.min(start + storage.part_bytes as u64));
+            let closed = Arc::clone(&self.closed);
+            let end = bytes.min(start + storage.part_bytes as u64);
             let part = storage.blocking(move || closed.read(start..end)).await??;
             storage.request(key, upload.write(&part)).await?;
         }

@@ -126,7 +126,8 @@ impl Event {
     }
 
     fn from_added(record: RemoteLogSegmentMetadataRecord) -> Result<Event, String> {
-        let (start_offset, end_offset) = (record.start_offset, record.end_offset);
+        let start_offset = record.start_offset;
+        let end_offset = record.end_offset;
         if record.remote_log_segment_state != SegmentState::CopyStarted as i8 {
             return Err(format!(
                 "invalid initial segment state {}",

@@ -52,7 +52,8 @@ impl SegmentIndex {
         }
         self.start_offsets.insert(segment.id, segment.start_offset);
         self.span_max = self.span_max.max(segment.end_offset - segment.start_offset);
-        let (key, segment) = ((segment.start_offset, segment.id), Arc::new(segment.clone()));
+        let key = (segment.start_offset, segment.id);
+        let segment = Arc::new(segment.clone());
         let state = SegmentState::CopyStarted;
         self.entries.insert(key, Entry { segment, state, started_ms, finished_ms: None });
     }

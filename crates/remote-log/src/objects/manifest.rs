@@ -41,8 +41,8 @@ impl Manifest {
                 if place.is_null() {
                     return Ok(Bytes::new());
                 }
-                let (position, size) =
-                    (number(place, "position")? as usize, number(place, "size")? as usize);
+                let position = number(place, "position")? as usize;
+                let size = number(place, "size")? as usize;
                 let index =
                     indexes.get(position..position + size).map(|index| indexes.slice_ref(index));
                 index.ok_or_else(|| format!("the index {name} ends beyond its object"))
@@ -114,7 +114,8 @@ pub(crate) fn described(manifest: &[u8], id: Uuid) -> Result<RemoteSegment, Stri
     let mut leader_epochs: Vec<EpochStart> =
         epochs.collect::<Option<_>>().ok_or("its leader epochs are not numbers")?;
     leader_epochs.sort_by_key(|epoch| epoch.leader_epoch);
-    let (start_offset, end_offset) = (long("startOffset")?, long("endOffset")?);
+    let start_offset = long("startOffset")?;
+    let end_offset = long("endOffset")?;
     if start_offset < 0 || end_offset < start_offset {
         return Err(format!("it has invalid offsets {start_offset} to {end_offset}"));
     }

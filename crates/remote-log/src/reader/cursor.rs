@@ -71,7 +71,8 @@ impl<'a> Cursor<'a> {
         };
         // The index is only a hint. If it is wrong, scan from the start of the segment.
         if !is_right && self.position > 0 {
-            (self.position, self.buffer) = (0, Bytes::new());
+            self.position = 0;
+            self.buffer = Bytes::new();
         }
         while let Some(header) = self.any_header().await?
             && header.last_offset() < offset
@@ -127,7 +128,9 @@ impl<'a> Cursor<'a> {
     /// Reads from the start of a range: the whole range or, if the segment is compressed, the rest
     /// of one chunk.
     async fn read(&self, range: Range<u64>) -> Result<Bytes> {
-        let (storage, key, start) = (self.storage, &self.keys.records, range.start);
+        let storage = self.storage;
+        let key = &self.keys.records;
+        let start = range.start;
         let stored = match &self.manifest.chunks {
             None => start..range.end.min(self.segment_bytes),
             Some(chunks) => {

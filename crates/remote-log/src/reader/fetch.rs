@@ -36,7 +36,8 @@ impl RemoteStorage {
         options: ReadOptions,
     ) -> Result<RemoteRecords> {
         self.loaded(partition).await?;
-        let (read, offset) = (self.read_from(partition, log, options).await, options.start_offset);
+        let read = self.read_from(partition, log, options).await;
+        let offset = options.start_offset;
         // Segments are deleted after the log start has passed them.
         if offset < with_tiered(log, |log| Ok(log.log_start_offset()))? {
             return Err(Error::OutOfRange { offset });
@@ -172,7 +173,8 @@ impl RemoteStorage {
         let Some((first, last)) = transactional.first().zip(transactional.last()) else {
             return Ok(aborted);
         };
-        let (mut offset, bound) = (first.base_offset, last.next_offset());
+        let mut offset = first.base_offset;
+        let bound = last.next_offset();
         loop {
             let may_have = |piece: &Piece| !piece.segment.is_transaction_index_empty;
             let local = |log: &Log| log.aborted_transactions(offset, bound);

@@ -88,14 +88,15 @@ impl RemoteStorage {
         }
         let mut cursor = Cursor::new(self, partition, piece, SEARCH_BYTES).await?;
         cursor.seek().await?;
-        let (mut largest, record_bytes_max) = (None::<TimestampOffset>, record_bytes_max(log)?);
+        let mut largest = None::<TimestampOffset>;
+        let record_bytes_max = record_bytes_max(log)?;
         while let Some(header) = cursor.header().await? {
             let is_larger = |largest: Option<TimestampOffset>, timestamp| {
                 timestamp > largest.map_or(-1, |found| found.timestamp)
             };
             if is_larger(largest, header.max_timestamp) {
-                let (bytes, leader_epoch) =
-                    (cursor.peek(header.size()).await?, header.partition_leader_epoch);
+                let bytes = cursor.peek(header.size()).await?;
+                let leader_epoch = header.partition_leader_epoch;
                 let note = |offset, timestamp| {
                     if offset >= piece.offsets.start && is_larger(largest, timestamp) {
                         largest = Some(TimestampOffset { timestamp, offset, leader_epoch });

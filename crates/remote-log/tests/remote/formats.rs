@@ -125,7 +125,8 @@ async fn compressed_chunks_are_read() {
     for chunk_bytes in [7, 130, 200, 4096] {
         let world = World::new(1);
         let (node, stem) = copied(&world).await;
-        let (records, manifest) = (format!("{stem}.log"), format!("{stem}.rsm-manifest"));
+        let records = format!("{stem}.log");
+        let manifest = format!("{stem}.rsm-manifest");
         let plain = world.store.get(&records).await.unwrap();
         let chunks: Vec<Vec<u8>> = plain
             .chunks(chunk_bytes)

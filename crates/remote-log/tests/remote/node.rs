@@ -61,7 +61,8 @@ pub struct World {
 
 impl World {
     pub fn new(seed: u64) -> Self {
-        let (store, topic) = (MemoryStore::new(seed, BEGUN_MS), Topic::new(!seed));
+        let store = MemoryStore::new(seed, BEGUN_MS);
+        let topic = Topic::new(!seed);
         Self {
             store,
             topic,
@@ -178,7 +179,8 @@ impl Node {
         let mut log = Log::open(Arc::new(disk.clone()), options).unwrap();
         log.update_high_watermark(checkpoint.high_watermark).unwrap();
         log.set_tiering(Some(tiering)).unwrap();
-        let (topic, catalogue) = (Arc::clone(&world.topic), Arc::new(Catalogue::new()));
+        let topic = Arc::clone(&world.topic);
+        let catalogue = Arc::new(Catalogue::new());
         let feed =
             Arc::new(Feed { topic, catalogue: Arc::clone(&catalogue), applied: Mutex::new(0) });
         let parts = Parts {

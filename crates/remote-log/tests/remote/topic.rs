@@ -49,7 +49,8 @@ impl Feed {
 #[async_trait]
 impl MetadataLog for Feed {
     async fn append(&self, event: &Event) -> Result<(), MetadataError> {
-        let (topic, record) = (Arc::clone(&self.topic), event.encode().unwrap());
+        let topic = Arc::clone(&self.topic);
+        let record = event.encode().unwrap();
         let one_in = *topic.failure_one_in.lock();
         if one_in > 0 && topic.dice.one_in(one_in) {
             if let Some(seconds) = topic.dice.pick(&[None, Some(0), Some(5), Some(200)]) {

@@ -181,7 +181,8 @@ impl Schedule {
         if !error.is_out_of_room() {
             return self.give_up(partition, error);
         }
-        let (topic, index) = (partition.topic(), partition.index());
+        let topic = partition.topic();
+        let index = partition.index();
         tracing::warn!(%topic, partition = index, %error, "not enough disk space to compact a log, will retry");
         let retry_ms = now_ms.saturating_add(ROOM_RETRY_MS);
         self.job.failed(partition.name(), error);
@@ -190,7 +191,8 @@ impl Schedule {
 
     /// Marks a log uncleanable. It is skipped until the settings change or the node restarts.
     pub(super) fn give_up(&self, partition: &Partition, error: &(dyn std::error::Error + 'static)) {
-        let (topic, index) = (partition.topic(), partition.index());
+        let topic = partition.topic();
+        let index = partition.index();
         tracing::warn!(%topic, partition = index, error, "log will not be compacted until a log.cleaner setting changes or the node restarts");
         self.job.failed(partition.name(), error);
         self.state.lock().uncleanable.insert(log_id(partition));

@@ -105,7 +105,8 @@ async fn compaction_keeps_the_last_record_of_each_key_and_its_progress() {
 
     // The cleaner offset survives a restart.
     let image = MetadataImage::clone(&fixture.image);
-    let (disk, clock) = (fixture.disk.clone(), fixture.clock.clone());
+    let disk = fixture.disk.clone();
+    let clock = fixture.clock.clone();
     fixture.partitions().shutdown(1, START_MS);
     drop(fixture);
     let mut fixture = Fixture::on(disk, clock, &["/data"], image);

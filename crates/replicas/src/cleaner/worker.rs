@@ -45,7 +45,8 @@ pub(super) fn clean_next(shared: &Shared, is_stopped: &dyn Fn() -> bool, number:
 fn clean(reins: &RunControl<'_>, partition: &Partition, number: usize, now_ms: i64) {
     let RunControl { shared, turn, .. } = *reins;
     let Some(plan) = shared.schedule.plan(partition, turn, now_ms) else { return };
-    let (topic, index) = (partition.topic(), partition.index());
+    let topic = partition.topic();
+    let index = partition.index();
     let begun = shared.clock.monotonic();
     let cleaned = match plan.run(&shared.settings().memory(), now_ms, reins) {
         Ok(cleaned) => cleaned,
@@ -57,7 +58,8 @@ fn clean(reins: &RunControl<'_>, partition: &Partition, number: usize, now_ms: i
             return shared.schedule.failed(partition, &error, now_ms);
         }
     };
-    let (stats, to) = (cleaned.stats(), cleaned.cleaned_to());
+    let stats = cleaned.stats();
+    let to = cleaned.cleaned_to();
     if partition.with_log(|log| log.is_journaled()) == Some(true) {
         // Crash recovery treats gaps after the recovery point as lost records and refills them from
         // the WAL.

@@ -142,7 +142,9 @@ impl FetchSessions {
         locked.epoch = expected_epoch;
         let mut asked = Vec::with_capacity(locked.len());
         locked.visit(resolve, |key, topic, request| {
-            let (key, topic, request) = (key.clone(), topic.cloned(), request.clone());
+            let key = key.clone();
+            let topic = topic.cloned();
+            let request = request.clone();
             asked.push(PartitionToRead { key, topic, request });
         });
         drop(locked);

@@ -245,8 +245,8 @@ fn topic_ids_get_names_once_they_are_known() {
     let names: Vec<_> = opened.take_asked().into_iter().map(|asked| asked.topic).collect();
     assert_eq!(names, [Some("seven".into()), None]);
     let mut answers = vec![(id(0), QUIET), (unknown, ReportedState { has_error: true, ..QUIET })];
-    let session = sessions.close(opened, &mut answers, |state| *state, 0, || 5 << 33);
-    let session = session.expect("a new session");
+    let session =
+        sessions.close(opened, &mut answers, |state| *state, 0, || 5 << 33).expect("a new session");
     let next = SessionRequest { uses_topic_ids: true, ..request(session, 1, &[]) };
     let mut opened = sessions.open(next, 0, |_| Some("found".into())).expect("open");
     let names: Vec<_> = opened.take_asked().into_iter().map(|asked| asked.topic).collect();

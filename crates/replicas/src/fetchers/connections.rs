@@ -117,12 +117,12 @@ impl BrokerConnections {
 
     fn address_of(&self, broker: i32) -> Result<String, ConnectionFailure> {
         let image = self.cluster.image();
-        let endpoint = image.broker(broker).and_then(|known| known.endpoint(&self.listener.name));
-        let endpoint = endpoint.ok_or_else(|| ConnectionFailure::NoAddress {
-            broker,
-            listener: self.listener.name.clone(),
-        })?;
-        let (host, port) = (&endpoint.host, endpoint.port);
+        let endpoint =
+            image.broker(broker).and_then(|known| known.endpoint(&self.listener.name)).ok_or_else(
+                || ConnectionFailure::NoAddress { broker, listener: self.listener.name.clone() },
+            )?;
+        let host = &endpoint.host;
+        let port = endpoint.port;
         Ok(if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") })
     }
 }

@@ -115,7 +115,8 @@ impl Fetcher {
     }
 
     fn report(&mut self, error: &ConnectionFailure) {
-        let (leader, was_failing) = (self.leader, self.is_failing);
+        let leader = self.leader;
+        let was_failing = self.is_failing;
         self.is_failing = true;
         if was_failing {
             tracing::debug!(leader, %error, "still cannot fetch from the leader");
@@ -183,8 +184,8 @@ impl Fetcher {
                 }),
             }
         }
-        let (replica_id, replica_epoch) =
-            (self.shared.cluster.broker_id, self.shared.cluster.own_epoch());
+        let replica_id = self.shared.cluster.broker_id;
+        let replica_epoch = self.shared.cluster.own_epoch();
         let mut request = FetchRequest {
             max_wait_ms: config.wait_max_ms,
             min_bytes: config.bytes_min,
@@ -254,11 +255,13 @@ impl Fetcher {
         data: PartitionData,
     ) -> Result<bool, String> {
         let FollowedPartition { partition, leader_epoch, .. } = followed;
-        let (topic, index, now_ms) = (partition.topic(), id.1, self.shared.clock.now_ms());
+        let topic = partition.topic();
+        let index = id.1;
+        let now_ms = self.shared.clock.now_ms();
         let outcome = match ErrorCode::from_code(data.error_code) {
             ErrorCode::None if data.diverging_epoch.epoch >= 0 => {
-                let (epoch, end_offset) =
-                    (data.diverging_epoch.epoch, data.diverging_epoch.end_offset);
+                let epoch = data.diverging_epoch.epoch;
+                let end_offset = data.diverging_epoch.end_offset;
                 let leader = EpochEnd { leader_epoch: epoch, end_offset };
                 let truncated = partition.truncate_to_leader(*leader_epoch, leader, now_ms);
                 truncated.map(|removed| match removed {
@@ -335,7 +338,8 @@ impl Fetcher {
         code: ErrorCode,
     ) -> bool {
         let Some(remote) = self.shared.cluster.remote.load_full() else { return false };
-        let (shared, followed) = (Arc::clone(&self.shared), followed.clone());
+        let shared = Arc::clone(&self.shared);
+        let followed = followed.clone();
         let start = StartFromStore { remote, shared, leader: self.leader, followed, log_end };
         let is_due = code == ErrorCode::OffsetMovedToTieredStorage || start.skips_copied();
         if is_due {

@@ -35,7 +35,8 @@ impl StartFromStore {
     /// Spawns the task and pauses fetching until the log has been rebuilt or no longer needs to be.
     pub fn spawn(self, fetcher: Arc<Followed>) {
         let FollowedPartition { partition, leader_epoch, .. } = &self.followed;
-        let (id, leader_epoch) = ((partition.topic_id(), partition.index()), *leader_epoch);
+        let id = (partition.topic_id(), partition.index());
+        let leader_epoch = *leader_epoch;
         fetcher.wait_for_metadata(id, leader_epoch);
         Arc::clone(&self.remote).spawn(async move {
             self.run().await;
@@ -51,8 +52,10 @@ impl StartFromStore {
     }
 
     async fn run(&self) {
-        let (log, mut pause) = (self.log(), PAUSE_MIN);
-        let (topic, partition) = (log.partition.topic(), log.partition.index());
+        let log = self.log();
+        let mut pause = PAUSE_MIN;
+        let topic = log.partition.topic();
+        let partition = log.partition.index();
         while log.with_log(|log| log.tiering().is_some()) == Some(true) {
             let outcome = self.remote.starts.run(self.attempt(&log)).await;
             let failure = outcome.err().filter(|error| !matches!(error, Error::Over));
@@ -72,8 +75,12 @@ impl StartFromStore {
     }
 
     async fn attempt(&self, log: &ReplicaLog) -> Result<(), Error> {
-        let connection = self.shared.connections.shared_for(self.leader, "remote storage").await;
-        let connection = connection.map_err(|error| Error::Leader(error.to_string()))?;
+        let connection = self
+            .shared
+            .connections
+            .shared_for(self.leader, "remote storage")
+            .await
+            .map_err(|error| Error::Leader(error.to_string()))?;
         let leader =
             Questions { shared: &self.shared, connection: &connection, followed: &self.followed };
         let log_start = leader.offset(timestamp::EARLIEST).await.map_err(Error::Leader)?;
@@ -85,7 +92,8 @@ impl StartFromStore {
             let pending = leader.offset(timestamp::EARLIEST_PENDING_UPLOAD).await;
             fetch_from = fetch_from.max(pending.unwrap_or(-1));
         }
-        let (id, start) = (log.partition.remote_id(), LeaderStart { log_start, fetch_from });
+        let id = log.partition.remote_id();
+        let start = LeaderStart { log_start, fetch_from };
         let epoch_end = |leader_epoch| leader.epoch_end(leader_epoch);
         self.remote.storage.start_from_store(&id, log, start, epoch_end).await.map(drop)
     }

@@ -176,8 +176,8 @@ impl ReplicaFetchers {
             if std::mem::replace(&mut state.count, count.max(1)) == count.max(1) {
                 return;
             }
-            let all = state.fetchers.iter();
-            let all = all.map(|((leader, _), (followed, _))| (*leader, followed.all()));
+            let all =
+                state.fetchers.iter().map(|((leader, _), (followed, _))| (*leader, followed.all()));
             all.flat_map(|(leader, all)| all.into_iter().map(move |each| (leader, each))).collect()
         };
         for (leader, FollowedPartition { partition, leader_epoch, .. }) in followed {

@@ -162,7 +162,8 @@ impl LogStoreManager {
             })
             .collect();
         for ((id, _, duty), task) in due.into_iter().zip(new) {
-            let (log, progress) = (task.log(), task.progress());
+            let log = task.log();
+            let progress = task.progress();
             let jobs = task.jobs();
             let handle = self.remote.spawn(task.run(self.is_ending.subscribe()));
             tasks.insert(id, Task { log, duty, progress, handle, _jobs: jobs });

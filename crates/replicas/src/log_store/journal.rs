@@ -79,9 +79,10 @@ impl LogStoreManager {
             if retries.succeeded() {
                 tracing::info!("journal uploads have resumed");
             }
-            match due > Instant::now() {
-                true => sleep_until(due).await,
-                false => tokio::task::yield_now().await,
+            if due > Instant::now() {
+                sleep_until(due).await
+            } else {
+                tokio::task::yield_now().await
             }
         }
     }

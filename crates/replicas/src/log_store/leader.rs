@@ -80,7 +80,8 @@ impl LeaderTask {
         let jobs = Arc::new(LeaderJobs::new(&manager.remote.jobs));
         let progress =
             Progress { phase, as_of: Instant::now(), extent: Extent::default(), is_failing: false };
-        let (progress, retries) = (Arc::new(Mutex::new(progress)), Retries::new(PAUSE_MAX));
+        let progress = Arc::new(Mutex::new(progress));
+        let retries = Retries::new(PAUSE_MAX);
         Self {
             manager: Arc::clone(manager),
             leadership,
@@ -156,7 +157,8 @@ impl LeaderTask {
         let next = manager.claims.run(self.bring_up()).await?;
         self.log.serve()?;
         self.progress.lock().phase = next;
-        let (partition, leader_epoch) = (&self.leadership.partition, self.duty.leader_epoch);
+        let partition = &self.leadership.partition;
+        let leader_epoch = self.duty.leader_epoch;
         let log_end = self.log.with_log(|log| log.log_end_offset());
         if next != Phase::Switching {
             tracing::info!(%partition, leader_epoch, log_end, "partition recovered from object storage");
@@ -178,7 +180,8 @@ impl LeaderTask {
         {
             // Replace the `Leader`, because one that expects a failover keeps journal indexes in
             // memory.
-            let (journal, log) = (Arc::clone(&self.manager.journal), Arc::clone(&self.log));
+            let journal = Arc::clone(&self.manager.journal);
+            let log = Arc::clone(&self.log);
             self.leader = Leader::new(journal, self.leadership.clone(), log);
             return Ok(Phase::Switching);
         }
@@ -201,14 +204,16 @@ impl LeaderTask {
         }
         self.manager.claims.run(self.leader.claim()).await?;
         self.progress.lock().phase = Phase::Diskless;
-        let (partition, leader_epoch) = (&self.leadership.partition, self.duty.leader_epoch);
+        let partition = &self.leadership.partition;
+        let leader_epoch = self.duty.leader_epoch;
         tracing::info!(%partition, leader_epoch, "partition is diskless: all acknowledged records are in object storage");
         Ok(())
     }
 
     /// Writes a snapshot, and waits until the next one is due.
     async fn round(&mut self) -> Result<(), Error> {
-        let (begun, mut intervals) = (Instant::now(), self.manager.intervals.subscribe());
+        let begun = Instant::now();
+        let mut intervals = self.manager.intervals.subscribe();
         let accounts = Arc::clone(&self.manager.remote.accounts);
         // Diskless snapshots count toward the copy quota but do not wait for it, because the
         // journal grows until they are written.
@@ -230,7 +235,8 @@ impl LeaderTask {
 
     /// Writes a snapshot if anything has changed. Returns the number of bytes uploaded.
     async fn snapshot(&mut self) -> Result<u64, Error> {
-        let (as_of, extent) = (Instant::now(), self.log.with_log(Extent::of).ok_or(Error::Over)?);
+        let as_of = Instant::now();
+        let extent = self.log.with_log(Extent::of).ok_or(Error::Over)?;
         let mut bytes = 0;
         let mut needs_remote_segments = false;
         // A log that never had a record is restored without a snapshot.
@@ -254,7 +260,9 @@ impl LeaderTask {
             self.log.snapshot_has_all_records();
         }
         let mut progress = self.progress.lock();
-        (progress.as_of, progress.extent, progress.is_failing) = (as_of, extent, false);
+        progress.as_of = as_of;
+        progress.extent = extent;
+        progress.is_failing = false;
         Ok(bytes)
     }
 
@@ -295,7 +303,8 @@ impl LeaderTask {
     }
 
     fn note(&mut self, failure: &Error) -> bool {
-        let (partition, phase) = (&self.leadership.partition, self.phase());
+        let partition = &self.leadership.partition;
+        let phase = self.phase();
         let error = failure as &dyn std::error::Error;
         match failure {
             // The task is about to be replaced, or the log is offline.

@@ -240,9 +240,10 @@ impl Partition {
     pub fn offsets_led_since(&self, leader_epoch: i32) -> Result<Offsets, ErrorCode> {
         let state = self.state.lock();
         let offsets = state.log()?.offsets();
-        match state.leadership.has_led_since(leader_epoch) {
-            true => Ok(offsets),
-            false => Err(ErrorCode::NotLeaderOrFollower),
+        if state.leadership.has_led_since(leader_epoch) {
+            Ok(offsets)
+        } else {
+            Err(ErrorCode::NotLeaderOrFollower)
         }
     }
 

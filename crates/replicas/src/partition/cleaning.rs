@@ -72,7 +72,8 @@ mod tests {
         assert!(cleaning.begin().is_none());
         let ended = Arc::new(AtomicBool::new(false));
         std::thread::scope(|scope| {
-            let (other, flag) = (Arc::clone(&cleaning), Arc::clone(&ended));
+            let other = Arc::clone(&cleaning);
+            let flag = Arc::clone(&ended);
             scope.spawn(move || {
                 other.end();
                 flag.store(true, Ordering::Release);

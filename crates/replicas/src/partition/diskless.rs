@@ -175,9 +175,10 @@ impl LedLog {
         if stored.journaling.is_none() {
             let log = log.as_ref().filter(|_| stored.keys.is_diskless).ok_or(Error::Over)?;
             // A failover may truncate the log, even below its high watermark.
-            let (log_start, end) = match stored.lacks_records {
-                true => (0, 0),
-                false => (log.log_start_offset(), log.high_watermark()),
+            let (log_start, end) = if stored.lacks_records {
+                (0, 0)
+            } else {
+                (log.log_start_offset(), log.high_watermark())
             };
             let journaling = Journaling { end, log_start, missing_bytes: 0, uploads };
             stored.journaling = Some(Box::new(journaling));
@@ -250,11 +251,13 @@ impl LeaderLog for LedLog {
         let start_has_moved = stored.log_start > journaling.log_start;
         journaling.log_start = journaling.log_start.max(stored.log_start);
         journaling.end = journaling.end.max(stored.end);
-        let (end, missed) = (journaling.end, journaling.missing_bytes);
-        journaling.missing_bytes = match end < log.log_end_offset() {
+        let end = journaling.end;
+        let missed = journaling.missing_bytes;
+        journaling.missing_bytes = if end < log.log_end_offset() {
             // The count is used only for backpressure. The next upload will report a read error.
-            true => log.bytes_from(end).unwrap_or(missed),
-            false => 0,
+            log.bytes_from(end).unwrap_or(missed)
+        } else {
+            0
         };
         if start_has_moved {
             partition.wake_deletions(&state);

@@ -89,7 +89,9 @@ impl Partition {
     /// Returns how long the replication throttle delays this replica. In-sync replicas are never
     /// throttled.
     pub(crate) fn wait_to_follow(&self) -> Option<Duration> {
-        let (topic, index, now) = (self.topic(), self.index(), self.cluster.now());
+        let topic = self.topic();
+        let index = self.index();
+        let now = self.cluster.now();
         let wait = self.cluster.throttles.follower.wait(topic, index, now)?;
         let is_in_sync = self.state.lock().leadership.is_in_sync(self.identity.broker_id);
         (!is_in_sync).then_some(wait.min(THROTTLED_MAX))
@@ -131,7 +133,9 @@ impl Partition {
             state.lag = lag;
             Ok(((after > before).then_some(after), state.flush_is_due(), has_room))
         })?;
-        let (topic, index, now) = (self.topic(), self.index(), self.cluster.now());
+        let topic = self.topic();
+        let index = self.index();
+        let now = self.cluster.now();
         self.cluster.throttles.follower.spend(topic, index, bytes, now);
         if flush_is_due {
             self.request_flush();
@@ -226,7 +230,8 @@ impl Partition {
         outcome.map_err(|failure| match failure {
             Failure::Follow(failure) => failure,
             Failure::Fault(error) => {
-                let (topic, partition) = (self.topic(), self.index());
+                let topic = self.topic();
+                let partition = self.index();
                 tracing::debug!(%topic, partition, leader_epoch, %error, "cannot follow the leader");
                 self.failed(&error);
                 FollowFailure::Storage

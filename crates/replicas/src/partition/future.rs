@@ -168,7 +168,8 @@ impl Partition {
             }
         }
         let high_watermark = log.high_watermark();
-        let (tiering, highest_remote) = (log.tiering().copied(), log.highest_remote_offset());
+        let tiering = log.tiering().copied();
+        let highest_remote = log.highest_remote_offset();
         future.tried(|log| log.update_high_watermark(high_watermark))?;
         let Some(Future { log: copy, slot }) = place.take() else { return Ok(Promoted::Over) };
         let failed = |error: Error| {
@@ -220,8 +221,10 @@ impl Future {
 
     /// Truncates either end of the future log to match the current log.
     fn follow(&mut self, log: &Log, now_ms: i64) -> Result<(), CopyFailure> {
-        let (log_start, log_end) = (log.log_start_offset(), log.log_end_offset());
-        let (local_start, tiering) = (log.local_log_start_offset(), log.tiering().copied());
+        let log_start = log.log_start_offset();
+        let log_end = log.log_end_offset();
+        let local_start = log.local_log_start_offset();
+        let tiering = log.tiering().copied();
         if self.log.tiering() != tiering.as_ref() {
             self.tried(|copy| copy.set_tiering(tiering))?;
         }

@@ -177,7 +177,8 @@ impl CommitThread {
             partition.go_offline();
             count += 1;
         }
-        let (directory, error) = (self.directory, error as &dyn std::error::Error);
+        let directory = self.directory;
+        let error = error as &dyn std::error::Error;
         tracing::error!(
             directory,
             partitions = count,

@@ -252,7 +252,8 @@ impl Partition {
             // Metadata changes arrive in batches, so another broker may have been the leader in a
             // skipped epoch.
             let is_unbroken = assignment.leader_epoch <= known.leader_epoch.saturating_add(1);
-            let (leader, is_recovering) = (assignment.leader, assignment.is_recovering);
+            let leader = assignment.leader;
+            let is_recovering = assignment.is_recovering;
             let leads = leader == self.identity.broker_id;
             state.leadership.adding_count = self.count_adding(&assignment);
             state.leadership.assignment = assignment;
@@ -453,11 +454,13 @@ impl Partition {
     fn propose_shrinking(&self, state: &mut State) {
         let Ok(leader_end) = state.log().map(Log::log_end_offset) else { return };
         let Some((leading, assignment)) = state.leadership.leading_mut() else { return };
-        let (now, lag_max) = (self.cluster.now(), self.cluster.lag_max);
+        let now = self.cluster.now();
+        let lag_max = self.cluster.lag_max;
         let own_epoch = self.cluster.own_epoch();
         let lagging = leading.propose_leaving(assignment, leader_end, now, lag_max, own_epoch);
         if !lagging.is_empty() {
-            let (topic, index) = (&self.identity.topic, self.identity.index);
+            let topic = &self.identity.topic;
+            let index = self.identity.index;
             tracing::info!(%topic, partition = index, brokers = ?lagging, "removing lagging followers from the ISR");
             self.cluster.propose((self.identity.topic_id, index));
         }

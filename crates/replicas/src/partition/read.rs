@@ -128,12 +128,16 @@ impl Partition {
     /// Counts bytes that were sent to a follower.
     pub fn sent_to_follower(&self, bytes: usize) {
         Counters::add(&self.counters.replication_bytes_out, bytes as u64);
-        let (topic, index, now) = (self.topic(), self.index(), self.cluster.now());
+        let topic = self.topic();
+        let index = self.index();
+        let now = self.cluster.now();
         self.cluster.throttles.leader.spend(topic, index, bytes, now);
     }
 
     fn sends_too_much(&self) -> bool {
-        let (topic, index, now) = (self.topic(), self.index(), self.cluster.now());
+        let topic = self.topic();
+        let index = self.index();
+        let now = self.cluster.now();
         self.cluster.throttles.leader.wait(topic, index, now).is_some()
     }
 

@@ -180,7 +180,8 @@ async fn records_that_were_committed_are_acknowledged_by_a_former_leader() {
     let mut fixture = Fixture::new();
     let (topic_id, partition) = leader(&mut fixture, "1", &[BROKER, FOLLOWER]);
     let put = || partition.append(batch(&["x"]), append(-1)).expect("a leader");
-    let (committed, uncommitted) = (put(), put());
+    let committed = put();
+    let uncommitted = put();
     fetch(&partition, 1, -1);
     assert_eq!(partition.is_acknowledged(&uncommitted, -1), Ok(false));
     fixture.lead_elsewhere(topic_id, FOLLOWER);
@@ -201,7 +202,8 @@ async fn records_that_the_next_leader_commits_are_acknowledged_by_the_former_one
     let mut fixture = Fixture::new();
     let (topic_id, partition) = leader(&mut fixture, "1", &[BROKER, FOLLOWER]);
     let put = || partition.append(batch(&["x"]), append(-1)).expect("a leader");
-    let (copied, lost) = (put(), put());
+    let copied = put();
+    let lost = put();
     fixture.lead_elsewhere(topic_id, FOLLOWER);
     assert!(partition.may_still_commit(&copied) && partition.may_still_commit(&lost));
     let end = EpochEnd { leader_epoch: 0, end_offset: 1 };
@@ -288,9 +290,11 @@ async fn lagging_followers_are_found_while_another_partition_is_busy() {
     let (_, partition) = leader(&mut fixture, "1", &[BROKER, FOLLOWER]);
     put(&partition, "x");
     fixture.clock.advance(LONG);
-    let (busy, partitions) = (fixture.partition("busy", 0), fixture.partitions());
+    let busy = fixture.partition("busy", 0);
+    let partitions = fixture.partitions();
     std::thread::scope(|scope| {
-        let ((begun, begins), (end, ends)) = (mpsc::channel(), mpsc::channel());
+        let (begun, begins) = mpsc::channel();
+        let (end, ends) = mpsc::channel();
         scope.spawn(move || {
             busy.with_log(|_| {
                 begun.send(()).expect("the test waits");

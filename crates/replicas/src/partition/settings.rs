@@ -243,7 +243,8 @@ mod tests {
     }
 
     fn settings(own: &[(&str, &str)], file: &[(&str, &str)]) -> TopicSettings {
-        let (own, file) = (values(own), values(file));
+        let own = values(own);
+        let file = values(file);
         let layers = Layers { broker: None, cluster: None, file: &file };
         InForce { own: Some(&own), layers }.settings()
     }
@@ -381,11 +382,13 @@ mod tests {
                 }
             }
         }
-        let known = OTHERS.iter().map(|(name, _)| *name).chain(ELSEWHERE);
-        let mut known: Vec<&str> = known.collect();
+        let mut known: Vec<&str> = OTHERS.iter().map(|(name, _)| *name).chain(ELSEWHERE).collect();
         known.sort_unstable();
-        let full = topic::TOPIC_KEYS.iter().filter(|entry| entry.key.effect == Effect::Full);
-        let full: Vec<&str> = full.map(|entry| entry.key.name).collect();
+        let full: Vec<&str> = topic::TOPIC_KEYS
+            .iter()
+            .filter(|entry| entry.key.effect == Effect::Full)
+            .map(|entry| entry.key.name)
+            .collect();
         assert_eq!(known, full, "a topic key without an effect");
     }
 }

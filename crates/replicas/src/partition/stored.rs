@@ -91,7 +91,8 @@ impl Stored {
             self.journaling = None;
         }
         self.has_full_snapshot = false;
-        (self.is_new, self.led_epoch) = (false, Some(election.leader_epoch));
+        self.is_new = false;
+        self.led_epoch = Some(election.leader_epoch);
         self.lacks_records
     }
 
@@ -99,10 +100,12 @@ impl Stored {
     /// broker's log was complete until now.
     pub fn leadership_ended(&mut self, leader: i32, has_served: bool) {
         if leader >= 0 {
-            (self.is_new, self.lacks_records) = (false, false);
+            self.is_new = false;
+            self.lacks_records = false;
         }
         if leader >= 0 || !has_served {
-            (self.led_epoch, self.journaling) = (None, None);
+            self.led_epoch = None;
+            self.journaling = None;
         }
     }
 

@@ -49,8 +49,10 @@ impl Partition {
     ) -> Result<(Fetched, Tier), ErrorCode> {
         let remote = self.cluster.remote.load_full().ok_or(ErrorCode::KafkaStorageError)?;
         let state = self.state.lock();
-        let (log, leader_epoch) = (state.log()?, state.leadership.leader_epoch());
-        let (replica, options) = (ReplicaLog::in_epoch(self, leader_epoch), fetch.options(request));
+        let log = state.log()?;
+        let leader_epoch = state.leadership.leader_epoch();
+        let replica = ReplicaLog::in_epoch(self, leader_epoch);
+        let options = fetch.options(request);
         let part = remote.fetch(replica, &options, log.local_log_start_offset());
         let tier = if part.is_some() { Tier::Remote } else { Tier::Awaited };
         let part = part.unwrap_or_default();

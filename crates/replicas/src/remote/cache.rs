@@ -203,7 +203,8 @@ mod tests {
 
     #[test]
     fn more_consumers_than_fit_are_all_served_within_the_bound() {
-        let (mut cache, now) = (Cache::default(), Instant::now());
+        let mut cache = Cache::default();
+        let now = Instant::now();
         let records = batch(&[&"x".repeat(FIRST_BYTES - 1000)]);
         let read = RemoteRecords { records, aborted_transactions: None };
         let mut unserved: Vec<i32> = (0..500).collect();
@@ -226,7 +227,9 @@ mod tests {
 
     #[test]
     fn read_begins_once_and_a_larger_one_follows_its_fetch() {
-        let (mut cache, now, source) = (Cache::default(), Instant::now(), source(0));
+        let mut cache = Cache::default();
+        let now = Instant::now();
+        let source = source(0);
         let first = Read { source, offset: 0, bytes_max: FIRST_BYTES };
         assert_eq!(cache.fetch(source, &FIRST, LIMITS, now), (None, Some(first)));
         assert_eq!(cache.fetch(source, &FIRST, LIMITS, now), (None, None));

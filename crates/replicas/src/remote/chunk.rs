@@ -31,7 +31,9 @@ pub(crate) struct Part {
 impl Chunk {
     /// Indexes the batches of a read. Returns `None` if there are none.
     pub fn new(RemoteRecords { records, aborted_transactions }: RemoteRecords) -> Option<Self> {
-        let (mut ends, mut markers, mut position) = (Vec::new(), BTreeSet::new(), 0);
+        let mut ends = Vec::new();
+        let mut markers = BTreeSet::new();
+        let mut position = 0;
         for batch in BatchViews::new(&records).map_while(Result::ok) {
             let header = batch.header();
             position += header.size();

@@ -85,8 +85,8 @@ impl RemoteLogManager {
             let is_same = |task: &Task| {
                 task.duty == duty && task.partition.as_ptr() == Arc::as_ptr(partition)
             };
-            let task = former.remove(&id).filter(is_same);
-            let task = task.unwrap_or_else(|| self.begin(partition, duty));
+            let task =
+                former.remove(&id).filter(is_same).unwrap_or_else(|| self.begin(partition, duty));
             if let Some(time) = task.progress.lock().stalled(highest_remote_offset, interval) {
                 tracing::warn!(
                     topic = %partition.topic(), partition = id.1, seconds = time.as_secs(),

@@ -156,7 +156,8 @@ impl RemoteLogManager {
 
     /// Runs a task until it ends or tiered storage stops.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
-        let (mut is_stopped, task) = (self.is_stopped.subscribe(), Box::pin(task));
+        let mut is_stopped = self.is_stopped.subscribe();
+        let task = Box::pin(task);
         let until_stopped = async move {
             tokio::select! {
                 biased;

@@ -90,7 +90,8 @@ mod tests {
     async fn bytes_keep_to_the_rate_after_a_burst() {
         let limit = ("remote.log.manager.copy.max.bytes.per.second".to_owned(), "1000".to_owned());
         let values = BrokerValues::new(Arc::new([limit].into()), 1, &MetadataImage::empty());
-        let (quota, begun) = (Quota::default(), Instant::now());
+        let quota = Quota::default();
+        let begun = Instant::now();
         quota.configure(&values, "remote.log.manager.copy");
         for _ in 0..100 {
             quota.take(1000).await;

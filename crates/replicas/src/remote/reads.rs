@@ -93,7 +93,8 @@ impl RemoteLogManager {
     }
 
     async fn serve(self: Arc<Self>, log: ReplicaLog, read: Read, isolation: Isolation) {
-        let (start_offset, max_bytes) = (read.offset, read.bytes_max);
+        let start_offset = read.offset;
+        let max_bytes = read.bytes_max;
         let options = ReadOptions { start_offset, max_bytes, min_one_batch: true, isolation };
         let chunk = self.readers.run(self.read(&log, options)).await;
         if chunk.is_none() {
@@ -106,16 +107,18 @@ impl RemoteLogManager {
     /// Reads one chunk. Failures are not returned to the consumer, which would stop or skip records
     /// that are only temporarily unavailable.
     async fn read(&self, log: &ReplicaLog, options: ReadOptions) -> Option<Chunk> {
-        let (id, quota) = (log.partition.remote_id(), &self.accounts.fetch_quota);
+        let id = log.partition.remote_id();
+        let quota = &self.accounts.fetch_quota;
         quota.take(options.max_bytes as u64).await;
         let begun = Instant::now();
         let read = self.storage.read(&id, log, options).await;
         *self.reads.time.lock() += begun.elapsed();
         let bytes = read.as_ref().map_or(0, |read| read.records.len());
         quota.settle(options.max_bytes, bytes);
-        let failure = read.as_ref().err();
-        let failure =
-            failure.filter(|error| !matches!(error, Error::Over | Error::OutOfRange { .. }));
+        let failure = read
+            .as_ref()
+            .err()
+            .filter(|error| !matches!(error, Error::Over | Error::OutOfRange { .. }));
         self.accounts.add(&id.topic, |counts| {
             counts.fetch_requests += 1;
             counts.fetch_bytes += bytes as u64;

@@ -195,8 +195,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn warning_is_due_once_a_period_while_nothing_is_copied() {
-        let (now, interval) = (Instant::now(), Duration::from_secs(30));
-        let (status, highest_remote_offset) = (Default::default(), Some(9));
+        let now = Instant::now();
+        let interval = Duration::from_secs(30);
+        let status = Default::default();
+        let highest_remote_offset = Some(9);
         let mut progress = Progress { status, made_at: now, warned_at: now, highest_remote_offset };
         let mut warnings = Vec::new();
         for minute in 1..=20 {

@@ -217,8 +217,8 @@ fn part_of_a_chunk_names_only_the_aborted_transactions_that_it_meets() {
     let records: Bytes = (0..5).flat_map(one).collect();
     let aborted = [0, 4].map(|first_offset| AbortedTransaction { producer_id: 7, first_offset });
     let size = records.len() / 5;
-    let chunk = Chunk::new(RemoteRecords { records, aborted_transactions: Some(aborted.to_vec()) });
-    let chunk = chunk.expect("batches");
+    let chunk = Chunk::new(RemoteRecords { records, aborted_transactions: Some(aborted.to_vec()) })
+        .expect("batches");
     for (start_offset, max_bytes, min_one_batch, batches, expected) in [
         (0, 5 * size, false, 5, &aborted[..]),
         (1, 2 * size + 1, false, 2, &aborted[..1]),

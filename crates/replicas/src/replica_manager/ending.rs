@@ -189,7 +189,8 @@ mod tests {
     fn tasks_run_in_parallel() {
         let present = Mutex::new(0);
         let arrived = Condvar::new();
-        let (all, met) = (5, AtomicUsize::new(0));
+        let all = 5;
+        let met = AtomicUsize::new(0);
         let work = |left: &AtomicUsize| {
             while left
                 .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1))

@@ -293,7 +293,8 @@ impl ReplicaManager {
         folder.unopened.lock().waiting.remove(name);
         let opened = folder.opened.fetch_add(1, Ordering::Relaxed) + 1;
         if opened == folder.total || opened.is_multiple_of(LINE_EVERY) {
-            let (path, total) = (self.path(directory).display(), folder.total);
+            let path = self.path(directory).display();
+            let total = folder.total;
             tracing::info!(directory = %path, "{opened}/{total} logs are open");
         }
         self.place_opened(name);

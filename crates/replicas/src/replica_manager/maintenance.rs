@@ -54,7 +54,8 @@ impl ReplicaManager {
         let mut failures = Vec::new();
         for partition in self.all() {
             let outcome = partition.with_whole_log(|log| log.delete_old_segments(now_ms));
-            let (topic, index) = (partition.topic(), partition.index());
+            let topic = partition.topic();
+            let index = partition.index();
             match outcome {
                 Some(Ok(segments)) if segments > 0 => {
                     tracing::info!(%topic, partition = index, segments, "segments deleted by retention");
@@ -91,7 +92,8 @@ impl ReplicaManager {
         for partition in self.all() {
             let outcome = partition.with_log(|log| log.remove_deleted_files(now_ms));
             if let Some(Err(error)) = outcome {
-                let (topic, index) = (partition.topic(), partition.index());
+                let topic = partition.topic();
+                let index = partition.index();
                 tracing::error!(%topic, partition = index, %error, "cannot remove deleted files, will retry");
                 self.jobs.deletion.failed(partition.name(), &error);
                 partition.report(&error);

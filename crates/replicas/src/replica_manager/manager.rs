@@ -161,8 +161,7 @@ impl ReplicaManager {
         let known = |name: &TopicPartition| parts.settings.known_replica(&parts.image, name);
         let unique = || unique(environment.random.as_ref());
         moves::settle_duplicate_logs(&parts.directories, &mut listings, known, unique)?;
-        let journals = parts.directories.iter();
-        let journals = journals.map(|open| open.log_directory.journal().cloned());
+        let journals = parts.directories.iter().map(|open| open.log_directory.journal().cloned());
         let journals =
             Journals::start(journals, &states, &environment.clock).map_err(LoadError::Thread)?;
         let values = parts.settings.values(&parts.image);

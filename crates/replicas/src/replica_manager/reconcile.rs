@@ -370,8 +370,10 @@ impl ReplicaManager {
             isr: image.isr.clone(),
             is_recovering: image.leader_recovery == LeaderRecovery::Recovering,
         };
-        let (topic, index) = (partition.topic(), partition.index());
-        let (leader, leader_epoch) = (image.leader, image.leader_epoch);
+        let topic = partition.topic();
+        let index = partition.index();
+        let leader = image.leader;
+        let leader_epoch = image.leader_epoch;
         match partition.assign(assignment) {
             Ok(()) => {
                 tracing::debug!(%topic, partition = index, leader, leader_epoch, "assigned");

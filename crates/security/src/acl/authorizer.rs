@@ -96,7 +96,8 @@ impl Authorizer {
             return Verdict { is_allowed: true, rule: Rule::SuperUser };
         }
         let address = caller.address.to_canonical();
-        let (mut allowing, mut has_acl) = (None, false);
+        let mut allowing = None;
+        let mut has_acl = false;
         for entries in self.acls.covering(resource, name) {
             has_acl = true;
             for entry in applying(entries, caller.principal, address) {

@@ -16,8 +16,13 @@ const HOSTS: [&str; 4] = ["*", "10.0.0.1", "10.0.0.0/24", "elsewhere"];
 fn acl(text: &str) -> Acl {
     let mut words = text.split(' ');
     let mut next = || words.next().expect("seven words");
-    let (permission, principal, host, operation) = (next(), next(), next(), next());
-    let (resource, pattern, name) = (next(), next(), next());
+    let permission = next();
+    let principal = next();
+    let host = next();
+    let operation = next();
+    let resource = next();
+    let pattern = next();
+    let name = next();
     fn named<T: Copy + ToString>(all: &[T], name: &str) -> T {
         *all.iter().find(|value| value.to_string() == name).expect(name)
     }

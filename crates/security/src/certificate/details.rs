@@ -76,10 +76,13 @@ impl<'a> Details<'a> {
         // The algorithm is repeated here so that the signature covers it.
         fields.expect(SEQUENCE).filter(|same| *same == algorithm)?;
         let mut sequence = || fields.next().filter(|field| field.tag == SEQUENCE);
-        let (issuer, validity) = (sequence()?, sequence()?);
-        let (subject, public_key) = (sequence()?, sequence()?);
+        let issuer = sequence()?;
+        let validity = sequence()?;
+        let subject = sequence()?;
+        let public_key = sequence()?;
         let mut validity = Elements(validity.content);
-        let (not_before_s, not_after_s) = (seconds(validity.next()?)?, seconds(validity.next()?)?);
+        let not_before_s = seconds(validity.next()?)?;
+        let not_after_s = seconds(validity.next()?)?;
         let extensions = match fields.find(|field| field.tag == context(3)) {
             Some(extensions) => within(extensions.content, SEQUENCE)?,
             None => Elements(&[]),
@@ -182,7 +185,8 @@ fn seconds(time: Element<'_>) -> Option<i64> {
         _ => return None,
     };
     let field = |position: usize| rest[2 * position..2 * position + 2].parse::<i64>().ok();
-    let (month, day) = (field(0)?, field(1)?);
+    let month = field(0)?;
+    let day = field(1)?;
     let in_day = field(2)? * 3600 + field(3)? * 60 + field(4)?;
     ((1..=12).contains(&month) && (1..=31).contains(&day))
         .then(|| days(year, month, day) * 86_400 + in_day)

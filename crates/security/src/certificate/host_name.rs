@@ -44,19 +44,22 @@ impl Details<'_> {
     }
 
     fn check_name(&self, host: &str) -> Result<(), WrongHost> {
-        let names = self.alternative_names().filter(|name| name.tag == DNS_NAME);
-        let mut names = names.map(|name| String::from_utf8_lossy(name.content)).peekable();
+        let mut names = self
+            .alternative_names()
+            .filter(|name| name.tag == DNS_NAME)
+            .map(|name| String::from_utf8_lossy(name.content))
+            .peekable();
         if names.peek().is_some() {
-            return match names.any(|pattern| matches(&pattern, host)) {
-                true => Ok(()),
-                false => Err(WrongHost(format!(
-                    "No subject alternative DNS name matching {host} found."
-                ))),
+            return if names.any(|pattern| matches(&pattern, host)) {
+                Ok(())
+            } else {
+                Err(WrongHost(format!("No subject alternative DNS name matching {host} found.")))
             };
         }
-        match name::common_name(self.subject).is_some_and(|pattern| matches(&pattern, host)) {
-            true => Ok(()),
-            false => Err(WrongHost(format!("No name matching {host} found"))),
+        if name::common_name(self.subject).is_some_and(|pattern| matches(&pattern, host)) {
+            Ok(())
+        } else {
+            Err(WrongHost(format!("No name matching {host} found")))
         }
     }
 }
@@ -64,7 +67,8 @@ impl Details<'_> {
 /// Matches a host name. An asterisk matches only within the first label, and must be followed by a
 /// domain.
 fn matches(pattern: &str, host: &str) -> bool {
-    let (pattern, host) = (pattern.to_ascii_lowercase(), host.to_ascii_lowercase());
+    let pattern = pattern.to_ascii_lowercase();
+    let host = host.to_ascii_lowercase();
     let Some((before, after)) = pattern.split_once('*') else { return pattern == host };
     let (Some((after, domain)), Some((label, host_domain))) =
         (after.split_once('.'), host.split_once('.'))

@@ -124,7 +124,8 @@ impl Rule {
         };
         // A rule matches the whole name or not at all.
         let whole = regex(&format!(r"\A(?:{pattern})\z"))?;
-        let (pattern, text) = (regex(pattern)?, replacement.to_owned());
+        let pattern = regex(pattern)?;
+        let text = replacement.to_owned();
         Ok(Self::Replace(Box::new(Replacement { whole, pattern, text, letters })))
     }
 
@@ -147,7 +148,9 @@ impl Rule {
 /// Replaces every match like Java's `replaceAll`, which allows an empty match directly after
 /// another match.
 fn replace_all(pattern: &Regex, name: &str, replacement: &str) -> Option<String> {
-    let (mut replaced, mut copied, mut from) = (String::new(), 0, 0);
+    let mut replaced = String::new();
+    let mut copied = 0;
+    let mut from = 0;
     while from <= name.len()
         && let Some(groups) = pattern.captures_from_pos(name, from).ok()?
     {

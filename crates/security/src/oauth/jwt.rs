@@ -109,8 +109,9 @@ impl Claims {
         let Some(value) = self.0.get(name).filter(|value| !value.is_null()) else {
             return Ok(None);
         };
-        let seconds = value.as_f64().filter(|seconds| seconds.is_finite());
-        let seconds = seconds
+        let seconds = value
+            .as_f64()
+            .filter(|seconds| seconds.is_finite())
             .ok_or_else(|| TokenError::invalid(format!("the {name} claim is not a number")))?;
         // The cast saturates at `i64::MAX`.
         Ok(Some((seconds * 1000.0).round() as i64))

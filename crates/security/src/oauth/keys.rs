@@ -54,8 +54,10 @@ impl KeySet {
     pub fn parse(text: &str) -> Result<Self, KeySetError> {
         let value: Value =
             serde_json::from_str(text).map_err(|error| KeySetError(error.to_string()))?;
-        let keys = value.get("keys").and_then(Value::as_array);
-        let keys = keys.ok_or_else(|| KeySetError("it has no list of keys".to_owned()))?;
+        let keys = value
+            .get("keys")
+            .and_then(Value::as_array)
+            .ok_or_else(|| KeySetError("it has no list of keys".to_owned()))?;
         Ok(Self { keys: keys.iter().filter_map(Value::as_object).filter_map(Key::new).collect() })
     }
 

@@ -48,9 +48,11 @@ impl ClientMessage {
 
     /// Encodes the message. The extensions must already be validated.
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let extensions = self.extensions.iter();
-        let extensions: String =
-            extensions.map(|(name, value)| format!("{name}={value}{SEPARATOR}")).collect();
+        let extensions: String = self
+            .extensions
+            .iter()
+            .map(|(name, value)| format!("{name}={value}{SEPARATOR}"))
+            .collect();
         let token = &self.token;
         format!("n,,{SEPARATOR}auth=Bearer {token}{SEPARATOR}{extensions}{SEPARATOR}").into_bytes()
     }

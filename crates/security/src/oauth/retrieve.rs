@@ -121,9 +121,10 @@ impl ClientCredentials {
         let id = self.id.as_deref().unwrap_or_default();
         let (authorization, mut body) = match &self.proof {
             Proof::Secret { secret, is_encoded } => {
-                let pair = match is_encoded {
-                    true => format!("{}:{}", form_encoded(id), form_encoded(secret)),
-                    false => format!("{id}:{secret}"),
+                let pair = if is_encoded {
+                    format!("{}:{}", form_encoded(id), form_encoded(secret))
+                } else {
+                    format!("{id}:{secret}")
                 };
                 let authorization = format!("Basic {}", BASE64.encode(pair));
                 (Some(authorization), "grant_type=client_credentials".to_owned())

@@ -100,7 +100,9 @@ fn changed_and_unsigned_tokens_are_refused() {
 fn claims_are_checked_as_by_kafka() {
     let valid = token("ES256");
     let check = |settings: TokenSettings, now_ms| settings.validate(&valid, &keys(), now_ms);
-    let (start, end, skew) = (1_000_000_000_000, 2_000_000_000_000, 30_000);
+    let start = 1_000_000_000_000;
+    let end = 2_000_000_000_000;
+    let skew = 30_000;
     for (now_ms, is_valid) in [
         (start - skew, true),
         (start - skew - 1, false),
@@ -226,8 +228,8 @@ fn assertions_take_the_place_of_a_secret() {
             };
             Some(value.to_owned())
         };
-        let credentials = ClientCredentials::new(&module(r#"clientId="id""#), value_of);
-        let credentials = credentials.expect("complete");
+        let credentials =
+            ClientCredentials::new(&module(r#"clientId="id""#), value_of).expect("complete");
         let Some(AssertionSource::Signed(signer)) = credentials.assertion() else {
             panic!("{credentials:?}")
         };

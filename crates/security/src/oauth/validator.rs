@@ -96,7 +96,8 @@ impl TokenSettings {
             let time = claims.time_ms(name)?;
             time.ok_or_else(|| TokenError::invalid(format!("the token has no {name} claim")))
         };
-        let (expires_at, issued_at) = (required("exp")?, required("iat")?);
+        let expires_at = required("exp")?;
+        let issued_at = required("iat")?;
         let not_before = claims.time_ms("nbf")?;
         let skew = self.clock_skew_ms;
         if now_ms.saturating_sub(skew) >= expires_at {

@@ -119,7 +119,8 @@ impl ClientQuotas {
 
     /// Records a value and returns the throttle time in milliseconds.
     pub fn record(&mut self, user: &str, client_id: &str, value: f64, now_ms: i64) -> i64 {
-        let (windows, most) = (self.windows, self.throttle_time_max_ms);
+        let windows = self.windows;
+        let most = self.throttle_time_max_ms;
         let Some((limit, counter)) = self.counter(user, client_id, now_ms) else { return 0 };
         counter.rate.record(value, windows, now_ms);
         let delay = counter.rate.throttle_time_ms(limit, windows, now_ms);

@@ -179,7 +179,9 @@ mod tests {
             (entity, BTreeMap::from([("producer_byte_rate".to_owned(), f64::from(level))]))
         })
         .collect();
-        let (pair, user, client) = (Scope::UserAndClient, Scope::User, Scope::Client);
+        let pair = Scope::UserAndClient;
+        let user = Scope::User;
+        let client = Scope::Client;
         for scope in [pair, pair, user, pair, pair, user, client, client] {
             let all = || quotas.iter().map(|(entity, values)| (entity, values));
             let limits = Limits::new(QuotaKey::ProducerByteRate, all());

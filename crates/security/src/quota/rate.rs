@@ -126,7 +126,8 @@ mod tests {
     #[test]
     fn rates_of_a_client_that_obeys_its_delays_approach_the_limit() {
         let mut rate = Rate::default();
-        let (mut now, mut sent) = (0, 0.0);
+        let mut now = 0;
+        let mut sent = 0.0;
         while now < 60_000 {
             rate.record(5000.0, WINDOWS, now);
             sent += if now >= 20_000 { 5000.0 } else { 0.0 };

@@ -65,8 +65,7 @@ impl ClientLogin {
         let mechanism = value_of("sasl.mechanism").unwrap_or_else(|| "GSSAPI".to_owned());
         let mechanism = Mechanism::from_name(mechanism.trim())?;
         let modules = client_modules(value_of("sasl.jaas.config").as_deref(), file)?;
-        let module = modules.into_iter().next();
-        let module = module.ok_or_else(|| {
+        let module = modules.into_iter().next().ok_or_else(|| {
             JaasError("JAAS config property does not contain any login modules".to_owned())
         })?;
         let credentials = match mechanism {
@@ -131,7 +130,8 @@ fn password(module: &LoginModule) -> Result<Credentials, JaasError> {
     let of_scram = Mechanism::Scram(ScramMechanism::Sha256).login_module();
     let is_token = module.class == of_scram
         && module.option("tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true"));
-    let (user, password) = (required("username")?, Hidden(required("password")?));
+    let user = required("username")?;
+    let password = Hidden(required("password")?);
     Ok(Credentials::Password { user, password, is_token })
 }
 

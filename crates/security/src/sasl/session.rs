@@ -279,7 +279,8 @@ impl SaslSession {
 
     fn check_principal(&self, new: &Login) -> Result<(), LoginError> {
         let Some((_, old)) = &self.login else { return Ok(()) };
-        let (old, new) = (&old.principal, &new.principal);
+        let old = &old.principal;
+        let new = &new.principal;
         if old == new {
             return Ok(());
         }
@@ -308,8 +309,12 @@ fn lifetime_ms(
     login: &Login,
     now_ms: i64,
 ) -> Option<i64> {
-    let configured = settings.mechanisms.iter().find(|(own, _)| *own == mechanism);
-    let configured = configured.map(|(_, limit)| *limit).filter(|limit| *limit > 0);
+    let configured = settings
+        .mechanisms
+        .iter()
+        .find(|(own, _)| *own == mechanism)
+        .map(|(_, limit)| *limit)
+        .filter(|limit| *limit > 0);
     let rest = login.expires_at_ms.map(|end| (end - now_ms).max(0));
     configured.into_iter().chain(rest).min()
 }

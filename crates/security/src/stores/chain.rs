@@ -15,8 +15,8 @@ pub(super) fn ordered(mut certificates: Vec<Certificate>) -> Result<Vec<Certific
     let has_issued = |issuer: &Certificate| {
         certificates.iter().any(|other| other != issuer && other.is_issued_by(issuer))
     };
-    let own = certificates.iter().position(|certificate| !has_issued(certificate));
-    let own = own.ok_or_else(broken)?;
+    let own =
+        certificates.iter().position(|certificate| !has_issued(certificate)).ok_or_else(broken)?;
     let mut chain = vec![certificates.swap_remove(own)];
     while let Some(last) = chain.last() {
         let Some(next) = certificates.iter().position(|issuer| last.is_issued_by(issuer)) else {

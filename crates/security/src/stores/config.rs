@@ -157,7 +157,8 @@ impl KeystoreConfig {
         if !is_pem && self.password.is_none() {
             return refused("SSL key store is specified, but key store password is not specified.");
         }
-        let (file, password) = (file.unwrap_or_default(), self.password.as_deref());
+        let file = file.unwrap_or_default();
+        let password = self.password.as_deref();
         let key_password = self.key_password.as_deref();
         let contents = if is_pem {
             text(file).and_then(|text| pem::keystore(text, text, key_password))
@@ -220,7 +221,8 @@ impl TruststoreConfig {
         if is_pem && self.password.is_some() {
             return refused("SSL trust store password cannot be specified for PEM format.");
         }
-        let (file, password) = (file.unwrap_or_default(), self.password.as_deref());
+        let file = file.unwrap_or_default();
+        let password = self.password.as_deref();
         let contents = if is_pem {
             text(file).and_then(pem::truststore)
         } else {

@@ -198,8 +198,9 @@ pub(super) fn is_mac(
         "2.16.840.1.101.3.4.2.3" => (&digest::SHA512, hmac::HMAC_SHA512),
         name => return Err(unsupported(name)),
     };
-    let rounds = NonZeroU32::new(rounds).filter(|rounds| rounds.get() <= ITERATIONS_MAX);
-    let rounds = rounds.ok_or_else(malformed)?;
+    let rounds = NonZeroU32::new(rounds)
+        .filter(|rounds| rounds.get() <= ITERATIONS_MAX)
+        .ok_or_else(malformed)?;
     let key = derive(hash, Purpose::Mac, password, salt, rounds, hash.output_len());
     Ok(hmac::verify(&hmac::Key::new(function, &key), data, mac).is_ok())
 }

@@ -42,8 +42,10 @@ pub(super) fn read(
             PRIVATE_KEY => {
                 let protected = reader.bytes().ok_or_else(damaged)?;
                 let certificates = reader.number().ok_or_else(damaged)?;
-                let chain = (0..certificates).map(|_| reader.certificate(version));
-                let chain = chain.collect::<Option<Vec<_>>>().ok_or_else(damaged)?;
+                let chain = (0..certificates)
+                    .map(|_| reader.certificate(version))
+                    .collect::<Option<Vec<_>>>()
+                    .ok_or_else(damaged)?;
                 let key =
                     key_password.map(|password| recover_key(protected, password)).transpose()?;
                 read.push(alias, key.map(PrivateKey), chain);

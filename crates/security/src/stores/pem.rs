@@ -29,8 +29,8 @@ fn sections(text: &str) -> Result<Vec<Section>, StoreError> {
         let Some((label, body, after)) = parts else { break };
         let lines = body.lines().filter(|line| !line.contains(':'));
         let base64: String = lines.flat_map(str::split_whitespace).collect();
-        let der = BASE64.decode(base64);
-        let der = der
+        let der = BASE64
+            .decode(base64)
             .map_err(|_| StoreError::format(format!("PEM section {label} is not valid Base64")))?;
         sections.push(Section { label: label.to_owned(), der });
         rest = after;
@@ -41,13 +41,16 @@ fn sections(text: &str) -> Result<Vec<Section>, StoreError> {
 fn certificates(text: &str) -> Result<Vec<Certificate>, StoreError> {
     let found =
         sections(text)?.into_iter().filter(|section| section.label.ends_with("CERTIFICATE"));
-    let certificates = found.map(|section| {
-        Certificate::from_der(section.der).map_err(|error| StoreError::format(error.to_string()))
-    });
-    let certificates = certificates.collect::<Result<Vec<_>, _>>()?;
-    match certificates.is_empty() {
-        true => Err(StoreError::format("No matching CERTIFICATE entries in PEM file")),
-        false => Ok(certificates),
+    let certificates = found
+        .map(|section| {
+            Certificate::from_der(section.der)
+                .map_err(|error| StoreError::format(error.to_string()))
+        })
+        .collect::<Result<Vec<_>, _>>()?;
+    if certificates.is_empty() {
+        Err(StoreError::format("No matching CERTIFICATE entries in PEM file"))
+    } else {
+        Ok(certificates)
     }
 }
 
@@ -57,9 +60,10 @@ fn certificates(text: &str) -> Result<Vec<Certificate>, StoreError> {
 /// Fails if there is not exactly one key, the password is wrong, or the key is not in PKCS #8
 /// format.
 pub fn private_key(text: &str, password: Option<&str>) -> Result<PrivateKey, StoreError> {
-    let found =
-        sections(text)?.into_iter().filter(|section| section.label.ends_with("PRIVATE KEY"));
-    let found: Vec<Section> = found.collect();
+    let found: Vec<Section> = sections(text)?
+        .into_iter()
+        .filter(|section| section.label.ends_with("PRIVATE KEY"))
+        .collect();
     let [section] = &found[..] else {
         return Err(match found.len() {
             0 => StoreError::format("No matching PRIVATE KEY entries in PEM file"),

@@ -89,7 +89,8 @@ impl Keystore {
         if allows_other_names && allows_fewer_alternatives {
             return Ok(());
         }
-        let (old_count, new_count) = (self.entries.len(), new.entries.len());
+        let old_count = self.entries.len();
+        let new_count = new.entries.len();
         if old_count != new_count {
             return Err(StoreError::Config(format!(
                 "Keystore entries do not match, existing store contains {old_count} entries, new store contains \
@@ -100,7 +101,8 @@ impl Keystore {
             let (Some(old_own), Some(new_own)) = (old.chain.first(), new.chain.first()) else {
                 continue;
             };
-            let (old_name, new_name) = (old_own.subject(), new_own.subject());
+            let old_name = old_own.subject();
+            let new_name = new_own.subject();
             if !allows_other_names && old_name.to_lowercase() != new_name.to_lowercase() {
                 return Err(StoreError::Config(format!(
                     "Keystore DistinguishedName does not match:  existing={{alias={}, DN={old_name}}}, \

@@ -49,8 +49,10 @@ fn key_stores_of_every_kind_hold_the_same_key_and_chain() {
         ("PKCS12", include_bytes!("../../fixtures/keystore.jks"), Some("another")),
     ];
     for (number, (kind, file, key_password)) in stores.into_iter().enumerate() {
-        let store = config(kind, Some("secret"), key_password).load(Some(file));
-        let store = store.unwrap_or_else(|error| panic!("{number}: {error}")).expect("configured");
+        let store = config(kind, Some("secret"), key_password)
+            .load(Some(file))
+            .unwrap_or_else(|error| panic!("{number}: {error}"))
+            .expect("configured");
         let [entry] = &store.entries[..] else { panic!("{number}: {store:?}") };
         assert_eq!(entry.alias, "server", "{number}");
         assert_eq!(entry.chain, expected.entries[0].chain, "{number}");

@@ -99,8 +99,8 @@ impl Decoder<'_> {
                 _ => return Err(InvalidData::Part("boolean")),
             },
             Primitive::Int => {
-                let number = i32::try_from(self.reader.number()?);
-                let number = number.map_err(|_| InvalidData::Part("int"))?;
+                let number =
+                    i32::try_from(self.reader.number()?).map_err(|_| InvalidData::Part("int"))?;
                 Json::Number(number.into())
             }
             Primitive::Long => Json::Number(self.reader.number()?.into()),

@@ -95,11 +95,13 @@ impl Records {
     /// Checks the records that the start offset has moved past.
     pub fn moved_to(&mut self, start: i64, log: &Log, limits: &Limits) {
         for offset in self.start..start {
-            let is_done =
-                self.seen.get(&offset).is_some_and(|seen| match limits.has_dead_letters {
-                    true => seen.is_accepted || seen.has_dead_letter,
-                    false => seen.is_judged || seen.count == limits.deliveries_max,
-                });
+            let is_done = self.seen.get(&offset).is_some_and(|seen| {
+                if limits.has_dead_letters {
+                    seen.is_accepted || seen.has_dead_letter
+                } else {
+                    seen.is_judged || seen.count == limits.deliveries_max
+                }
+            });
             assert!(is_done || !log.has_record(offset), "{offset} is lost");
         }
         self.start = self.start.max(start);

@@ -17,7 +17,8 @@ pub fn check(log: &Log, history: &History, found: &[Batch], dice: &Dice) -> Resu
 }
 
 fn check_offsets(log: &Log, found: &[Batch], dice: &Dice) -> Result<(), String> {
-    let (start, end) = (log.log_start_offset(), log.log_end_offset());
+    let start = log.log_start_offset();
+    let end = log.log_end_offset();
     if start == end {
         return Ok(());
     }
@@ -53,8 +54,10 @@ fn check_times(log: &Log, found: &[Batch], dice: &Dice) -> Result<(), String> {
     for _ in 0..PROBES {
         let timestamp =
             records[dice.below(records.len() as u64) as usize].timestamp + dice.pick(&[-1, 0, 1]);
-        let expected = records.iter().find(|record| record.timestamp >= timestamp);
-        let expected = expected.map(|record| (record.offset, record.timestamp));
+        let expected = records
+            .iter()
+            .find(|record| record.timestamp >= timestamp)
+            .map(|record| (record.offset, record.timestamp));
         let answer = log.offset_for_timestamp(timestamp).map_err(|error| error.to_string())?;
         let answer = answer.map(|answer| (answer.offset, answer.timestamp));
         if answer != expected {
@@ -76,7 +79,8 @@ fn check_epochs(log: &Log, found: &[Batch], known_from: i64) -> Result<(), Strin
         }
     }
     for pair in found.windows(2).filter(|pair| pair[0].leader_epoch != pair[1].leader_epoch) {
-        let (last, next) = (&pair[0], &pair[1]);
+        let last = &pair[0];
+        let next = &pair[1];
         let end = log.end_offset_for_epoch(last.leader_epoch).map(|end| end.end_offset);
         if !end.is_some_and(|end| end > last.last_offset && end <= next.base_offset) {
             let epoch = last.leader_epoch;

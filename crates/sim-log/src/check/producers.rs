@@ -18,11 +18,12 @@ fn check_sequences(log: &Log, history: &History, now_ms: i64) -> Result<(), Stri
     // As in Kafka, state from before this offset was dropped with its records, even if a crash has
     // restored the records.
     let start = history.log_start_furthest;
-    let (all, recent) = (history.clients(0), history.clients(start));
+    let all = history.clients(0);
+    let recent = history.clients(start);
     let active = log.active_producers();
     for producer in &active {
-        let known = all.get(&producer.producer_id);
-        let known = known.ok_or_else(|| format!("nobody is {producer:?}"))?;
+        let known =
+            all.get(&producer.producer_id).ok_or_else(|| format!("nobody is {producer:?}"))?;
         let last_sequence = if known.last.is_some() { known.next_sequence - 1 } else { -1 };
         // The log need not remember batches that were deleted or compacted away.
         let is_recent = known.last.is_some_and(|last| last >= start);
@@ -59,15 +60,18 @@ fn check_sequences(log: &Log, history: &History, now_ms: i64) -> Result<(), Stri
 
 /// Reads with `read_committed`, filtering as consumers do.
 fn check_committed(log: &Log, history: &History, found: &[Batch]) -> Result<(), String> {
-    let (start, bound) = (history.log_start_furthest, log.last_stable_offset());
+    let start = history.log_start_furthest;
+    let bound = log.last_stable_offset();
     let aborted = history.aborted();
     let forgotten: Vec<Range> =
         history.transactions().into_iter().filter(|range| range.first_offset < start).collect();
     let is_known = |batch: &Batch| batch.base_offset >= start && !is_void(batch, &forgotten);
     let mut delivered = committed(log, bound)?;
-    let known = found.iter().filter(|batch| is_known(batch));
-    let known: BTreeSet<i64> =
-        known.flat_map(|batch| batch.records.iter().map(|record| record.offset)).collect();
+    let known: BTreeSet<i64> = found
+        .iter()
+        .filter(|batch| is_known(batch))
+        .flat_map(|batch| batch.records.iter().map(|record| record.offset))
+        .collect();
     delivered.retain(|offset| known.contains(offset));
     let expected: BTreeSet<i64> = found
         .iter()
@@ -77,7 +81,8 @@ fn check_committed(log: &Log, history: &History, found: &[Batch]) -> Result<(), 
         .flat_map(|batch| batch.records.iter().map(|record| record.offset))
         .collect();
     if delivered != expected {
-        let (late, missing) = (&delivered - &expected, &expected - &delivered);
+        let late = &delivered - &expected;
+        let missing = &expected - &delivered;
         return Err(format!(
             "up to {bound} committed readers see {late:?} against the markers, and do not see {missing:?}"
         ));

@@ -14,7 +14,8 @@ pub fn check(
     found: &[Batch],
     promise: Promise,
 ) -> Result<Vec<i64>, String> {
-    let (start, end) = (log.log_start_offset(), log.log_end_offset());
+    let start = log.log_start_offset();
+    let end = log.log_end_offset();
     check_bounds(history, start, end, promise)?;
     let mut lost = Vec::new();
     let may_have_holes = log.config().cleanup_policy.compact && !promise.is_alive;

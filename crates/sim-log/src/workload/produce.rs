@@ -33,7 +33,8 @@ impl Simulation {
             let is_forgotten =
                 has_expired || client.last.is_none_or(|last| last < history.log_start_furthest);
             if client.open.is_none() && (is_forgotten || self.dice.one_in(12)) {
-                (client.epoch, client.next_sequence) = (client.epoch + 1, 0);
+                client.epoch = client.epoch + 1;
+                client.next_sequence = 0;
             }
             let base_sequence = client.next_sequence;
             batch.producer = Some(Producer { id, epoch: client.epoch, base_sequence });
@@ -157,8 +158,9 @@ impl Simulation {
         };
         let sent = history.sent.iter().rev().map(|sent| &sent.batch).filter(is_its);
         let recent: Vec<&Batch> = sent.take(UNANSWERED_MAX).collect();
-        let chosen = recent.get(self.dice.below(UNANSWERED_MAX as u64) as usize);
-        let chosen = chosen.filter(|batch| self.may_be_sent(index, batch));
+        let chosen = recent
+            .get(self.dice.below(UNANSWERED_MAX as u64) as usize)
+            .filter(|batch| self.may_be_sent(index, batch));
         chosen.map_or(last, |batch| Batch::clone(batch))
     }
 
@@ -174,7 +176,8 @@ impl Simulation {
             bytes.extend_from_slice(&batch.encode(self.codec(), true));
             batches.push(batch);
         }
-        let (now_ms, leader_epoch) = (self.now_ms, self.partitions[index].history.leader_epoch);
+        let now_ms = self.now_ms;
+        let leader_epoch = self.partitions[index].history.leader_epoch;
         let (log, history) = self.open(index)?;
         let appended = log.append_as_follower(bytes.freeze(), leader_epoch, now_ms);
         let acked = appended.is_ok();
@@ -277,7 +280,8 @@ impl Simulation {
 
     /// Generates the next batch, with a few records.
     fn batch(&mut self, index: usize) -> Batch {
-        let (dice, now_ms) = (&self.dice, self.now_ms);
+        let dice = &self.dice;
+        let now_ms = self.now_ms;
         let partition = &mut self.partitions[index];
         let compacts = partition.config.cleanup_policy.compact;
         let history = &mut partition.history;

@@ -99,8 +99,9 @@ impl Simulation {
         if starts_over {
             let offset = history.end + 5;
             history.starting_over = Some(offset);
-            let outcome = log.truncate_fully_and_start_at(offset, now_ms);
-            let outcome = outcome.map_err(|error| self.fault("starting over", &error));
+            let outcome = log
+                .truncate_fully_and_start_at(offset, now_ms)
+                .map_err(|error| self.fault("starting over", &error));
             self.cut_is_kept(index, outcome)?;
             self.partitions[index].history.start_over(offset);
             return Ok(());
@@ -114,8 +115,10 @@ impl Simulation {
         history.synced = history.synced.min(offset);
         let later = history.sent.iter_mut().filter(|sent| sent.batch.base_offset >= offset);
         later.for_each(|sent| sent.acked = false);
-        let outcome = log.truncate_to(offset, now_ms).map(drop);
-        let outcome = outcome.map_err(|error| self.fault("truncating", &error));
+        let outcome = log
+            .truncate_to(offset, now_ms)
+            .map(drop)
+            .map_err(|error| self.fault("truncating", &error));
         self.cut_is_kept(index, outcome)?;
         self.partitions[index].history.cut(offset);
         Ok(())

@@ -16,7 +16,8 @@ use crate::error::{FORBIDDEN, Refusal, UNAUTHORIZED};
 /// Creates the router for a listener.
 pub(super) fn router(app: Arc<App>, gate: Gate) -> Router {
     let handler = move |request: Request| {
-        let (app, gate) = (Arc::clone(&app), gate.clone());
+        let app = Arc::clone(&app);
+        let gate = gate.clone();
         async move {
             let is_question = gate.is_question(&request);
             let answer = |request| respond(app, request, is_question);

@@ -61,8 +61,7 @@ impl Rows {
     /// method is cancel safe.
     async fn next(&mut self, lines_max: usize) -> Result<Vec<Bytes>, String> {
         loop {
-            let lines = std::iter::from_fn(|| self.lines.next()).take(lines_max);
-            let lines: Vec<_> = lines.collect();
+            let lines: Vec<_> = std::iter::from_fn(|| self.lines.next()).take(lines_max).collect();
             if !lines.is_empty() {
                 self.line_started_at = None;
                 return Ok(lines);
@@ -200,8 +199,10 @@ impl Inserts {
 
     /// Starts producing the rows.
     async fn insert(&mut self, rows: Vec<Bytes>) {
-        let (known, settings) = (self.server.known(), Arc::clone(&self.settings));
-        let (target, count) = (Arc::clone(&self.target), rows.len());
+        let known = self.server.known();
+        let settings = Arc::clone(&self.settings);
+        let target = Arc::clone(&self.target);
+        let count = rows.len();
         // Schema lookups may block.
         let make = move || -> Vec<_> {
             rows.iter().map(|row| record(&known.engine, &settings, &target, row)).collect()
@@ -235,7 +236,8 @@ fn record(
     let row = parse_line(line)
         .map_err(|error| refused(format!("Invalid JSON in inserts stream: {error}")))?;
     let source = engine.catalog.sources.get(target);
-    let (mut columns, mut values) = (Vec::new(), Vec::new());
+    let mut columns = Vec::new();
+    let mut values = Vec::new();
     for (column, value) in row.members() {
         let column = name(column);
         let known =

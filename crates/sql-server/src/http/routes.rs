@@ -20,7 +20,8 @@ use crate::statements::{self, Session};
 const BODY_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 pub(super) async fn answer(app: &Arc<App>, request: Request) -> Result<Response, Refusal> {
-    let (method, path) = (request.method().clone(), request.uri().path().to_owned());
+    let method = request.method().clone();
+    let path = request.uri().path().to_owned();
     let parts: Vec<String> = path
         .trim_matches('/')
         .split('/')
@@ -43,9 +44,10 @@ pub(super) async fn answer(app: &Arc<App>, request: Request) -> Result<Response,
         (Method::POST, ["query"]) => {
             let server = app.server().await?;
             let accept = request.headers().get(header::ACCEPT);
-            let style = match accept.is_some_and(|accept| accept == STORED) {
-                true => Style::Stored,
-                false => Style::Objects,
+            let style = if accept.is_some_and(|accept| accept == STORED) {
+                Style::Stored
+            } else {
+                Style::Objects
             };
             let sends_warnings = wants_warnings(&request);
             let (headers, body) = headers_and_body(request).await?;
@@ -68,9 +70,10 @@ pub(super) async fn answer(app: &Arc<App>, request: Request) -> Result<Response,
             let server = app.server().await?;
             let body = body(request).await?;
             let id = body.get("queryId").and_then(Json::as_str).unwrap_or_default();
-            match server.selections.end(id) {
-                true => Ok(respond(200, "application/json", Body::empty())),
-                false => Err(Refusal::new(BAD_REQUEST, format!("No query with id {id}"))),
+            if server.selections.end(id) {
+                Ok(respond(200, "application/json", Body::empty()))
+            } else {
+                Err(Refusal::new(BAD_REQUEST, format!("No query with id {id}")))
             }
         }
         (Method::GET, ["ws", "query"]) => websocket::run(app.server().await?, request),
@@ -94,8 +97,8 @@ async fn body(request: Request) -> Result<Json, Refusal> {
 /// Returns a request's headers and its body parsed as JSON.
 async fn headers_and_body(request: Request) -> Result<(HeaderMap, Json), Refusal> {
     let (parts, body) = request.into_parts();
-    let bytes = read_json(body, BODY_BYTES_MAX).await;
-    let bytes = bytes
+    let bytes = read_json(body, BODY_BYTES_MAX)
+        .await
         .map_err(|error| Refusal::new(BAD_REQUEST, format!("The body cannot be read: {error}")))?;
     let body = Json::parse_exact(&bytes);
     body.map(|body| (parts.headers, body))
@@ -118,8 +121,11 @@ fn wants_warnings(request: &Request) -> bool {
 
 /// Selects the response format for `/query-stream` from the `Accept` header.
 fn style(request: &Request) -> Style {
-    let accept = request.headers().get(header::ACCEPT).and_then(|accept| accept.to_str().ok());
-    let accept = accept.unwrap_or_default();
+    let accept = request
+        .headers()
+        .get(header::ACCEPT)
+        .and_then(|accept| accept.to_str().ok())
+        .unwrap_or_default();
     match accept {
         _ if accept.contains("ksql.v1+protobuf") => Style::Protobuf,
         _ if accept.contains("ksql.v1+json") => Style::Objects,

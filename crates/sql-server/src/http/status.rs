@@ -80,26 +80,31 @@ fn scope(server: &Server) -> Json {
 }
 
 pub(super) fn is_valid_property(config: &SqlConfig, key: &str) -> Result<Response, Refusal> {
-    match Overrides::read(&config.settings).is_ok_and(|overrides| overrides.allow(key)) {
-        true => Ok(json(200, &Json::Boolean(true))),
-        false => Err(Refusal::new(
+    if Overrides::read(&config.settings).is_ok_and(|overrides| overrides.allow(key)) {
+        Ok(json(200, &Json::Boolean(true)))
+    } else {
+        Err(Refusal::new(
             BAD_REQUEST,
             format!(
                 "One or more properties overrides set locally are prohibited by the KSQL server (use UNSET to reset their default value): [{key}]"
             ),
-        )),
+        ))
     }
 }
 
 /// Terminates all queries and drops all streams and tables. The body lists the topics to delete.
 pub(super) async fn terminate(server: &Arc<Server>, body: &Json) -> Result<Response, Refusal> {
-    let patterns = body.get("deleteTopicList").map_or(&[][..], Json::elements).iter();
-    let patterns = patterns.filter_map(Json::as_str).map(|pattern| {
-        Regex::new(&format!("^(?:{pattern})$")).map_err(|error| {
-            Refusal::new(BAD_REQUEST, format!("Invalid pattern: {pattern}: {error}"))
+    let patterns: Vec<Regex> = body
+        .get("deleteTopicList")
+        .map_or(&[][..], Json::elements)
+        .iter()
+        .filter_map(Json::as_str)
+        .map(|pattern| {
+            Regex::new(&format!("^(?:{pattern})$")).map_err(|error| {
+                Refusal::new(BAD_REQUEST, format!("Invalid pattern: {pattern}: {error}"))
+            })
         })
-    });
-    let patterns: Vec<Regex> = patterns.collect::<Result<_, _>>()?;
+        .collect::<Result<_, _>>()?;
     if !server.queries().is_empty() {
         statements::run(server, "TERMINATE ALL;", Session::default()).await?;
     }

@@ -102,8 +102,11 @@ async fn send(
     let (_, request) = request.ok_or_else(|| refused("missing request parameter"))?;
     let body = Json::parse_exact(request.as_bytes())
         .map_err(|error| refused(&format!("invalid request: {error}")))?;
-    let statement = body.get("ksql").or_else(|| body.get("sql")).and_then(Json::as_str);
-    let statement = statement.ok_or_else(|| refused("the request has no 'ksql' field"))?;
+    let statement = body
+        .get("ksql")
+        .or_else(|| body.get("sql"))
+        .and_then(Json::as_str)
+        .ok_or_else(|| refused("the request has no 'ksql' field"))?;
     let session = Session::read(&body, "streamsProperties", &server.config)?.of_user(headers);
     let gone = |_: std::io::Error| Refusal::new(BAD_REQUEST, "the client has disconnected");
     match select::run(server, statement, session).await? {
@@ -186,7 +189,8 @@ async fn read(reader: &mut ReadHalf<Socket>, pings: tokio::sync::mpsc::Sender<Ve
 }
 
 async fn read_frame(reader: &mut ReadHalf<Socket>) -> std::io::Result<(u8, Vec<u8>)> {
-    let (first, second) = (reader.read_u8().await?, reader.read_u8().await?);
+    let first = reader.read_u8().await?;
+    let second = reader.read_u8().await?;
     let length = match second & 0x7f {
         126 => u64::from(reader.read_u16().await?),
         127 => reader.read_u64().await?,

@@ -78,8 +78,11 @@ impl ForwardedRows {
             .map_err(|error| error.to_string())?;
         let user = session.authorization.clone().map(|user| (header::AUTHORIZATION, user));
         request.headers_mut().extend(user);
-        let response = server.http.open(request, timeout).await;
-        let response = response.map_err(|error| ReadError::Unreachable(error.to_string()))?;
+        let response = server
+            .http
+            .open(request, timeout)
+            .await
+            .map_err(|error| ReadError::Unreachable(error.to_string()))?;
         let (head, mut body) = response.into_parts();
         if !head.status.is_success() {
             let mut answer = Vec::new();
@@ -91,8 +94,8 @@ impl ForwardedRows {
             let answer = String::from_utf8_lossy(&answer).into_owned();
             let message = Json::parse_exact(&answer)
                 .ok()
-                .and_then(|answer| answer.get("message")?.as_str().map(str::to_owned));
-            let message = message.unwrap_or(answer);
+                .and_then(|answer| answer.get("message")?.as_str().map(str::to_owned))
+                .unwrap_or(answer);
             return Err(ReadError::Failed(format!("the server {host} responded: {message}")));
         }
         Ok(Self { host: host.to_owned(), body, lines: Lines::default() })
@@ -111,9 +114,9 @@ impl ForwardedRows {
             if !found.rows.is_empty() || !found.keys.is_empty() {
                 return Ok(Some(found));
             }
-            let bytes = tokio::time::timeout(SILENCE_MAX, self.body.next()).await;
-            let bytes =
-                bytes.map_err(|_| format!("server {} has stopped responding", self.host))?;
+            let bytes = tokio::time::timeout(SILENCE_MAX, self.body.next())
+                .await
+                .map_err(|_| format!("server {} has stopped responding", self.host))?;
             match bytes.map_err(|error| error.to_string())? {
                 Some(bytes) => self.lines.add(&bytes)?,
                 None => return Ok(None),

@@ -199,7 +199,9 @@ async fn select(
     text: &str,
     session: &Session,
 ) -> Result<Answer, Refusal> {
-    let (known, own, asked) = (server.known(), session.clone(), query.clone());
+    let known = server.known();
+    let own = session.clone();
+    let asked = query.clone();
     if query.emit.is_none() && known.engine.reads_table(query) {
         return pull::run(server, asked, text, own).await;
     }

@@ -73,9 +73,10 @@ pub(super) async fn run(server: &Arc<Server>, print: &Print) -> Result<PrintedTo
         ..ConsumerConfig::new("", None)
     })?;
     let partitions = partitions_of(consumer.cluster(), &print.topic).await?;
-    let starts = match print.is_from_beginning {
-        true => consumer.beginning_offsets(&partitions).await?,
-        false => consumer.end_offsets(&partitions).await?,
+    let starts = if print.is_from_beginning {
+        consumer.beginning_offsets(&partitions).await?
+    } else {
+        consumer.end_offsets(&partitions).await?
     };
     consumer.assign(&partitions).await?;
     for (partition, offset) in starts {

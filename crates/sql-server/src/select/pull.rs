@@ -58,13 +58,12 @@ pub(super) async fn run(
     let problems = Problems::default();
     let reporter = problems.reporter(&id, known.engine.reporter.clone());
     let prepare = move || {
-        let pull = match own.properties.is_empty() {
-            true => known.engine.pull_query(&query, &reporter),
-            false => {
-                let mut engine = known.engine.clone();
-                own.apply_to(&mut engine);
-                engine.pull_query(&query, &reporter)
-            }
+        let pull = if own.properties.is_empty() {
+            known.engine.pull_query(&query, &reporter)
+        } else {
+            let mut engine = known.engine.clone();
+            own.apply_to(&mut engine);
+            engine.pull_query(&query, &reporter)
         };
         pull.map_err(|error| error.message)
     };
@@ -157,7 +156,8 @@ struct Progress {
 
 impl Progress {
     fn new() -> Self {
-        let (read, silent) = (BTreeSet::new(), BTreeSet::new());
+        let read = BTreeSet::new();
+        let silent = BTreeSet::new();
         Self { read, silent, deadline: Instant::now() + RESTORE_TIMEOUT, is_torn: false }
     }
 
@@ -170,8 +170,10 @@ impl Progress {
         is_alive: impl Fn(&str) -> bool,
     ) -> String {
         let copies = place.standby_hosts.iter().filter(|_| takes_copies);
-        let all = std::iter::once(&place.active_host).chain(copies);
-        let all: Vec<_> = all.map(|host| authority(&host.host, host.port)).collect();
+        let all: Vec<_> = std::iter::once(&place.active_host)
+            .chain(copies)
+            .map(|host| authority(&host.host, host.port))
+            .collect();
         let is_silent = |host: &str| self.silent.contains(host) || !is_alive(host);
         let next = all.iter().find(|host| !is_silent(host)).cloned();
         next.unwrap_or_else(|| {
@@ -299,12 +301,14 @@ impl Pull {
         places.retain(|place| !progress.read.contains(&place.partition));
         let takes_copies = self.takes_copies();
         let has_copies = takes_copies && places.iter().any(|place| !place.standby_hosts.is_empty());
-        let (mut here, mut there) = (Vec::new(), BTreeMap::<String, BTreeSet<i32>>::new());
+        let mut here = Vec::new();
+        let mut there = BTreeMap::<String, BTreeSet<i32>>::new();
         for place in &places {
             let host = progress.server_of(place, takes_copies, |host| is_alive(&self.server, host));
-            match self.is_here(&host) {
-                true => here.push((host, BTreeSet::from([place.partition]))),
-                false => drop(there.entry(host).or_default().insert(place.partition)),
+            if self.is_here(&host) {
+                here.push((host, BTreeSet::from([place.partition])))
+            } else {
+                drop(there.entry(host).or_default().insert(place.partition))
             }
         }
         let mut problem = None;
@@ -429,7 +433,8 @@ impl Pull {
         if self.takes_copies() {
             self.check_lag(&streams, partitions).await?;
         }
-        let (query, partitions) = (Arc::clone(&self.query), partitions.cloned());
+        let query = Arc::clone(&self.query);
+        let partitions = partitions.cloned();
         let mut stored = StoredRows::new(streams, query, partitions, self.takes_copies());
         while result.left > 0
             && let Some((rest, rows)) = stored.next().await?
@@ -455,8 +460,10 @@ impl Pull {
         else {
             return Ok(());
         };
-        let lags = streams.all_local_store_partition_lags().await;
-        let lags = lags.map_err(|error| error.message().to_owned())?;
+        let lags = streams
+            .all_local_store_partition_lags()
+            .await
+            .map_err(|error| error.message().to_owned())?;
         let own = lags.get(&self.query.materialization.store).into_iter().flatten();
         let mut asked =
             own.filter(|(partition, _)| partitions.is_none_or(|asked| asked.contains(partition)));

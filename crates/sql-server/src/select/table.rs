@@ -63,11 +63,11 @@ impl StoredRows {
     fn read(mut self) -> ottla_streams::Result<Option<(Self, FoundRows)>> {
         let Some(batches) = &mut self.batches else {
             let name = &self.query.materialization.store;
-            let stores = stores(&self.streams, name, self.partitions.as_ref(), self.takes_copies)?;
-            let stores: Vec<_> = stores
-                .into_iter()
-                .map(|store| batches(store, &self.query))
-                .collect::<Result<_, _>>()?;
+            let stores: Vec<_> =
+                stores(&self.streams, name, self.partitions.as_ref(), self.takes_copies)?
+                    .into_iter()
+                    .map(|store| batches(store, &self.query))
+                    .collect::<Result<_, _>>()?;
             self.batches = Some(Box::new(stores.into_iter().flatten()));
             return Ok(Some((self, FoundRows::default())));
         };
@@ -119,7 +119,8 @@ fn problem(error: Error) -> String {
 /// Returns the batches that a query must read from a store.
 fn batches(store: ReadOnlyStore, query: &Arc<PullQuery>) -> ottla_streams::Result<Batches> {
     if let Some(keys) = &query.keys {
-        let (keys, window) = (keys.clone(), query.materialization.window);
+        let keys = keys.clone();
+        let window = query.materialization.window;
         let batch = move |(index, key)| Ok((Some(index), look_up(&store, key, window)?));
         return Ok(Box::new(keys.into_iter().enumerate().map(batch)));
     }

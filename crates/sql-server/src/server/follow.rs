@@ -74,7 +74,8 @@ impl Server {
             }
         }
         let Some(entry) = history.entries.last().cloned() else { return };
-        let (server, hindrance) = (Arc::clone(self), hindrance(history, &entry));
+        let server = Arc::clone(self);
+        let hindrance = hindrance(history, &entry);
         let carried_out = tokio::task::spawn_blocking(move || {
             // A command without a plan comes from a server that is still running an earlier
             // release.
@@ -121,11 +122,14 @@ impl Server {
         consumer: &mut Consumer,
     ) -> Result<bool, Error> {
         let evidence = Arc::new(Evidence::find(&self.admin, &history.entries).await?);
-        let (mut place, mut waits) = (0, false);
+        let mut place = 0;
+        let mut waits = false;
         while let Some(entry) = history.entries.get(place).cloned() {
-            let (server, live, evidence) =
-                (Arc::clone(self), Arc::clone(live), Arc::clone(&evidence));
-            let (hindrance, writes) = (hindrance(history, &entry), history.unread.is_none());
+            let server = Arc::clone(self);
+            let live = Arc::clone(live);
+            let evidence = Arc::clone(&evidence);
+            let hindrance = hindrance(history, &entry);
+            let writes = history.unread.is_none();
             let carry_out = move || match decide(&live.known(), &entry, &evidence, hindrance) {
                 Decision::New(plan) if writes => Err(Box::new((entry, plan))),
                 decision => Ok(server.finish(&live, &entry, decision, false)),
@@ -285,7 +289,8 @@ fn hindrance(history: &History, entry: &Entry) -> Option<String> {
 
 /// Decodes a record, or returns `None` if it is not a command.
 fn decode(record: &ConsumerRecord) -> Option<Command> {
-    let (offset, topic) = (record.offset, &record.topic);
+    let offset = record.offset;
+    let topic = &record.topic;
     let skipped = |error: &String| {
         tracing::warn!(error, offset, %topic, "skipped a record that is not a statement");
     };

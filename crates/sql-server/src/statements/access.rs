@@ -32,9 +32,10 @@ pub(super) fn check_written(engine: &Engine, topic: &str) -> Result<(), String> 
 
 fn check(engine: &Engine, action: &str, topic: &str) -> Result<(), String> {
     let read_only = NamedTopics::read_only(&engine.settings).map_err(|error| error.message)?;
-    match read_only.contains(topic) {
-        true => Err(format!("Cannot {action} read-only topic: {topic}")),
-        false => Ok(()),
+    if read_only.contains(topic) {
+        Err(format!("Cannot {action} read-only topic: {topic}"))
+    } else {
+        Ok(())
     }
 }
 

@@ -90,7 +90,8 @@ async fn schema(
     (subject, id): (Option<&str>, Option<i64>),
     exists: bool,
 ) -> Result<Option<String>, Refusal> {
-    let (schemas, name) = (server.known().engine.schemas.clone(), subject.map(str::to_owned));
+    let schemas = server.known().engine.schemas.clone();
+    let name = subject.map(str::to_owned);
     let look = move || {
         name.as_ref().is_none_or(|name| schemas.latest(name).is_some())
             && id.is_none_or(|id| u32::try_from(id).is_ok_and(|id| schemas.by_id(id).is_some()))

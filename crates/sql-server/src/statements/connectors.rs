@@ -29,12 +29,11 @@ impl<'a> Worker<'a> {
     fn new(server: &'a Server, session: &Session) -> Result<Self, Refusal> {
         const SOURCE: &str = "ksql.connect.basic.auth.credentials.source";
         const FILE: &str = "ksql.connect.basic.auth.credentials.file";
-        let authorization = match server.config.setting(SOURCE).eq_ignore_ascii_case("FILE") {
-            true => {
-                let read = authorization_of_file(server.config.setting(FILE));
-                Some(read.map_err(|error| Refusal::new(SERVER_ERROR, format!("{FILE}: {error}")))?)
-            }
-            false => session.authorization.clone(),
+        let authorization = if server.config.setting(SOURCE).eq_ignore_ascii_case("FILE") {
+            let read = authorization_of_file(server.config.setting(FILE));
+            Some(read.map_err(|error| Refusal::new(SERVER_ERROR, format!("{FILE}: {error}")))?)
+        } else {
+            session.authorization.clone()
         };
         Ok(Self { server, authorization })
     }
@@ -174,8 +173,11 @@ pub(super) async fn run(
             let status = accepted(worker.ask(Method::GET, &status, None).await?, &action)?;
             let topics = format!("{path}/topics");
             let topics = worker.ask(Method::GET, &topics, None).await?.1;
-            let topics = topics.get(name).and_then(|topics| topics.get("topics")).cloned();
-            let topics = topics.unwrap_or_else(|| Json::Array(Vec::new()));
+            let topics = topics
+                .get(name)
+                .and_then(|topics| topics.get("topics"))
+                .cloned()
+                .unwrap_or_else(|| Json::Array(Vec::new()));
             let class =
                 info.get("config").and_then(|config| config.get("connector.class")).cloned();
             Ok(object([

@@ -104,8 +104,11 @@ async fn offsets(server: &Arc<Server>, source: &Source) -> Result<Vec<Json>, Ref
     let mut summaries = Vec::new();
     for query in server.queries().iter().filter(|query| writes(&query.query.id)) {
         let group = query.query.config.application_id().to_owned();
-        let committed = server.admin.list_group_offsets(&group, None).await;
-        let committed = committed.map_err(|error| unreadable(&group, &error))?;
+        let committed = server
+            .admin
+            .list_group_offsets(&group, None)
+            .await
+            .map_err(|error| unreadable(&group, &error))?;
         let mut topics: BTreeMap<String, Vec<Json>> = BTreeMap::new();
         for (partition, committed) in committed {
             let start = log_offset(server, &partition, OffsetSpec::Earliest).await?;
@@ -134,8 +137,11 @@ async fn log_offset(
     spec: OffsetSpec,
 ) -> Result<i64, Refusal> {
     let query = [(partition.clone(), spec)];
-    let listed = server.admin.list_offsets(&query, IsolationLevel::ReadUncommitted).await;
-    let listed = listed.map_err(|error| unreadable(partition, &error))?;
+    let listed = server
+        .admin
+        .list_offsets(&query, IsolationLevel::ReadUncommitted)
+        .await
+        .map_err(|error| unreadable(partition, &error))?;
     match listed.into_iter().next() {
         Some((_, Ok(found))) => Ok(found.offset),
         Some((_, Err(error))) => Err(unreadable(partition, &error)),
@@ -230,7 +236,9 @@ pub(super) async fn explain(
     let Statement::Explain(explained) = &parsed.statement else {
         return Err(Refusal::of_statement("There is nothing to explain", &parsed.text));
     };
-    let (known, explained, own) = (server.known(), explained.clone(), session.clone());
+    let known = server.known();
+    let explained = explained.clone();
+    let own = session.clone();
     let topics = server.topics().await?;
     let stores_plans = server.log.is_some();
     let work = move || {

@@ -66,7 +66,8 @@ pub(super) async fn command_of(
         engine.number_queries_from(usize::try_from(after).unwrap_or(usize::MAX));
     }
     session.apply_to(&mut engine);
-    let (mut plan, mut topics) = (StatementPlan::default(), BTreeMap::new());
+    let mut plan = StatementPlan::default();
+    let mut topics = BTreeMap::new();
     if let Parsed::Statement(parsed) = command {
         let statement = parsed.clone();
         let stores_plans = server.log.is_some();
@@ -295,8 +296,8 @@ async fn delete(server: Arc<Server>, source: Arc<Source>) -> Result<(), Refusal>
         if !kind.has_registry() {
             continue;
         }
-        let (schemas, subject) =
-            (server.known().engine.schemas.clone(), format!("{}-{part}", format.topic));
+        let schemas = server.known().engine.schemas.clone();
+        let subject = format!("{}-{part}", format.topic);
         let deleted = tokio::task::spawn_blocking(move || schemas.delete(&subject)).await;
         if let Err(reason) = deleted.unwrap_or_else(|error| Err(error.to_string())) {
             let message = format!(

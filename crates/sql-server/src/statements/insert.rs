@@ -85,7 +85,8 @@ pub(super) async fn run(
     let make = move || {
         let known = own.known();
         let mut settings = settings_of(&known, &session);
-        let (mut made, mut is_disabled) = (Vec::new(), None);
+        let mut made = Vec::new();
+        let mut is_disabled = None;
         for command in &parsed {
             let Parsed::Statement(parsed) = command else { continue };
             let Statement::InsertValues { target, columns, values } = &parsed.statement else {
@@ -106,7 +107,8 @@ pub(super) async fn run(
     let made = tokio::task::spawn_blocking(make)
         .await
         .map_err(|error| Refusal::new(SERVER_ERROR, format!("Error while inserting: {error}")))?;
-    let (mut in_flight, mut texts) = (InFlight::default(), VecDeque::new());
+    let mut in_flight = InFlight::default();
+    let mut texts = VecDeque::new();
     let mut made = made?.into_iter();
     loop {
         if in_flight.room() > 0

@@ -117,7 +117,8 @@ fn listed(source: &Source) -> Json {
 
 /// Returns a query's entry in a query listing.
 pub(super) fn running(server: &Server, running: &Running) -> Json {
-    let (known, id) = (server.known(), &running.query.id);
+    let known = server.known();
+    let id = &running.query.id;
     let sink = known.engine.running.get(id).map(|query| query.writes.clone());
     let (state, topic) = (running.state(), &running.query.sink_topic);
     let topics = Some(topic).filter(|topic| !topic.is_empty());

@@ -73,7 +73,8 @@ impl Engine {
     }
 
     pub(super) fn create(&mut self, create: &CreateSource) -> Result<Outcome> {
-        let (kind, name) = (create.kind, &create.name);
+        let kind = create.kind;
+        let name = &create.name;
         if create.or_replace && create.is_source {
             refuse!(
                 "Cannot add {0} '{name}': CREATE OR REPLACE is not supported on source {0}s.",
@@ -217,7 +218,8 @@ impl Engine {
                 refuse!("Duplicate column names: {}", element.name);
             }
             check_header(&element.constraint, &element.kind)?;
-            let (name, kind) = (element.name.clone(), element.kind.clone());
+            let name = element.name.clone();
+            let kind = element.kind.clone();
             columns.push(Column { name, kind, role: role(&element.constraint) });
         }
         for (part, format, wanted) in
@@ -452,14 +454,18 @@ fn check_header(constraint: &Constraint, kind: &SqlType) -> Result<()> {
 /// Rejects a replacement that would break the source's readers: one that changes the key, the topic
 /// or the timestamp column, or that removes, changes or reorders columns.
 pub(super) fn check_replaced(known: &Source, new: &Source) -> Result<()> {
-    let format = |format: &Format| match format.properties.is_empty() {
-        true => format.kind.to_string(),
-        false => format!("{} {:?}", format.kind, format.properties),
+    let format = |format: &Format| {
+        if format.properties.is_empty() {
+            format.kind.to_string()
+        } else {
+            format!("{} {:?}", format.kind, format.properties)
+        }
     };
     let topic = |source: &Source| {
         let TopicFormat { topic, key, value, window, .. } = &source.format;
         let window = window.map_or_else(String::new, |window| format!(" in {window:?} windows"));
-        let (key, value) = (format(key), format(value));
+        let key = format(key);
+        let value = format(value);
         format!(
             "KsqlTopic{{kafkaTopicName='{topic}', keyFormat={key}{window}, valueFormat={value}}}"
         )
@@ -504,7 +510,8 @@ fn changed_columns(known: &Source, new: &Source) -> Option<String> {
         let list = column_list(&columns);
         format!("The following {kind}columns are changed, missing or reordered: [{list}]")
     };
-    let (old_keys, new_keys): (Vec<_>, Vec<_>) = (known.key().collect(), new.key().collect());
+    let old_keys: Vec<_> = known.key().collect();
+    let new_keys: Vec<_> = new.key().collect();
     if old_keys != new_keys {
         let mut changed = different(old_keys.clone(), new_keys.clone());
         if changed.is_empty() {
@@ -515,7 +522,8 @@ fn changed_columns(known: &Source, new: &Source) -> Option<String> {
     let others = |source: &'_ Source| -> Vec<Column> {
         source.columns.iter().filter(|column| column.role != ColumnRole::Key).cloned().collect()
     };
-    let (old, new) = (others(known), others(new));
+    let old = others(known);
+    let new = others(new);
     let changed = different(old.iter().collect(), new.iter().collect());
     (!changed.is_empty()).then(|| list(changed, ""))
 }

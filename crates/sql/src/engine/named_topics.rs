@@ -48,8 +48,13 @@ impl NamedTopics {
     }
 
     fn read(settings: &Settings, key: &str) -> Result<Self> {
-        let named = settings.get(key).map_or(DEFAULT, String::as_str).split(',').map(str::trim);
-        let named = named.filter(|text| !text.is_empty()).map(|text| entry(key, text));
+        let named = settings
+            .get(key)
+            .map_or(DEFAULT, String::as_str)
+            .split(',')
+            .map(str::trim)
+            .filter(|text| !text.is_empty())
+            .map(|text| entry(key, text));
         let mut entries = named.collect::<Result<Vec<_>>>()?;
         entries.push(Entry::Start(OF_THE_SERVER.to_owned()));
         Ok(Self { entries })
@@ -76,8 +81,7 @@ fn entry(key: &str, text: &str) -> Result<Entry> {
     if let Some(start) = text.strip_suffix(".*").filter(|start| is_literal(start)) {
         return Ok(Entry::Start(start.to_owned()));
     }
-    let pattern = Regex::new(&format!("\\A(?:{text})\\z"));
-    let pattern = pattern.map_err(|error| {
+    let pattern = Regex::new(&format!("\\A(?:{text})\\z")).map_err(|error| {
         Error::new(format!(
             "Invalid value {text} for configuration {key}: not a valid regular expression: {error}"
         ))

@@ -162,7 +162,8 @@ impl Engine {
         self.version = PlanVersion::LATEST;
         self.is_replaying = false;
         self.numbers.clear();
-        (self.schemas, self.settings) = (real, settings);
+        self.schemas = real;
+        self.settings = settings;
         done
     }
 
@@ -341,10 +342,12 @@ pub(super) fn convert(planned: &mut Planned, sink: &Source) -> Result<()> {
     }
     let wanted = sink.value().map(|column| column.kind.clone());
     let values = std::mem::take(&mut planned.values).into_iter().zip(wanted);
-    let converted = values.map(|(value, kind)| match value.kind.as_ref() == Some(&kind) {
-        true => value,
-        false => value.converted(kind),
-    });
+    let converted =
+        values.map(
+            |(value, kind)| {
+                if value.kind.as_ref() == Some(&kind) { value } else { value.converted(kind) }
+            },
+        );
     planned.values = converted.collect();
     Ok(())
 }

@@ -424,7 +424,8 @@ fn disjuncts(expression: &Expr) -> Vec<Vec<Expr>> {
             all
         }
         Expr::And(one, two) => {
-            let (ones, twos) = (disjuncts(one), disjuncts(two));
+            let ones = disjuncts(one);
+            let twos = disjuncts(two);
             let pairs = ones.iter().flat_map(|one| twos.iter().map(move |two| (one, two)));
             pairs.take(DISJUNCTS_MAX + 1).map(|(one, two)| [&one[..], two].concat()).collect()
         }

@@ -39,7 +39,8 @@ impl Engine {
     }
 
     pub(super) fn create_as(&mut self, create: &CreateAs) -> Result<Outcome> {
-        let (kind, name) = (create.kind, &create.name);
+        let kind = create.kind;
+        let name = &create.name;
         if self.is_there(kind, name, create.or_replace, create.if_not_exists)? {
             return Ok(Outcome::Done);
         }
@@ -53,7 +54,8 @@ impl Engine {
         let id = self.id_of(create);
         let planned = self.planned(&id, &create.query, name, time.as_deref())?;
         if planned.rows.kind != kind {
-            let (result, wanted) = (super::upper(planned.rows.kind), super::upper(kind));
+            let result = super::upper(planned.rows.kind);
+            let wanted = super::upper(kind);
             refuse!(
                 "Invalid result type. Your SELECT query produces a {result}. Please use CREATE {result} AS SELECT statement \
                  instead of CREATE {wanted} AS SELECT."

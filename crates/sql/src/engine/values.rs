@@ -52,9 +52,10 @@ impl Engine {
         }
         let is_writable = |role: &ColumnRole| matches!(role, ColumnRole::Key | ColumnRole::Value);
         let all = source.columns.iter().filter(|column| is_writable(&column.role));
-        let names: Vec<_> = match columns.is_empty() {
-            true => all.clone().map(|column| column.name.clone()).collect(),
-            false => columns.to_vec(),
+        let names: Vec<_> = if columns.is_empty() {
+            all.clone().map(|column| column.name.clone()).collect()
+        } else {
+            columns.to_vec()
         };
         if names.len() != values.len() && !columns.is_empty() {
             refuse!(

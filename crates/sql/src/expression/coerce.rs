@@ -45,7 +45,8 @@ impl Compiler<'_> {
                 return Ok(element.map(SqlType::array));
             }
             (SqlType::Map(key, value), Expr::Map(entries)) => {
-                let (mut key, mut value) = (Some((**key).clone()), Some((**value).clone()));
+                let mut key = Some((**key).clone());
+                let mut value = Some((**value).clone());
                 for (inner_key, inner_value) in entries {
                     key = self.widened_in(key, inner_key, (&common, item))?;
                     value = self.widened_in(value, inner_value, (&common, item))?;
@@ -123,8 +124,10 @@ impl Compiler<'_> {
             (Expr::Struct(items), SqlType::Struct(fields)) => {
                 let mut parts = Vec::new();
                 for (name, kind) in fields {
-                    let found = items.iter().find(|(item, _)| item == name);
-                    let found = found.map_or(&Expr::Literal(Datum::Null), |(_, item)| item);
+                    let found = items
+                        .iter()
+                        .find(|(item, _)| item == name)
+                        .map_or(&Expr::Literal(Datum::Null), |(_, item)| item);
                     parts.push((name.clone(), self.coerced(found, kind)?));
                 }
                 parts

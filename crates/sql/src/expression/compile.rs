@@ -63,7 +63,8 @@ impl Compiler<'_> {
     fn one(&mut self, expression: &Expr) -> Result<Typed> {
         match expression {
             Expr::Literal(value) => {
-                let (kind, value) = (literal_type(value), value.clone());
+                let kind = literal_type(value);
+                let value = value.clone();
                 Ok(Typed::new(kind, move |_| Ok(value.clone())))
             }
             Expr::Unit(unit) => {
@@ -97,7 +98,8 @@ impl Compiler<'_> {
             Expr::Negate(inner) => self.negated(expression, inner),
             Expr::Plus(inner) => self.any(inner),
             Expr::Arithmetic(operator, one, two) => {
-                let (one, two) = (self.any(one)?, self.any(two)?);
+                let one = self.any(one)?;
+                let two = self.any(two)?;
                 arithmetic(expression, *operator, one, two)
             }
             Expr::Compare(operator, one, two) => self.comparison(*operator, one, two),
@@ -107,11 +109,13 @@ impl Compiler<'_> {
                 Ok(both(low, high))
             }
             Expr::And(one, two) => {
-                let (one, two) = (self.condition(one)?, self.condition(two)?);
+                let one = self.condition(one)?;
+                let two = self.condition(two)?;
                 Ok(both(one, two))
             }
             Expr::Or(one, two) => {
-                let (one, two) = (self.condition(one)?, self.condition(two)?);
+                let one = self.condition(one)?;
+                let two = self.condition(two)?;
                 Ok(Typed::new(SqlType::Boolean, move |scope| {
                     let holds = truth_of((one.eval)(scope))? || truth_of((two.eval)(scope))?;
                     Ok(Datum::Boolean(holds))
@@ -127,7 +131,8 @@ impl Compiler<'_> {
             Expr::Like(value, pattern, escape)
                 if let Expr::Literal(Datum::String(pattern)) = &**pattern =>
             {
-                let (value, pattern) = (self.any(value)?, Pattern::new(pattern, *escape));
+                let value = self.any(value)?;
+                let pattern = Pattern::new(pattern, *escape);
                 let matches = move |value: &Datum| match value.as_str() {
                     Some(text) => Ok(Datum::Boolean(pattern.matches(text))),
                     None => Err(NO_TEXT.to_owned()),
@@ -135,9 +140,12 @@ impl Compiler<'_> {
                 Ok(Typed::new(SqlType::Boolean, move |scope| value.with(scope, &matches)?))
             }
             Expr::Like(value, pattern, escape) => {
-                let (value, pattern, escape) = (self.any(value)?, self.any(pattern)?, *escape);
+                let value = self.any(value)?;
+                let pattern = self.any(pattern)?;
+                let escape = *escape;
                 Ok(Typed::new(SqlType::Boolean, move |scope| {
-                    let (value, pattern) = ((value.eval)(scope)?, (pattern.eval)(scope)?);
+                    let value = (value.eval)(scope)?;
+                    let pattern = (pattern.eval)(scope)?;
                     match (value.as_str(), pattern.as_str()) {
                         (Some(text), Some(pattern)) => {
                             Ok(Datum::Boolean(Pattern::new(pattern, escape).matches(text)))
@@ -156,7 +164,8 @@ impl Compiler<'_> {
             Expr::Case(whens, otherwise) => self.case(whens, otherwise.as_deref()),
             Expr::SimpleCase(value, whens, otherwise) => {
                 let when = |(when, then): &(Expr, Expr)| {
-                    let (value, when) = (value.clone(), Box::new(when.clone()));
+                    let value = value.clone();
+                    let when = Box::new(when.clone());
                     (Expr::Compare(Comparison::Equal, value, when), then.clone())
                 };
                 let whens: Vec<_> = whens.iter().map(when).collect();
@@ -197,8 +206,10 @@ impl Compiler<'_> {
             }
             _ => Ok(None),
         };
-        let (new_two, new_one) = (instant(one, two)?, instant(two, one)?);
-        let (one, two) = (new_one.as_ref().unwrap_or(one), new_two.as_ref().unwrap_or(two));
+        let new_two = instant(one, two)?;
+        let new_one = instant(two, one)?;
+        let one = new_one.as_ref().unwrap_or(one);
+        let two = new_two.as_ref().unwrap_or(two);
         let typed = (self.any(one)?, self.any(two)?);
         compare(operator, (one, typed.0), (two, typed.1))
     }
@@ -227,7 +238,8 @@ impl Compiler<'_> {
     }
 
     fn subscript(&mut self, inner: &Expr, index: &Expr) -> Result<Typed> {
-        let (typed, index) = (self.any(inner)?, self.any(index)?);
+        let typed = self.any(inner)?;
+        let index = self.any(index)?;
         match &typed.kind {
             Some(SqlType::Array(element)) => {
                 let element = (**element).clone();
@@ -243,7 +255,8 @@ impl Compiler<'_> {
                 }))
             }
             Some(SqlType::Map(key, value)) => {
-                let (key, value) = ((**key).clone(), (**value).clone());
+                let key = (**key).clone();
+                let value = (**value).clone();
                 Ok(Typed::new(value, move |scope| {
                     let Datum::Map(entries) = (typed.eval)(scope)? else { return Ok(Datum::Null) };
                     let wanted = cast::convert(&(index.eval)(scope)?, &key)?;
@@ -293,12 +306,16 @@ impl Compiler<'_> {
                 _ => argument,
             })
             .collect();
-        let (is_strict, body) = (function.is_strict, function.body);
+        let is_strict = function.is_strict;
+        let body = function.body;
         Ok(Typed::new(function.result, move |scope| {
             if let [argument] = &arguments[..] {
-                return argument.with(scope, |value| match is_strict && value.is_null() {
-                    true => Datum::Null,
-                    false => body(std::slice::from_ref(value)).unwrap_or_default(),
+                return argument.with(scope, |value| {
+                    if is_strict && value.is_null() {
+                        Datum::Null
+                    } else {
+                        body(std::slice::from_ref(value)).unwrap_or_default()
+                    }
                 });
             }
             let mut values = Vec::with_capacity(arguments.len());

@@ -44,8 +44,8 @@ impl Compiler<'_> {
             (Expr::Map(entries), SqlType::Map(key_kind, value_kind)) => {
                 let mut fitted = std::collections::BTreeMap::new();
                 for (key, value) in entries {
-                    let (key, value) =
-                        (self.fitted(key, key_kind)?, self.fitted(value, value_kind)?);
+                    let key = self.fitted(key, key_kind)?;
+                    let value = self.fitted(value, value_kind)?;
                     let Some((key, value)) = key.zip(value) else { return Ok(None) };
                     fitted.insert(key, value);
                 }

@@ -59,7 +59,8 @@ fn is_like(found: Option<char>, wanted: Option<char>) -> bool {
 impl Pattern {
     /// Parses a pattern. A character that follows `escape` is matched literally.
     pub fn new(pattern: &str, escape: Option<char>) -> Self {
-        let (mut pieces, mut piece) = (Vec::new(), Vec::new());
+        let mut pieces = Vec::new();
+        let mut piece = Vec::new();
         let mut characters = pattern.chars();
         while let Some(character) = characters.next() {
             match character {

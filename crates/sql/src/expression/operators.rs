@@ -37,7 +37,8 @@ fn arithmetic_type(operator: Arithmetic, one: &SqlType, two: &SqlType) -> Option
         let is_wide = *one == SqlType::Bigint || *two == SqlType::Bigint;
         return Some(if is_wide { SqlType::Bigint } else { SqlType::Integer });
     }
-    let ((p1, s1), (p2, s2)) = (one.digits()?, two.digits()?);
+    let (p1, s1) = one.digits()?;
+    let (p2, s2) = two.digits()?;
     let scale = s1.max(s2);
     let (precision, scale) = match operator {
         Arithmetic::Add | Arithmetic::Subtract => (scale + (p1 - s1).max(p2 - s2) + 1, scale),
@@ -75,9 +76,12 @@ pub(super) fn arithmetic(
     };
     let result = kind.clone();
     let eval = move |scope: Scope<'_>| {
-        let of = |a: &Datum, b: &Datum| match a.is_null() || b.is_null() {
-            true => Err("an operand is null".to_owned()),
-            false => calculate(operator, a, b, &result),
+        let of = |a: &Datum, b: &Datum| {
+            if a.is_null() || b.is_null() {
+                Err("an operand is null".to_owned())
+            } else {
+                calculate(operator, a, b, &result)
+            }
         };
         one.with(scope, |a| two.with(scope, |b| of(a, b))?)?
     };
@@ -92,7 +96,8 @@ fn calculate(operator: Arithmetic, a: &Datum, b: &Datum, kind: &SqlType) -> Call
             Ok(Datum::text(texts.concat()))
         }
         SqlType::Double => {
-            let (a, b) = (a.as_f64().unwrap_or(f64::NAN), b.as_f64().unwrap_or(f64::NAN));
+            let a = a.as_f64().unwrap_or(f64::NAN);
+            let b = b.as_f64().unwrap_or(f64::NAN);
             Ok(Datum::Double(match operator {
                 Arithmetic::Add => a + b,
                 Arithmetic::Subtract => a - b,
@@ -108,7 +113,8 @@ fn calculate(operator: Arithmetic, a: &Datum, b: &Datum, kind: &SqlType) -> Call
             decimal(operator, &a, &b, (*precision, *scale))
         }
         _ => {
-            let (a, b) = (a.as_i64().unwrap_or_default(), b.as_i64().unwrap_or_default());
+            let a = a.as_i64().unwrap_or_default();
+            let b = b.as_i64().unwrap_or_default();
             let result = match operator {
                 Arithmetic::Add => a.wrapping_add(b),
                 Arithmetic::Subtract => a.wrapping_sub(b),
@@ -196,7 +202,8 @@ fn aligned(one: Typed, two: Typed) -> (Typed, Typed) {
         |kind: &SqlType| if *kind == SqlType::Date { SqlType::Timestamp } else { kind.clone() };
     if widens(a, b) && *a == SqlType::String || (a, b) == (&SqlType::Date, &SqlType::Timestamp) {
         let kind = as_date(b);
-        let (from, to) = (kind.clone(), b.clone());
+        let from = kind.clone();
+        let to = b.clone();
         let two = if from == to { two } else { converted(two, from.clone()) };
         return (converted(one, kind), two);
     }

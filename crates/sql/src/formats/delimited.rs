@@ -55,15 +55,17 @@ impl Delimited {
         let is_used = |place: usize| used.is_none_or(|used| used[place]);
         let has_columns = used.is_none_or(|used| used.contains(&true));
         let room = if has_columns { self.columns.len() + ADDED_COLUMNS } else { 0 };
-        let (mut row, mut count) = (Row::with_capacity(room), 0);
+        let mut row = Row::with_capacity(room);
+        let mut count = 0;
         let mut wrong = None;
         for text in values {
             if let Some((name, kind)) = self.columns.get(count) {
                 // A string column accepts any value, so it needs no validation.
                 let is_skipped = !is_used(count) && *kind == SqlType::String;
-                let value = match text.is_empty() || is_skipped {
-                    true => Some(Datum::Null),
-                    false => parse(text, kind),
+                let value = if text.is_empty() || is_skipped {
+                    Some(Datum::Null)
+                } else {
+                    parse(text, kind)
                 };
                 if value.is_none() {
                     wrong.get_or_insert_with(|| format!("Column {name} is not a valid {kind}"));

@@ -92,8 +92,8 @@ impl ProtobufCodec {
         let mut refusal = None;
         let writer = match format.kind {
             FormatKind::ProtobufNosr => {
-                let schema = ProtobufSchema::parse(&text(layout, format), &[]);
-                let schema = schema.map_err(|error| Error::new(error.to_string()))?;
+                let schema = ProtobufSchema::parse(&text(layout, format), &[])
+                    .map_err(|error| Error::new(error.to_string()))?;
                 Some((None, find(&schema, name).map_err(Error::new)?))
             }
             _ => match writer(format, layout.subject, &**schemas)? {

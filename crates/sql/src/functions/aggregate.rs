@@ -90,7 +90,8 @@ impl AggregateFunction {
 
     /// Returns the return type when every generic parameter has the type `any`.
     fn result_for(&self, any: &SqlType) -> Option<String> {
-        let (mut arguments, mut constants) = (Vec::new(), Vec::new());
+        let mut arguments = Vec::new();
+        let mut constants = Vec::new();
         for (param, is_constant) in self.signature.params.iter().zip(&self.signature.constant) {
             match (param, is_constant) {
                 (ParamType::Exact(SqlType::Boolean), true) => constants.push(Datum::Boolean(true)),
@@ -135,7 +136,8 @@ impl Functions {
         let form = &forms[number];
         let params = form.signature.expand(arguments.len()).unwrap_or_default();
         let mut values = Vec::new();
-        let (mut kinds, mut conversions) = (Vec::new(), Vec::new());
+        let mut kinds = Vec::new();
+        let mut conversions = Vec::new();
         for (place, param) in params.iter().enumerate() {
             if !form.signature.constant[*param] {
                 let wanted = form.signature.params[*param].resolve(&bindings);

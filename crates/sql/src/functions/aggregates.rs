@@ -130,7 +130,8 @@ impl Sum {
                 Datum::Decimal(sum.with_scale(scale, Rounding::HalfUp))
             }
             _ => {
-                let (one, two) = (one.as_i64().unwrap_or(0), two.as_i64().unwrap_or(0));
+                let one = one.as_i64().unwrap_or(0);
+                let two = two.as_i64().unwrap_or(0);
                 Datum::Bigint(one.wrapping_add(two.wrapping_mul(i64::from(sign))))
             }
         })

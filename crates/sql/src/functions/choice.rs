@@ -29,7 +29,8 @@ pub(super) fn resolve(
         ResultType::Written(kind) => kind.resolve(&bindings),
         ResultType::Computed(rule) => rule(arguments),
     };
-    let (is_strict, body) = (overload.is_strict, overload.body.clone());
+    let is_strict = overload.is_strict;
+    let body = overload.body.clone();
     Ok(Resolved { arguments: converted, result, is_strict, body })
 }
 

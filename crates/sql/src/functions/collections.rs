@@ -137,7 +137,8 @@ const SERIES_MAX: usize = 10_000_000;
 fn series(functions: &mut Functions) {
     for kind in ["INTEGER", "BIGINT"] {
         let body = |a: &[Datum]| -> CallResult {
-            let (from, to) = (whole_of(a, 0), whole_of(a, 1));
+            let from = whole_of(a, 0);
+            let to = whole_of(a, 1);
             let step = if a.len() > 2 {
                 whole_of(a, 2)
             } else if to < from {

@@ -75,7 +75,8 @@ impl Fold for CountDistinct {
         if arguments[0].is_null() {
             return Ok(state);
         }
-        let (bytes, hash) = (bytes_of(&state), hash_of(&arguments[0]));
+        let bytes = bytes_of(&state);
+        let hash = hash_of(&arguments[0]);
         if bytes.len() != REGISTERS {
             return Ok(Datum::Bytes(with_hash(bytes, hash).into()));
         }
@@ -85,18 +86,19 @@ impl Fold for CountDistinct {
     }
 
     fn merge(&self, one: Datum, two: Datum) -> CallResult {
-        let (one, two) = (bytes_of(&one), bytes_of(&two));
+        let one = bytes_of(&one);
+        let two = bytes_of(&two);
         if one.len() != REGISTERS && two.len() != REGISTERS {
             let (hashes, _) = two.as_chunks::<8>();
-            let merged =
-                hashes.iter().fold(one.to_vec(), |state, hash| match state.len() == REGISTERS {
-                    true => {
-                        let mut registers = state;
-                        note(&mut registers, u64::from_be_bytes(*hash));
-                        registers
-                    }
-                    false => with_hash(&state, u64::from_be_bytes(*hash)),
-                });
+            let merged = hashes.iter().fold(one.to_vec(), |state, hash| {
+                if state.len() == REGISTERS {
+                    let mut registers = state;
+                    note(&mut registers, u64::from_be_bytes(*hash));
+                    registers
+                } else {
+                    with_hash(&state, u64::from_be_bytes(*hash))
+                }
+            });
             return Ok(Datum::Bytes(merged.into()));
         }
         let both = registers(one).into_iter().zip(registers(two)).map(|(one, two)| one.max(two));
@@ -113,9 +115,10 @@ impl Fold for CountDistinct {
         let estimate = 0.7213 / (1.0 + 1.079 / registers) * registers * registers / sum;
         #[expect(clippy::cast_precision_loss, reason = "at most 16,384")]
         let empty = bytes.iter().filter(|zeros| **zeros == 0).count() as f64;
-        let estimate = match empty > 0.0 && estimate < 2.5 * registers {
-            true => registers * (registers / empty).ln(),
-            false => estimate,
+        let estimate = if empty > 0.0 && estimate < 2.5 * registers {
+            registers * (registers / empty).ln()
+        } else {
+            estimate
         };
         #[expect(clippy::cast_possible_truncation, reason = "an estimate")]
         let estimate = estimate.round() as i64;

@@ -42,7 +42,8 @@ impl Fold for Moments {
     fn add(&self, state: Datum, arguments: &[Datum], _: i64) -> CallResult {
         let Some(value) = arguments[0].as_f64() else { return Ok(state) };
         let [count, sum, squares] = numbers(&state);
-        let (count, sum) = (count + 1.0, sum + value);
+        let count = count + 1.0;
+        let sum = sum + value;
         Ok(state_of([count, sum, squares + distance(value, count, sum)]))
     }
 
@@ -53,14 +54,13 @@ impl Fold for Moments {
     }
 
     fn merge(&self, one: Datum, two: Datum) -> CallResult {
-        let ([count, sum, squares], [others, other_sum, other_squares]) =
-            (numbers(&one), numbers(&two));
-        let between = match count == 0.0 || others == 0.0 {
-            true => 0.0,
-            false => {
-                let distance = sum / count - other_sum / others;
-                distance * distance * count * others / (count + others)
-            }
+        let [count, sum, squares] = numbers(&one);
+        let [others, other_sum, other_squares] = numbers(&two);
+        let between = if count == 0.0 || others == 0.0 {
+            0.0
+        } else {
+            let distance = sum / count - other_sum / others;
+            distance * distance * count * others / (count + others)
         };
         Ok(state_of([count + others, sum + other_sum, squares + other_squares + between]))
     }

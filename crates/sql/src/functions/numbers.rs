@@ -40,7 +40,8 @@ fn geo_distance([lat1, lon1, lat2, lon2]: [f64; 4], radius: f64) -> CallResult {
                     values are in the range of -180 to 180 decimal degrees"
             .to_owned());
     }
-    let (latitude, longitude) = ((lat2 - lat1).to_radians(), (lon2 - lon1).to_radians());
+    let latitude = (lat2 - lat1).to_radians();
+    let longitude = (lon2 - lon1).to_radians();
     let a = (latitude / 2.0).sin().powi(2)
         + (longitude / 2.0).sin().powi(2) * lat1.to_radians().cos() * lat2.to_radians().cos();
     Ok(Datum::Double(radius * (2.0 * a.sqrt().asin())))

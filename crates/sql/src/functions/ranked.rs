@@ -140,9 +140,10 @@ impl ByOffset {
     fn cut(&self, mut rows: Vec<Datum>) -> Datum {
         rows.sort_by_key(order_of);
         let count = self.count.unwrap_or(1);
-        match self.is_latest {
-            true => drop(rows.drain(..rows.len().saturating_sub(count))),
-            false => rows.truncate(count),
+        if self.is_latest {
+            drop(rows.drain(..rows.len().saturating_sub(count)))
+        } else {
+            rows.truncate(count)
         }
         Datum::array(rows)
     }
@@ -165,7 +166,8 @@ impl Fold for ByOffset {
     }
 
     fn merge(&self, one: Datum, two: Datum) -> CallResult {
-        let (one, two) = ([one], [two]);
+        let one = [one];
+        let two = [two];
         Ok(self.cut(elements_of(&one, 0).iter().chain(elements_of(&two, 0)).cloned().collect()))
     }
 

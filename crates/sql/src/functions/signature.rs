@@ -51,7 +51,8 @@ impl Signature {
     /// Parses a signature such as `ARRAY<T>, STRING...`. A `!` prefix marks a parameter that must
     /// be a constant.
     pub fn new(text: &str) -> Self {
-        let (mut params, mut constant) = (Vec::new(), Vec::new());
+        let mut params = Vec::new();
+        let mut constant = Vec::new();
         let mut variadic = None;
         for (number, param) in split(text).into_iter().enumerate() {
             let param = match param.strip_suffix("...") {
@@ -101,7 +102,9 @@ impl fmt::Display for Signature {
 
 /// Splits a string at the commas that are outside brackets.
 fn split(text: &str) -> Vec<&str> {
-    let (mut depth, mut start, mut parts) = (0, 0, Vec::new());
+    let mut depth = 0;
+    let mut start = 0;
+    let mut parts = Vec::new();
     for (place, character) in text.char_indices() {
         match character {
             '<' | '(' => depth += 1,

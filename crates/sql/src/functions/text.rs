@@ -29,10 +29,8 @@ pub(super) fn register(functions: &mut Functions, surroundings: &Surroundings) {
 }
 
 fn uuid(high: u64, low: u64, is_random: bool) -> Datum {
-    let (high, low) = match is_random {
-        true => (high & !0xf000 | 0x4000, low & !(3 << 62) | 1 << 63),
-        false => (high, low),
-    };
+    let (high, low) =
+        if is_random { (high & !0xf000 | 0x4000, low & !(3 << 62) | 1 << 63) } else { (high, low) };
     let text = format!("{high:016x}{low:016x}");
     let parts = [&text[..8], &text[8..12], &text[12..16], &text[16..20], &text[20..]];
     Datum::text(parts.join("-"))
@@ -82,9 +80,10 @@ fn cases(functions: &mut Functions) {
         let mut is_first = true;
         let mut text = String::new();
         for character in text_of(a, 0).chars() {
-            match is_first {
-                true => text.extend(character.to_uppercase()),
-                false => text.extend(character.to_lowercase()),
+            if is_first {
+                text.extend(character.to_uppercase())
+            } else {
+                text.extend(character.to_lowercase())
             }
             is_first = character.is_whitespace();
         }
@@ -190,7 +189,8 @@ fn parts(functions: &mut Functions) {
         Ok(Datum::text(text_of(a, 0).replace(text_of(a, 1), text_of(a, 2))))
     });
     functions.strict("SPLIT", "STRING, STRING", "ARRAY<STRING>", |a| {
-        let (text, delimiter) = (text_of(a, 0), text_of(a, 1));
+        let text = text_of(a, 0);
+        let delimiter = text_of(a, 1);
         if text.is_empty() {
             return Ok(Datum::array([Datum::text("")]));
         }
@@ -200,7 +200,8 @@ fn parts(functions: &mut Functions) {
         Ok(Datum::array(text.split(delimiter).map(Datum::text)))
     });
     functions.strict("SPLIT", "BYTES, BYTES", "ARRAY<BYTES>", |a| {
-        let (mut rest, delimiter) = (bytes_of(a, 0), bytes_of(a, 1));
+        let mut rest = bytes_of(a, 0);
+        let delimiter = bytes_of(a, 1);
         let mut parts = Vec::new();
         if rest.is_empty() {
             return Ok(Datum::array([Datum::Bytes(Bytes::new())]));
@@ -217,7 +218,8 @@ fn parts(functions: &mut Functions) {
         Ok(Datum::array(parts))
     });
     functions.strict("SPLIT_TO_MAP", "STRING, STRING, STRING", "MAP<STRING, STRING>", |a| {
-        let (entry, pair) = (text_of(a, 1), text_of(a, 2));
+        let entry = text_of(a, 1);
+        let pair = text_of(a, 2);
         if entry.is_empty() || pair.is_empty() || entry == pair {
             return Ok(Datum::Null);
         }
@@ -235,9 +237,10 @@ fn pad<T: Copy>(value: &[T], length: i64, filling: &[T], is_left: bool) -> Optio
     }
     let kept = &value[..value.len().min(length)];
     let filling = filling.iter().copied().cycle().take(length - kept.len());
-    Some(match is_left {
-        true => filling.chain(kept.iter().copied()).collect(),
-        false => kept.iter().copied().chain(filling).collect(),
+    Some(if is_left {
+        filling.chain(kept.iter().copied()).collect()
+    } else {
+        kept.iter().copied().chain(filling).collect()
     })
 }
 
@@ -257,17 +260,17 @@ fn place_of(arguments: &[Datum], from: i64, nth: i64) -> usize {
     if arguments.iter().any(Datum::is_null) || nth < 1 || from == 0 {
         return 0;
     }
-    let (text, wanted) = (units(text_of(arguments, 0)), units(text_of(arguments, 1)));
+    let text = units(text_of(arguments, 0));
+    let wanted = units(text_of(arguments, 1));
     let Some(last) = text.len().checked_sub(wanted.len()) else { return 0 };
     let is_there = |place: &usize| text[*place..].starts_with(&wanted);
     let skipped = usize::try_from(from.unsigned_abs() - 1).unwrap_or(usize::MAX);
     let nth = usize::try_from(nth - 1).unwrap_or(usize::MAX);
-    let found = match from > 0 {
-        true => (skipped..=last).filter(is_there).nth(nth),
-        false => {
-            let start = text.len().checked_sub(skipped + 1).map(|start| start.min(last));
-            start.and_then(|start| (0..=start).rev().filter(is_there).nth(nth))
-        }
+    let found = if from > 0 {
+        (skipped..=last).filter(is_there).nth(nth)
+    } else {
+        let start = text.len().checked_sub(skipped + 1).map(|start| start.min(last));
+        start.and_then(|start| (0..=start).rev().filter(is_there).nth(nth))
     };
     found.map_or(0, |place| place + 1)
 }
@@ -280,8 +283,9 @@ fn regex(pattern: &str) -> Result<Regex, String> {
 
 fn patterns(functions: &mut Functions) {
     fn extract(arguments: &[Datum], group: i64) -> CallResult {
-        let captures = regex(text_of(arguments, 0))?.captures(text_of(arguments, 1));
-        let captures = captures.map_err(|error| error.to_string())?;
+        let captures = regex(text_of(arguments, 0))?
+            .captures(text_of(arguments, 1))
+            .map_err(|error| error.to_string())?;
         let group = usize::try_from(group).ok();
         let found = captures.and_then(|captures| Some(captures.get(group?)?.as_str().to_owned()));
         Ok(found.map_or(Datum::Null, Datum::text))
@@ -317,8 +321,10 @@ fn patterns(functions: &mut Functions) {
         Ok(Datum::text(replaced))
     });
     functions.strict("REGEXP_SPLIT_TO_ARRAY", "STRING, STRING", "ARRAY<STRING>", |a| {
-        let (text, pattern) = (text_of(a, 0), regex(text_of(a, 1))?);
-        let (mut start, mut parts) = (0, Vec::new());
+        let text = text_of(a, 0);
+        let pattern = regex(text_of(a, 1))?;
+        let mut start = 0;
+        let mut parts = Vec::new();
         for found in pattern.find_iter(text) {
             let found = found.map_err(|error| error.to_string())?;
             if found.end() == 0 || found.start() == found.end() && found.start() == text.len() {
@@ -334,8 +340,10 @@ fn patterns(functions: &mut Functions) {
 
 /// Decodes a hexadecimal string, optionally written as `0x…` or `X'…'`.
 fn from_hex(text: &str) -> Result<Vec<u8>, String> {
-    let plain = text.strip_prefix("0x").or_else(|| text.strip_prefix("X'")?.strip_suffix('\''));
-    let plain = plain.unwrap_or(text);
+    let plain = text
+        .strip_prefix("0x")
+        .or_else(|| text.strip_prefix("X'")?.strip_suffix('\''))
+        .unwrap_or(text);
     let plain = if plain.len() % 2 == 1 { format!("0{plain}") } else { plain.to_owned() };
     let byte = |place: usize| {
         let digits = plain.get(place..place + 2).and_then(|pair| u8::from_str_radix(pair, 16).ok());

@@ -23,7 +23,8 @@ pub(super) fn register(functions: &mut Functions, surroundings: &Surroundings) {
     functions.strict("FROM_DAYS", "INTEGER", "DATE", |a| Ok(Datum::Date(small(whole_of(a, 0)))));
     functions.strict("CONVERT_TZ", "TIMESTAMP, STRING, STRING", "TIMESTAMP", |a| {
         let time = whole_of(a, 0);
-        let (from, to) = (zone(text_of(a, 1))?, zone(text_of(a, 2))?);
+        let from = zone(text_of(a, 1))?;
+        let to = zone(text_of(a, 2))?;
         Ok(Datum::Timestamp(time - offset(time, &from) + offset(time, &to)))
     });
 }
@@ -97,11 +98,13 @@ fn formatting(functions: &mut Functions) {
 /// Registers the functions that default to the server's time zone.
 pub(super) fn register_zoned(functions: &mut Functions, usual: &TimeZone) {
     for zone in ["", ", STRING"] {
-        let (params, own) = (format!("BIGINT, STRING{zone}"), usual.clone());
+        let params = format!("BIGINT, STRING{zone}");
+        let own = usual.clone();
         functions.strict("TIMESTAMPTOSTRING", &params, "STRING", move |a| {
             write("timestamp", a, whole_of(a, 0), &own)
         });
-        let (params, own) = (format!("STRING, STRING{zone}"), usual.clone());
+        let params = format!("STRING, STRING{zone}");
+        let own = usual.clone();
         functions.strict("STRINGTOTIMESTAMP", &params, "BIGINT", move |a| {
             read("timestamp", a, false, &own).map(Datum::Bigint)
         });
@@ -109,7 +112,8 @@ pub(super) fn register_zoned(functions: &mut Functions, usual: &TimeZone) {
 }
 
 fn read(kind: &str, arguments: &[Datum], is_simple: bool, usual: &TimeZone) -> Result<i64, String> {
-    let (text, pattern) = (text_of(arguments, 0), text_of(arguments, 1));
+    let text = text_of(arguments, 0);
+    let pattern = text_of(arguments, 1);
     let zone = zone_of(arguments, usual)?;
     let compiled = if is_simple { Pattern::simple(pattern) } else { Pattern::unchecked(pattern) };
     compiled.and_then(|compiled| time::parse(&compiled, text, &zone)).map_err(|error| {

@@ -119,10 +119,7 @@ impl Parser<'_> {
         } else {
             self.expect("LIKE")?;
             let pattern = Box::new(self.value_expression()?);
-            let escape = match self.takes("ESCAPE") {
-                true => Some(self.escape()?),
-                false => None,
-            };
+            let escape = if self.takes("ESCAPE") { Some(self.escape()?) } else { None };
             Expr::Like(value, pattern, escape)
         };
         Ok((if is_negated { Expr::Not(Box::new(parsed)) } else { parsed }, true))
@@ -300,10 +297,8 @@ impl Parser<'_> {
             }
             "ARRAY" if self.is_symbol(1, "[") => {
                 self.at += 2;
-                let items = match self.is_symbol(0, "]") {
-                    true => Vec::new(),
-                    false => self.list(Self::expression)?,
-                };
+                let items =
+                    if self.is_symbol(0, "]") { Vec::new() } else { self.list(Self::expression)? };
                 self.expect_symbol("]")?;
                 Ok(Expr::Array(items))
             }
@@ -314,10 +309,7 @@ impl Parser<'_> {
                     parser.expect_symbol(":=")?;
                     Ok((key, parser.expression()?))
                 };
-                let entries = match self.is_symbol(0, ")") {
-                    true => Vec::new(),
-                    false => self.list(entry)?,
-                };
+                let entries = if self.is_symbol(0, ")") { Vec::new() } else { self.list(entry)? };
                 self.expect_symbol(")")?;
                 Ok(Expr::Map(entries))
             }
@@ -328,10 +320,7 @@ impl Parser<'_> {
                     parser.expect_symbol(":=")?;
                     Ok((name, parser.expression()?))
                 };
-                let fields = match self.is_symbol(0, ")") {
-                    true => Vec::new(),
-                    false => self.list(field)?,
-                };
+                let fields = if self.is_symbol(0, ")") { Vec::new() } else { self.list(field)? };
                 self.expect_symbol(")")?;
                 Ok(Expr::Struct(fields))
             }
@@ -341,20 +330,15 @@ impl Parser<'_> {
 
     fn case(&mut self) -> Result<Expr> {
         self.next();
-        let operand = match self.is_word(0, "WHEN") {
-            true => None,
-            false => Some(Box::new(self.expression()?)),
-        };
+        let operand =
+            if self.is_word(0, "WHEN") { None } else { Some(Box::new(self.expression()?)) };
         let mut whens = Vec::new();
         while self.takes("WHEN") {
             let when = self.expression()?;
             self.expect("THEN")?;
             whens.push((when, self.expression()?));
         }
-        let otherwise = match self.takes("ELSE") {
-            true => Some(Box::new(self.expression()?)),
-            false => None,
-        };
+        let otherwise = if self.takes("ELSE") { Some(Box::new(self.expression()?)) } else { None };
         self.expect("END")?;
         if whens.is_empty() {
             return Err(self.unexpected());

@@ -115,7 +115,8 @@ impl Lexer<'_> {
     }
 
     fn next(&mut self) -> Result<Token> {
-        let (at, start) = (self.location(), self.at);
+        let at = self.location();
+        let start = self.at;
         let rest = self.rest();
         let kind = match rest.chars().next() {
             None => TokenKind::End,
@@ -138,13 +139,13 @@ impl Lexer<'_> {
                 kind
             }
             Some(first) => {
-                let symbol = SYMBOLS.iter().find(|symbol| rest.starts_with(**symbol));
-                let symbol = symbol.ok_or_else(|| {
-                    let Location { line, column } = at;
-                    Error::parse(format!(
-                        "line {line}:{column}: Syntax Error\nUnexpected character '{first}'"
-                    ))
-                })?;
+                let symbol =
+                    SYMBOLS.iter().find(|symbol| rest.starts_with(**symbol)).ok_or_else(|| {
+                        let Location { line, column } = at;
+                        Error::parse(format!(
+                            "line {line}:{column}: Syntax Error\nUnexpected character '{first}'"
+                        ))
+                    })?;
                 self.advance(symbol.len());
                 TokenKind::Symbol(symbol)
             }

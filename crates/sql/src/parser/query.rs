@@ -19,14 +19,10 @@ impl Parser<'_> {
         }
         let window = if self.takes("WINDOW") { Some(self.window()?) } else { None };
         let filter = if self.takes("WHERE") { Some(self.expression()?) } else { None };
-        let group_by = match self.takes_all(&["GROUP", "BY"]) {
-            true => Some(self.expressions()?),
-            false => None,
-        };
-        let partition_by = match self.takes_all(&["PARTITION", "BY"]) {
-            true => Some(self.expressions()?),
-            false => None,
-        };
+        let group_by =
+            if self.takes_all(&["GROUP", "BY"]) { Some(self.expressions()?) } else { None };
+        let partition_by =
+            if self.takes_all(&["PARTITION", "BY"]) { Some(self.expressions()?) } else { None };
         let having = if self.takes("HAVING") { Some(self.expression()?) } else { None };
         let emit = match self.takes("EMIT") {
             true if self.takes("CHANGES") => Some(Emit::Changes),
@@ -76,10 +72,7 @@ impl Parser<'_> {
             self.at += 2;
             return Ok(SelectItem::Fields(expression));
         }
-        let alias = match self.takes("AS") || self.is_alias() {
-            true => Some(self.name()?),
-            false => None,
-        };
+        let alias = if self.takes("AS") || self.is_alias() { Some(self.name()?) } else { None };
         Ok(SelectItem::Expression(expression, alias))
     }
 
@@ -95,10 +88,7 @@ impl Parser<'_> {
         if self.is_symbol(0, "(") {
             return Err(self.unexpected());
         }
-        let alias = match self.takes("AS") || self.is_alias() {
-            true => self.name()?,
-            false => name.clone(),
-        };
+        let alias = if self.takes("AS") || self.is_alias() { self.name()? } else { name.clone() };
         Ok(FromSource { name, alias, at })
     }
 
@@ -127,23 +117,18 @@ impl Parser<'_> {
     }
 
     fn within(&mut self) -> Result<Within> {
-        let (before, after) = match self.takes_symbol("(") {
-            true => {
-                let before = self.duration()?;
-                self.expect_symbol(",")?;
-                let after = self.duration()?;
-                self.expect_symbol(")")?;
-                (before, after)
-            }
-            false => {
-                let size = self.duration()?;
-                (size, size)
-            }
+        let (before, after) = if self.takes_symbol("(") {
+            let before = self.duration()?;
+            self.expect_symbol(",")?;
+            let after = self.duration()?;
+            self.expect_symbol(")")?;
+            (before, after)
+        } else {
+            let size = self.duration()?;
+            (size, size)
         };
-        let grace = match self.takes_all(&["GRACE", "PERIOD"]) {
-            true => Some(self.duration()?),
-            false => None,
-        };
+        let grace =
+            if self.takes_all(&["GRACE", "PERIOD"]) { Some(self.duration()?) } else { None };
         Ok(Within { before, after, grace })
     }
 
@@ -260,7 +245,8 @@ pub(crate) fn parse_duration(text: &str) -> Result<i64> {
         ))
     };
     let mut words = text.split_whitespace();
-    let (number, unit) = (words.next().ok_or_else(invalid)?, words.next().ok_or_else(invalid)?);
+    let number = words.next().ok_or_else(invalid)?;
+    let unit = words.next().ok_or_else(invalid)?;
     let number: i64 = number.parse().map_err(|_| invalid())?;
     let unit = unit_milliseconds(&unit.to_uppercase()).ok_or_else(invalid)?;
     number.checked_mul(unit).ok_or_else(invalid)

@@ -146,7 +146,8 @@ fn connector_without_values(words: &[Token]) -> String {
 impl Parser<'_> {
     /// Parses a statement of any kind, including its semicolon.
     pub(super) fn command(&mut self) -> Result<Command> {
-        let (first, start) = (self.at, self.peek().bytes.0);
+        let first = self.at;
+        let start = self.peek().bytes.0;
         let Some(request) = self.request()? else {
             return self.statement().map(Command::Statement);
         };
@@ -190,9 +191,10 @@ impl Parser<'_> {
                 Request::AlterSystem(key, self.text()?)
             }
             "CREATE" if is_connector => {
-                let kind = match self.is_word(1, "SOURCE") {
-                    true => ConnectorKind::Source,
-                    false => ConnectorKind::Sink,
+                let kind = if self.is_word(1, "SOURCE") {
+                    ConnectorKind::Source
+                } else {
+                    ConnectorKind::Sink
                 };
                 self.at += 3;
                 let if_not_exists = self.takes_all(&["IF", "NOT", "EXISTS"]);
@@ -292,10 +294,8 @@ impl Parser<'_> {
         let count = |parser: &mut Self| {
             parser.whole().map(|number| usize::try_from(number).unwrap_or(usize::MAX))
         };
-        let interval = match self.takes("INTERVAL") || self.takes("SAMPLE") {
-            true => count(self)?.max(1),
-            false => 1,
-        };
+        let interval =
+            if self.takes("INTERVAL") || self.takes("SAMPLE") { count(self)?.max(1) } else { 1 };
         let limit = if self.takes("LIMIT") { Some(count(self)?) } else { None };
         Ok(Request::Print(Print { topic, is_from_beginning, interval, limit }))
     }

@@ -84,7 +84,9 @@ pub fn script_as_written(text: &str, types: &mut NamedTypes) -> Result<Vec<Comma
 /// Returns the byte range of each statement, including its semicolon. The last statement may have
 /// no semicolon.
 pub fn statements(text: &str) -> Vec<(usize, usize)> {
-    let (mut start, mut at, mut found) = (0, 0, Vec::new());
+    let mut start = 0;
+    let mut at = 0;
+    let mut found = Vec::new();
     while let Some(place) = text[at..].find([';', '\'', '"', '`', '-', '/']) {
         at += place;
         let rest = &text[at..];

@@ -134,15 +134,14 @@ impl Parser<'_> {
         let kind = self.source_kind()?;
         let if_not_exists = self.takes_all(&["IF", "NOT", "EXISTS"]);
         let name = self.name()?;
-        let elements = match self.takes_symbol("(") {
-            true => {
-                let elements = self.list(|parser| parser.column(kind))?;
-                if !self.takes_symbol(")") {
-                    return Err(self.expecting("{',', ')'}"));
-                }
-                elements
+        let elements = if self.takes_symbol("(") {
+            let elements = self.list(|parser| parser.column(kind))?;
+            if !self.takes_symbol(")") {
+                return Err(self.expecting("{',', ')'}"));
             }
-            false => Vec::new(),
+            elements
+        } else {
+            Vec::new()
         };
         let properties = self.properties()?;
         if elements.is_empty() && !is_source && self.takes("AS") {
@@ -195,9 +194,10 @@ impl Parser<'_> {
             return Ok(Vec::new());
         }
         self.expect_symbol("(")?;
-        let properties = match self.is_symbol(0, ")") {
-            true => Vec::new(),
-            false => self.list(|parser| {
+        let properties = if self.is_symbol(0, ")") {
+            Vec::new()
+        } else {
+            self.list(|parser| {
                 let name = match &parser.peek().kind {
                     TokenKind::Text(_) => parser.text()?,
                     _ => parser.name()?,
@@ -208,7 +208,7 @@ impl Parser<'_> {
                     Expr::Literal(value) => Ok((name.to_uppercase(), value)),
                     _ => Err(parser.error_at(at, "Syntax Error\nExpecting a constant")),
                 }
-            })?,
+            })?
         };
         self.expect_symbol(")")?;
         Ok(properties)
@@ -224,13 +224,12 @@ impl Parser<'_> {
             let query = Box::new(self.query()?);
             return Ok(Statement::InsertSelect { target, at, properties, query });
         }
-        let columns = match self.takes_symbol("(") {
-            true => {
-                let columns = self.list(Self::name)?;
-                self.expect_symbol(")")?;
-                columns
-            }
-            false => Vec::new(),
+        let columns = if self.takes_symbol("(") {
+            let columns = self.list(Self::name)?;
+            self.expect_symbol(")")?;
+            columns
+        } else {
+            Vec::new()
         };
         self.expect("VALUES")?;
         self.expect_symbol("(")?;

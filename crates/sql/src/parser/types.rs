@@ -72,9 +72,10 @@ impl Parser<'_> {
             }
             "STRUCT" if self.is_symbol(0, "<") => {
                 self.expect_symbol("<")?;
-                let fields = match self.is_symbol(0, ">") {
-                    true => Vec::new(),
-                    false => self.list(|parser| Ok((parser.name()?, parser.sql_type()?)))?,
+                let fields = if self.is_symbol(0, ">") {
+                    Vec::new()
+                } else {
+                    self.list(|parser| Ok((parser.name()?, parser.sql_type()?)))?
                 };
                 self.close_type()?;
                 return Ok(SqlType::Struct(fields));

@@ -28,7 +28,8 @@ pub(super) struct Parser<'t> {
 
 impl<'t> Parser<'t> {
     pub(super) fn new(text: &'t str, types: &'t mut NamedTypes) -> Result<Self> {
-        let (tokens, lambda) = (tokens(text)?, Vec::new());
+        let tokens = tokens(text)?;
+        let lambda = Vec::new();
         Ok(Self { text, tokens, at: 0, types, depth: 0, copied_type_bytes: 0, height: 0, lambda })
     }
 }

@@ -14,8 +14,12 @@ impl fmt::Display for Relation {
 
 impl Relation {
     fn write_steps(&self, f: &mut fmt::Formatter<'_>, depth: usize) -> fmt::Result {
-        let columns = self.columns.iter().filter(|(name, _)| !is_reserved(name));
-        let columns: Vec<_> = columns.map(|(name, kind)| format!("{name} {kind}")).collect();
+        let columns: Vec<_> = self
+            .columns
+            .iter()
+            .filter(|(name, _)| !is_reserved(name))
+            .map(|(name, kind)| format!("{name} {kind}"))
+            .collect();
         let rows = if self.kind == SourceKind::Stream { "stream" } else { "table" };
         writeln!(
             f,
@@ -33,7 +37,8 @@ impl Step {
     fn title(&self) -> String {
         match self {
             Self::Source(source) => {
-                let (name, format) = (&source.name, &source.format);
+                let name = &source.name;
+                let format = &source.format;
                 format!("read {name} from topic {} ({})", format.topic, format.value.kind.name())
             }
             Self::Filter(..) => "filter".to_owned(),

@@ -185,7 +185,8 @@ impl Planner<'_> {
             made.push((group_name(number), names.inside(group).to_string(), kind));
         }
         let mut aggregates = Vec::new();
-        let (mut has_nested_state, mut streams_only) = (false, Vec::new());
+        let mut has_nested_state = false;
+        let mut streams_only = Vec::new();
         for (number, call) in calls.iter().enumerate() {
             let (aggregate, kind, is_nested, serves_tables) =
                 self.aggregate_call(names, &input, call)?;

@@ -158,9 +158,10 @@ fn star(names: &Names, source: Option<&str>, keys: &[Expr], maker: &mut NameMake
         let own_keys = || named.source.key().map(|column| &column.name);
         let values = || all().filter(|name| !is_key(name) && !is_window(name));
         let windows = all().filter(|name| is_window(name));
-        let ordered: Vec<_> = match keys.is_empty() {
-            true => own_keys().chain(windows).chain(values()).collect(),
-            false => values().chain(own_keys()).collect(),
+        let ordered: Vec<_> = if keys.is_empty() {
+            own_keys().chain(windows).chain(values()).collect()
+        } else {
+            values().chain(own_keys()).collect()
         };
         for name in ordered {
             items.push(Item { expression: own(name), name: names.inner(&named.alias, name) });

@@ -94,9 +94,11 @@ impl Planner<'_> {
     /// Returns the relation for a source. In a join, its column names are prefixed with the
     /// source's alias.
     pub(super) fn source(&self, names: &Names, named: &Named) -> Relation {
-        let columns = named.columns.iter();
-        let columns =
-            columns.map(|(name, kind)| (names.inner(&named.alias, name), kind.clone())).collect();
+        let columns = named
+            .columns
+            .iter()
+            .map(|(name, kind)| (names.inner(&named.alias, name), kind.clone()))
+            .collect();
         Relation {
             kind: named.source.kind,
             step: Arc::new(Step::Source(named.source.clone())),
@@ -127,12 +129,13 @@ impl Planner<'_> {
             Expr::Column(None, name, _) => Some(name),
             _ => None,
         };
-        let (left_column, right_column) = (column(&condition.left.0), column(&condition.right.0));
+        let left_column = column(&condition.left.0);
+        let right_column = column(&condition.right.0);
         let is_key = |keys: &Keys, column: &Option<String>| {
             column.as_ref().is_some_and(|column| keys.is_only(column))
         };
-        let (is_left_keyed, is_right_keyed) =
-            (is_key(&keys, &left_column), is_key(&right_keys, &right_column));
+        let is_left_keyed = is_key(&keys, &left_column);
+        let is_right_keyed = is_key(&right_keys, &right_column);
         if right.kind == SourceKind::Table && !is_right_keyed {
             let shown = condition.shown();
             match left.kind {
@@ -172,24 +175,21 @@ impl Planner<'_> {
         let mut all: Vec<_> = left.columns.iter().chain(&right.columns).cloned().collect();
         let kind = condition.left.1.kind.clone().unwrap_or(SqlType::String);
         names.selects_synthetic = is_synthetic;
-        let keys = match is_synthetic {
-            true => {
-                let name = synthetic_name(names);
-                for (earlier, _) in all.iter_mut().filter(|(earlier, _)| *earlier == name) {
-                    EARLIER_SYNTHETIC.clone_into(earlier);
-                }
-                all.push((name.clone(), kind.clone()));
-                names.synthetic = Some(name.clone());
-                Keys::synthetic(name, kind)
+        let keys = if is_synthetic {
+            let name = synthetic_name(names);
+            for (earlier, _) in all.iter_mut().filter(|(earlier, _)| *earlier == name) {
+                EARLIER_SYNTHETIC.clone_into(earlier);
             }
-            false => {
-                let shown = [&condition.left.0, &condition.right.0].map(Expr::to_string);
-                let keys = keys.joined(columns.into_iter().zip(shown), is_left_keyed, kind);
-                match join.kind {
-                    JoinType::Left => keys.with_nullable(&right.columns),
-                    JoinType::Right => keys.with_nullable(&left.columns),
-                    JoinType::Inner | JoinType::Full => keys,
-                }
+            all.push((name.clone(), kind.clone()));
+            names.synthetic = Some(name.clone());
+            Keys::synthetic(name, kind)
+        } else {
+            let shown = [&condition.left.0, &condition.right.0].map(Expr::to_string);
+            let keys = keys.joined(columns.into_iter().zip(shown), is_left_keyed, kind);
+            match join.kind {
+                JoinType::Left => keys.with_nullable(&right.columns),
+                JoinType::Right => keys.with_nullable(&left.columns),
+                JoinType::Inner | JoinType::Full => keys,
             }
         };
         let relation = Relation {
@@ -250,7 +250,8 @@ impl Planner<'_> {
                 ),
             }
         };
-        let (one_is_right, two_is_right) = (side(one)?, side(two)?);
+        let one_is_right = side(one)?;
+        let two_is_right = side(two)?;
         let (one, two) = match (one_is_right, two_is_right) {
             (false, true) => (one, two),
             (true, false) => (two, one),
@@ -271,7 +272,8 @@ impl Planner<'_> {
     }
 
     fn check_types(&self, condition: &Condition) -> Result<()> {
-        let ((left, one), (right, two)) = (&condition.left, &condition.right);
+        let (left, one) = &condition.left;
+        let (right, two) = &condition.right;
         if one.kind == two.kind {
             return Ok(());
         }
@@ -357,8 +359,8 @@ fn check_windows(
     number: usize,
     (left, right): (&Relation, &Relation),
 ) -> Result<()> {
-    let (left_name, right_name) =
-        (&names.sources[number - 1].source.name, &names.sources[number].source.name);
+    let left_name = &names.sources[number - 1].source.name;
+    let right_name = &names.sources[number].source.name;
     let (one, two) = match (left.window, right.window) {
         (None, None) => return Ok(()),
         (Some(one), Some(two)) => (one, two),

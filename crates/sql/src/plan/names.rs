@@ -64,9 +64,10 @@ impl Names {
             let is_there = |named: &Named| {
                 named.alias == alias && named.columns.iter().any(|(column, _)| column == name)
             };
-            return match self.sources.iter().any(is_there) {
-                true => Ok(qualified(alias)),
-                false => Err(self.unresolved(&format!("{alias}.{name}"), at, clause)),
+            return if self.sources.iter().any(is_there) {
+                Ok(qualified(alias))
+            } else {
+                Err(self.unresolved(&format!("{alias}.{name}"), at, clause))
             };
         }
         let has_it = |named: &&Named| named.columns.iter().any(|(column, _)| column == name);

@@ -389,9 +389,10 @@ impl Planner<'_> {
                 ["Cannot compare", "Comparison with", "Error processing", "Unknown column"]
                     .iter()
                     .any(|start| error.message.starts_with(start));
-            let words = match is_about_types {
-                true => format!("Error in {clause} expression: "),
-                false => "Invalid Predicate: ".to_owned(),
+            let words = if is_about_types {
+                format!("Error in {clause} expression: ")
+            } else {
+                "Invalid Predicate: ".to_owned()
             };
             Error::new(readable(error.message)).context(&words)
         })?;
@@ -550,7 +551,9 @@ impl Planner<'_> {
         (keys, items): (Keys, Vec<Item>),
         query: &Query,
     ) -> Result<Planned> {
-        let (mut columns, mut values, mut key_places) = (Vec::new(), Vec::new(), Vec::new());
+        let mut columns = Vec::new();
+        let mut values = Vec::new();
+        let mut key_places = Vec::new();
         for item in &items {
             let inside = names.inside(&item.expression);
             let typed = self.compile(&rows.columns, &inside)?;

@@ -152,7 +152,9 @@ impl Keys {
             _ => None,
         };
         let columns: Vec<_> = items.iter().map(column).collect();
-        let (mut keys, mut missing, mut taken) = (Vec::new(), Vec::new(), Vec::new());
+        let mut keys = Vec::new();
+        let mut missing = Vec::new();
+        let mut taken = Vec::new();
         for key in &self.columns {
             let places = |holder: &String| -> Vec<usize> {
                 let is_held = |place: &usize| columns[*place].as_ref() == Some(holder);

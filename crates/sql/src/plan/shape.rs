@@ -130,13 +130,12 @@ fn aggregate_shape(step: &AggregateStep, texts: &Texts<'_>) -> Vec<StepShape> {
         ("columns not part of aggregate", texts.columns()),
         ("aggregate functions", texts.aggregates()),
     ];
-    let group = match step.keeps_key {
-        true => StepShape { name: "StreamGroupByKey", properties: Some(Vec::new()) },
-        false => {
-            let groups = texts.list(texts.query.group_by.iter().flatten());
-            let properties = Some(vec![("group by clause", groups)]);
-            StepShape { name: "StreamGroupBy", properties }
-        }
+    let group = if step.keeps_key {
+        StepShape { name: "StreamGroupByKey", properties: Some(Vec::new()) }
+    } else {
+        let groups = texts.list(texts.query.group_by.iter().flatten());
+        let properties = Some(vec![("group by clause", groups)]);
+        StepShape { name: "StreamGroupBy", properties }
     };
     vec![StepShape { name: "StreamAggregate", properties: Some(aggregate) }, group]
 }

@@ -137,9 +137,12 @@ impl Groups {
         };
         let order = self.last_row.fetch_add(1, Ordering::Relaxed);
         for (number, (state, call)) in states.iter_mut().zip(self.calls.iter()).enumerate() {
-            let changed = call.with_arguments(row, |arguments| match is_added {
-                true => call.fold.add(std::mem::take(state), arguments, order),
-                false => call.fold.undo(std::mem::take(state), arguments),
+            let changed = call.with_arguments(row, |arguments| {
+                if is_added {
+                    call.fold.add(std::mem::take(state), arguments, order)
+                } else {
+                    call.fold.undo(std::mem::take(state), arguments)
+                }
             });
             let problem = match changed {
                 Ok(changed) => {
@@ -196,10 +199,14 @@ impl Groups {
 
     /// Merges the states of two sessions.
     fn merge(&self, group: Nullable<'_>, ones: &[Datum], twos: &[Datum]) -> Result<RowValue> {
-        let merged = self.calls.iter().zip(ones.iter().zip(twos)).map(|(call, (one, two))| {
-            call.fold.merge(one.clone(), two.clone()).unwrap_or_else(|_| one.clone())
-        });
-        let mut merged: RowValue = merged.collect();
+        let mut merged: RowValue = self
+            .calls
+            .iter()
+            .zip(ones.iter().zip(twos))
+            .map(|(call, (one, two))| {
+                call.fold.merge(one.clone(), two.clone()).unwrap_or_else(|_| one.clone())
+            })
+            .collect();
         let longer = |number: usize| {
             let both = [ones, twos].into_iter().filter_map(|states| states.get(number));
             both.max_by_key(|state| value_len(state)).cloned().unwrap_or_default()
@@ -329,13 +336,15 @@ impl Builder<'_> {
                 flow.steps.group_by((!step.keeps_key).then(|| groups.groups.to_vec()));
                 let stream = flow.stream()?;
                 let stream = stream.group_by_key(Some(grouped(step)));
-                let (adder, store) = (groups.combiner(true), store(step));
+                let adder = groups.combiner(true);
+                let store = store(step);
                 match &step.window {
                     None => stream.aggregate(initializer, adder, Some(store), None)?,
                     Some(clause) => {
-                        let emit = match step.is_final {
-                            true => EmitStrategy::OnWindowClose,
-                            false => EmitStrategy::OnWindowUpdate,
+                        let emit = if step.is_final {
+                            EmitStrategy::OnWindowClose
+                        } else {
+                            EmitStrategy::OnWindowUpdate
                         };
                         let merging = groups.clone();
                         let merger: Combiner = Arc::new(move |group, one, two| {

@@ -44,9 +44,10 @@ impl Builder<'_> {
         let deliver = Arc::new(move |key: Nullable<'_>, value: Nullable<'_>| {
             match RowValue::of(value) {
                 Some(row) => receiver(ResultRow {
-                    columns: match is_table {
-                        true => values.iter().map(|value| value_or_null(value, row)).collect(),
-                        false => row.to_vec(),
+                    columns: if is_table {
+                        values.iter().map(|value| value_or_null(value, row)).collect()
+                    } else {
+                        row.to_vec()
                     },
                     is_tombstone: false,
                 }),

@@ -118,7 +118,8 @@ impl Steps {
         if keys.is_none() {
             self.shorten();
         }
-        (self.keys, self.is_grouped) = (keys, true);
+        self.keys = keys;
+        self.is_grouped = true;
     }
 
     /// Truncates rows after the last used column. Such rows must not be written to a store or
@@ -246,7 +247,8 @@ impl FixedKeyProcessor for Steps {
         let value = record.value.take();
         match self.take(context, (record.key(), value), (record.timestamp, &record.headers))? {
             Some(Outcome { value, timestamp, .. }) => {
-                (record.value, record.timestamp) = (value, timestamp);
+                record.value = value;
+                record.timestamp = timestamp;
                 record.forward(context)
             }
             None => Ok(()),

@@ -90,10 +90,8 @@ fn with_table(
 }
 
 fn windows(within: Within, is_swapped: bool) -> Result<JoinWindows> {
-    let (before, after) = match is_swapped {
-        true => (within.after, within.before),
-        false => (within.before, within.after),
-    };
+    let (before, after) =
+        if is_swapped { (within.after, within.before) } else { (within.before, within.after) };
     let windows =
         JoinWindows::of_time_difference_and_grace(0_i64, within.grace.unwrap_or(DEFAULT_GRACE))?;
     let windows = windows.before(before)?.after(after)?;

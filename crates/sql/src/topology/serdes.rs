@@ -48,7 +48,8 @@ impl CodecSerde {
 
     /// Creates a value serde that populates only the used columns.
     pub fn of_used(codec: CodecRef, used: Vec<bool>) -> SerdeRef {
-        let (used, empty) = (Some(used), Value::new(RowValue::from(Row::new())));
+        let used = Some(used);
+        let empty = Value::new(RowValue::from(Row::new()));
         Arc::new(Self { codec, id_header: VALUE_HEADER, used, empty })
     }
 }
@@ -88,9 +89,10 @@ impl Serde for CodecSerde {
             |row: RowValue| if row.is_empty() { self.empty.clone() } else { Value::new(row) };
         row.map(value).map_err(|error| {
             let message = format!("Failed to deserialize value from topic: {topic}. {error}");
-            let kind = match error.starts_with(OUTAGE) {
-                true => ErrorKind::Timeout,
-                false => ErrorKind::Serialization,
+            let kind = if error.starts_with(OUTAGE) {
+                ErrorKind::Timeout
+            } else {
+                ErrorKind::Serialization
             };
             Error::new(kind, message)
         })

@@ -71,9 +71,10 @@ impl Builder<'_> {
 
     /// Builds a relation and applies the final projection.
     fn projected(&self, rows: &Relation, projection: Projection) -> Result<Flow> {
-        let used = match is_replaceable(rows) {
-            true => Used::all(rows.columns.len()),
-            false => self.used_by(rows, &projection.values),
+        let used = if is_replaceable(rows) {
+            Used::all(rows.columns.len())
+        } else {
+            self.used_by(rows, &projection.values)
         };
         let mut flow = match &*rows.step {
             Step::Aggregate(step) => {

@@ -74,8 +74,12 @@ impl Builder<'_> {
     /// Builds a stream of rows from a source's topic. Unused columns are null.
     pub(super) fn records(&self, source: &Source, used: &Used) -> Result<Flow> {
         let topic = &source.format.topic;
-        let readers = self.sources.iter().map(Arc::as_ref);
-        let readers: Vec<_> = readers.filter(|reader| reader.format.topic == *topic).collect();
+        let readers: Vec<_> = self
+            .sources
+            .iter()
+            .map(Arc::as_ref)
+            .filter(|reader| reader.format.topic == *topic)
+            .collect();
         let mut stream = if readers.len() > 1 {
             self.shared_records(source, &readers)?
         } else {
@@ -254,13 +258,15 @@ impl ToRow {
         (key, timestamp, headers): (Nullable<'_>, i64, &Headers),
     ) {
         let has = |wanted: &dyn Fn(&Added) -> bool| self.added.iter().any(wanted);
-        let headers = match has(&|added| matches!(added, Added::Header(_))) {
-            true => headers.to_vec(),
-            false => Vec::new(),
+        let headers = if has(&|added| matches!(added, Added::Header(_))) {
+            headers.to_vec()
+        } else {
+            Vec::new()
         };
-        let place = match has(&|added| matches!(added, Added::Partition | Added::Offset)) {
-            true => context.record_metadata(),
-            false => None,
+        let place = if has(&|added| matches!(added, Added::Partition | Added::Offset)) {
+            context.record_metadata()
+        } else {
+            None
         };
         let (key, window) = key_of(key);
         let end = |end: fn(Window) -> i64| {
@@ -318,12 +324,13 @@ impl Clock {
             let message = format!("Failed to extract timestamp from row{at}: {error}");
             reporter(Problem { query: query.clone(), message, place, unreadable: None });
         }
-        match self.fails {
-            true => Err(Error::new(
+        if self.fails {
+            Err(Error::new(
                 ErrorKind::Streams,
                 format!("Fatal user code error in TimestampExtractor callback for record: {error}"),
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 

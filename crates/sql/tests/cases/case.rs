@@ -64,8 +64,11 @@ fn text(value: &Json) -> String {
 
 /// Reads all cases in a directory, in file order.
 pub fn read_all(folder: &Path) -> Vec<Case> {
-    let files = std::fs::read_dir(folder).expect("a folder with cases");
-    let mut files: Vec<_> = files.flatten().map(|entry| entry.path()).collect();
+    let mut files: Vec<_> = std::fs::read_dir(folder)
+        .expect("a folder with cases")
+        .flatten()
+        .map(|entry| entry.path())
+        .collect();
     files.retain(|path| path.extension().is_some_and(|extension| extension == "json"));
     files.sort();
     let mut cases = Vec::new();

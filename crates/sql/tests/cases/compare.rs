@@ -42,12 +42,11 @@ fn read(engine: &Engine, part: &Part<'_>, bytes: Option<&Bytes>) -> Result<Found
                 .map_err(|error| error.message)?;
             let row = codec.read(bytes)?;
             let is_bare = part.format.kind == FormatKind::Kafka || part.is_bare && row.len() == 1;
-            match is_bare {
-                true => Found::Typed(row.into_iter().next().unwrap_or_default()),
-                false => {
-                    let names = part.columns.iter().map(|(name, _)| name[..].into());
-                    Found::Typed(Datum::Struct(names.zip(row).collect()))
-                }
+            if is_bare {
+                Found::Typed(row.into_iter().next().unwrap_or_default())
+            } else {
+                let names = part.columns.iter().map(|(name, _)| name[..].into());
+                Found::Typed(Datum::Struct(names.zip(row).collect()))
             }
         }
     })

@@ -148,8 +148,8 @@ pub fn headers(record: &Json) -> Vec<(String, Option<Bytes>)> {
 /// Serializes a test record.
 pub fn record(engine: &Engine, json: &Json) -> Result<Record, String> {
     let topic = json.get("topic").map(plain).unwrap_or_default();
-    let (key, value) =
-        (json.get("key").unwrap_or(&Json::Null), json.get("value").unwrap_or(&Json::Null));
+    let key = json.get("key").unwrap_or(&Json::Null);
+    let value = json.get("value").unwrap_or(&Json::Null);
     let (mut key, value) = match source_of(engine, &topic) {
         Some(source) => {
             (encode(engine, &Part::key(source), key)?, encode(engine, &Part::value(source), value)?)
@@ -160,9 +160,10 @@ pub fn record(engine: &Engine, json: &Json) -> Result<Record, String> {
         let end = |name: &str| window.get(name).and_then(Json::as_i64).unwrap_or(0).to_be_bytes();
         let is_session =
             window.get("type").is_some_and(|kind| plain(kind).eq_ignore_ascii_case("session"));
-        key = Some(match is_session {
-            true => [&bytes[..], &end("end"), &end("start")].concat().into(),
-            false => [&bytes[..], &end("start")].concat().into(),
+        key = Some(if is_session {
+            [&bytes[..], &end("end"), &end("start")].concat().into()
+        } else {
+            [&bytes[..], &end("start")].concat().into()
         });
     }
     let timestamp = json.get("timestamp").and_then(Json::as_i64).unwrap_or(0);

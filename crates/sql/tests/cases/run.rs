@@ -222,16 +222,14 @@ fn process(
             TopologyTestDriver::new(&query.topology, &query.config, 0).map_err(failed)?;
         let is_read = |topic: &str| query.source_topics.iter().any(|source| source == topic);
         let given: Vec<_> = inputs.iter().filter(|(topic, _)| is_read(topic)).cloned().collect();
-        let records: Vec<_> = match given.is_empty() {
-            false => given,
-            true => {
-                let left =
-                    query.source_topics.iter().filter_map(|topic| topics.get_key_value(topic));
-                left.flat_map(|(topic, records)| {
-                    records.iter().map(|record| (topic.clone(), record.clone()))
-                })
-                .collect()
-            }
+        let records: Vec<_> = if given.is_empty() {
+            let left = query.source_topics.iter().filter_map(|topic| topics.get_key_value(topic));
+            left.flat_map(|(topic, records)| {
+                records.iter().map(|record| (topic.clone(), record.clone()))
+            })
+            .collect()
+        } else {
+            given
         };
         for (topic, record) in records.iter().cloned() {
             let content = (record.key, record.value);

@@ -154,9 +154,9 @@ fn results_do_not_depend_on_the_number_of_partitions() {
                 left.for_each(|input| input.partition = None);
             }
             let query = setup.query(select, PlanVersion::LATEST);
-            let results = setup.compare(&query);
-            let results =
-                results.unwrap_or_else(|difference| panic!("{select} {formats:?}: {difference}"));
+            let results = setup
+                .compare(&query)
+                .unwrap_or_else(|difference| panic!("{select} {formats:?}: {difference}"));
             assert!(results.len() >= KEYS as usize, "{select} {formats:?}: {results:?}");
         }
     }

@@ -28,8 +28,8 @@ fn write(cluster: &Cluster, topic: &str, partition: i32, rows: usize) {
     cluster.runtime.block_on(async {
         // Use a new producer, because the shared producer may have cached the old topic.
         let producer =
-            ottla_client::Producer::new(ottla_client::ProducerConfig::new(&cluster.broker));
-        let producer = producer.expect("valid");
+            ottla_client::Producer::new(ottla_client::ProducerConfig::new(&cluster.broker))
+                .expect("valid");
         for _ in 0..rows {
             let record = ProducerRecord::new(topic, r#"{"V":1}"#).with_key(vec![0, 0, 0, 1]);
             let sent = producer.send(record.with_partition(partition)).await;

@@ -94,8 +94,10 @@ impl AssignmentInfo {
         let active_tasks = decoder.list(read_named_task)?;
         let standby_tasks =
             decoder.list(|decoder| Ok((read_named_task(decoder)?, decoder.partitions()?)))?;
-        let topics = decoder.list(|decoder| Ok((decoder.int()?, Arc::from(decoder.text()?))))?;
-        let topics: BTreeMap<i32, Arc<str>> = topics.into_iter().collect();
+        let topics: BTreeMap<i32, Arc<str>> = decoder
+            .list(|decoder| Ok((decoder.int()?, Arc::from(decoder.text()?))))?
+            .into_iter()
+            .collect();
         Ok(Self {
             version,
             common_version,
@@ -136,7 +138,8 @@ fn named_task(encoder: &mut Encoder, task: TaskId) {
 }
 
 fn read_named_task(decoder: &mut Decoder<'_>) -> Result<TaskId> {
-    let (task, name_length) = (decoder.task()?, decoder.int()?);
+    let task = decoder.task()?;
+    let name_length = decoder.int()?;
     if name_length == 0 { Ok(task) } else { Err(corrupted()) }
 }
 

@@ -34,9 +34,11 @@ impl Problem<'_> {
     /// Returns the client of each task in the cheapest solution, or `None` if the capacities allow
     /// no solution.
     pub fn solve(&self) -> Option<Vec<usize>> {
-        let (tasks, clients) = (self.groups.len(), self.capacities.len());
+        let tasks = self.groups.len();
+        let clients = self.capacities.len();
         let groups = self.groups.iter().max().map_or(0, |last| last + 1);
-        let (source, sink) = (tasks + (groups + 1) * clients, tasks + (groups + 1) * clients + 1);
+        let source = tasks + (groups + 1) * clients;
+        let sink = tasks + (groups + 1) * clients + 1;
         let of_group = |group: usize, client: usize| tasks + group * clients + client;
         let mut network = Network::default();
         network.leaving.resize_with(sink + 1, Vec::new);
@@ -60,8 +62,10 @@ impl Problem<'_> {
             }
         }
         let client_of = |task: usize| {
-            let used = network.leaving[task].iter().map(|edge| (edge, &network.edges[*edge]));
-            let mut used = used.filter(|(edge, found)| *edge % 2 == 0 && found.capacity == 0);
+            let mut used = network.leaving[task]
+                .iter()
+                .map(|edge| (edge, &network.edges[*edge]))
+                .filter(|(edge, found)| *edge % 2 == 0 && found.capacity == 0);
             used.next().map(|(_, edge)| (edge.to - tasks) % clients)
         };
         (0..tasks).map(client_of).collect()
@@ -150,7 +154,8 @@ mod tests {
     fn solutions_are_the_cheapest() {
         for seed in 0..300 {
             let dice = Dice::new(seed);
-            let (tasks, clients) = (1 + dice.below(5) as usize, 1 + dice.below(3) as usize);
+            let tasks = 1 + dice.below(5) as usize;
+            let clients = 1 + dice.below(3) as usize;
             let groups: Vec<usize> = (0..tasks).map(|_| dice.below(2) as usize).collect();
             let capacities: Vec<i64> = (0..clients).map(|_| dice.below(4) as i64).collect();
             let costs: Vec<i64> = (0..tasks * clients).map(|_| dice.below(10) as i64).collect();

@@ -99,8 +99,11 @@ impl Movements<'_> {
     fn due(&self, role: Role) -> Vec<Movement> {
         let mut due = Vec::new();
         for (client, state) in self.clients.iter().enumerate() {
-            let tasks = state.tasks(role).iter().copied();
-            let tasks = tasks.filter(|task| !self.warmups.contains(&(client, *task)));
+            let tasks = state
+                .tasks(role)
+                .iter()
+                .copied()
+                .filter(|task| !self.warmups.contains(&(client, *task)));
             due.extend(
                 tasks
                     .filter(|task| self.is_behind(*task, client))

@@ -88,16 +88,16 @@ impl<'a> Racks<'a> {
 
     /// Redistributes active tasks to minimize the total cost.
     pub fn move_active(&self, clients: &mut [Client], tasks: &BTreeSet<TaskId>, is_stateful: bool) {
-        let (traffic, move_cost) = match is_stateful {
-            true => self.stateful_costs(),
-            false => (1, 0),
-        };
+        let (traffic, move_cost) = if is_stateful { self.stateful_costs() } else { (1, 0) };
         let tasks: Vec<TaskId> = tasks.iter().copied().collect();
         let is_balanced = self.config.racks.strategy == RackAwareStrategy::BalanceSubtopology;
         let subtopologies: BTreeSet<i32> = tasks.iter().map(|task| task.subtopology).collect();
-        let group = |task: &TaskId| match is_balanced {
-            true => subtopologies.iter().position(|id| *id == task.subtopology).unwrap_or(0),
-            false => 0,
+        let group = |task: &TaskId| {
+            if is_balanced {
+                subtopologies.iter().position(|id| *id == task.subtopology).unwrap_or(0)
+            } else {
+                0
+            }
         };
         let groups: Vec<usize> = tasks.iter().map(group).collect();
         let own =
@@ -143,7 +143,8 @@ impl<'a> Racks<'a> {
     /// Swaps standby replicas between two clients. Returns true if any replica moved.
     fn swap(&self, clients: &mut [Client], pair: [usize; 2]) -> bool {
         let movable = |from: usize, to: usize| -> Vec<TaskId> {
-            let (from, to) = (&clients[from], &clients[to]);
+            let from = &clients[from];
+            let to = &clients[to];
             let own = from.standby.iter().filter(|task| !to.has(**task));
             own.filter(|_| standby::may_move(from, to, self.config)).copied().collect()
         };
@@ -160,7 +161,8 @@ impl<'a> Racks<'a> {
             capacities: &capacities,
             group_capacity: &|client, _| capacities[client],
             cost: &|task, place| {
-                let (task, client) = (tasks[task], pair[place]);
+                let task = tasks[task];
+                let client = pair[place];
                 let moves = !clients[client].standby.contains(&task);
                 let cost = self.cost(task, Role::Standby, (client, traffic));
                 cost + i64::from(moves) * move_cost

@@ -68,7 +68,8 @@ impl StreamsBuilder {
         let stored = plan.materialize(materialized, &format!("{topic}-"))?;
         let (source, name) = table_names(&mut plan, &consumed)?;
         let table = SourceTable::new(&stored.name, stored.is_queryable);
-        let (key, value) = (consumed.key_serde.clone(), consumed.value_serde.clone());
+        let key = consumed.key_serde.clone();
+        let value = consumed.value_serde.clone();
         let store = stored.row_store();
         let mut node = GraphNode::new(
             &name,

@@ -85,7 +85,8 @@ impl CogroupedStream {
         let store = stored.name.clone();
         let supplier = |adder: Combiner, sends_old: &Switch| {
             let fold = Fold::Aggregate { initializer: initializer.clone(), adder };
-            let (store, sends_old) = (store.clone(), sends_old.clone());
+            let store = store.clone();
+            let sends_old = sends_old.clone();
             supply(move || Aggregate {
                 store: TableStore::new(&store, sends_old.is_set()),
                 fold: fold.clone(),
@@ -106,7 +107,8 @@ impl CogroupedStream {
         let streams = self.streams.borrow().clone();
         let parents = self.parents(&streams, &stored.name);
         let mut plan = self.plan.get();
-        let (mut nodes, mut switches) = (Vec::new(), Vec::new());
+        let mut nodes = Vec::new();
+        let mut switches = Vec::new();
         for (number, ((_, adder), parent)) in streams.into_iter().zip(parents).enumerate() {
             let suffix = format!("-cogroup-agg-{number}");
             let name = plan.suffixed_or(cogroup.name, &suffix, "COGROUPKSTREAM-AGGREGATE-")?;
@@ -126,7 +128,8 @@ impl CogroupedStream {
         let step = Step::Processor { supplier: supply(|| PassOn), stores: Vec::new(), own: None };
         let node = plan.add(&nodes, GraphNode::new(&name, step));
         drop(plan);
-        let (store, kind) = (stored.name.clone(), cogroup.kind);
+        let store = stored.name.clone();
+        let kind = cogroup.kind;
         Ok(Table::new(
             &self.plan,
             TableParts {

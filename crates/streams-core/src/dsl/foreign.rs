@@ -75,7 +75,8 @@ impl Join<'_> {
         joiner: Combiner,
         materialized: Materialized,
     ) -> Result<Table> {
-        let (left, right) = (self.left, self.right);
+        let left = self.left;
+        let right = self.right;
         right.origin.send_old_values(true);
         left.origin.send_old_values(true);
         let mut plan = left.plan.get();
@@ -129,7 +130,8 @@ impl Join<'_> {
     /// Adds the node that sends subscriptions for the left table's rows.
     fn send(&self, plan: &mut Plan, name: &str, foreign_key: Mapper) -> NodeId {
         let has_history = Switch::default();
-        let (history, is_left) = (has_history.clone(), self.is_left);
+        let history = has_history.clone();
+        let is_left = self.is_left;
         let value = LateSerde::new(SerdeChoice::value(self.left.value.clone()));
         let supplier = supply(move || Send {
             foreign_key: foreign_key.clone(),
@@ -171,7 +173,8 @@ impl Join<'_> {
         let store = self.named(plan, "-subscription-store", STORE)?;
         let supplier = Stores::persistent_timestamped_key_value_store(&store);
         let mut spec = StoreSpec::new(supplier, Some(Bytes::serde()), None);
-        (spec.value, spec.is_timestamped) = (value, true);
+        spec.value = value;
+        spec.is_timestamped = true;
         plan.add(&[ROOT], GraphNode::new(&store, Step::Store(spec)));
         let rows = ForeignRow {
             store: StoreRef::new(&store),

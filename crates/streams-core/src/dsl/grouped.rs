@@ -83,7 +83,8 @@ impl GroupedStream {
         let stored = self.stored(&mut plan, &fold, materialized, prefix)?;
         let name = plan.name_or(name, prefix)?;
         let sends_old = Switch::default();
-        let (store, switch) = (stored.name.clone(), sends_old.clone());
+        let store = stored.name.clone();
+        let switch = sends_old.clone();
         let supplier = supply(move || Aggregate {
             store: TableStore::new(&store, switch.is_set()),
             fold: fold.clone(),
@@ -131,7 +132,8 @@ impl GroupedStream {
         node.grace = parts.grace;
         let node = plan.add(&[parent], node);
         drop(plan);
-        let (store, sends_old) = (stored.name.clone(), vec![parts.sends_old]);
+        let store = stored.name.clone();
+        let sends_old = vec![parts.sends_old];
         Ok(Table::new(
             &self.stream.plan,
             TableParts {

@@ -78,7 +78,8 @@ impl GroupedTable {
         self.repartitioned.set(Some(parent));
         plan.attach(self.node, parent);
         let sends_old = Switch::default();
-        let (store, switch) = (stored.name.clone(), sends_old.clone());
+        let store = stored.name.clone();
+        let switch = sends_old.clone();
         let supplier = supply(move || Reaggregate {
             store: TableStore::new(&store, switch.is_set()),
             refold: refold.clone(),
@@ -88,7 +89,8 @@ impl GroupedTable {
         node.is_versioned = Some(stored.is_versioned());
         let node = plan.add(&[parent], node);
         drop(plan);
-        let (store, kind) = (stored.name.clone(), AggregateStore::Rows);
+        let store = stored.name.clone();
+        let kind = AggregateStore::Rows;
         Ok(Table::new(
             &self.plan,
             TableParts {

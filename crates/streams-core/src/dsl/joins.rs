@@ -37,12 +37,11 @@ impl Stream {
         joiner: Combiner,
         options: Joined,
     ) -> Result<Self> {
-        let stream = match self.is_rekeyed {
-            true => {
-                let name = options.name.as_deref().unwrap_or(&self.name);
-                self.for_join(name, options.key_serde.clone(), options.value_serde.clone())
-            }
-            false => self.clone(),
+        let stream = if self.is_rekeyed {
+            let name = options.name.as_deref().unwrap_or(&self.name);
+            self.for_join(name, options.key_serde.clone(), options.value_serde.clone())
+        } else {
+            self.clone()
         };
         let mut plan = self.plan.get();
         let sources: HashSet<_> = stream.sources.union(&table.sources).cloned().collect();

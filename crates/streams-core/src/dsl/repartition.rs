@@ -13,18 +13,17 @@ pub(crate) fn repartition(
     (key, value): (Option<SerdeRef>, Option<SerdeRef>),
     prefix: &str,
 ) -> Repartition {
-    let topic = match prefix.ends_with(SUFFIX) {
-        true => prefix.to_owned(),
-        false => format!("{prefix}{SUFFIX}"),
-    };
+    let topic =
+        if prefix.ends_with(SUFFIX) { prefix.to_owned() } else { format!("{prefix}{SUFFIX}") };
     if is_numbered(prefix) {
         plan.note_unnamed("repartition topic", &topic);
     }
     let numbered =
         ["KSTREAM-SINK-", "KSTREAM-FILTER-", "KSTREAM-SOURCE-"].map(|kind| plan.new_name(kind));
-    let [sink, filter, source] = match is_numbered(prefix) {
-        true => numbered,
-        false => ["-sink", "-filter", "-source"].map(|part| format!("{topic}{part}")),
+    let [sink, filter, source] = if is_numbered(prefix) {
+        numbered
+    } else {
+        ["-sink", "-filter", "-source"].map(|part| format!("{topic}{part}"))
     };
     Repartition {
         topic,

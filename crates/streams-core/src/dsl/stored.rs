@@ -80,9 +80,10 @@ impl Stored {
 
     /// Returns the key-value store of a table.
     pub fn row_store(&self) -> StoreSpec {
-        let supplier = match self.in_memory {
-            true => Stores::in_memory_key_value_store(&self.name),
-            false => Stores::persistent_timestamped_key_value_store(&self.name),
+        let supplier = if self.in_memory {
+            Stores::in_memory_key_value_store(&self.name)
+        } else {
+            Stores::persistent_timestamped_key_value_store(&self.name)
         };
         self.spec(supplier, true)
     }

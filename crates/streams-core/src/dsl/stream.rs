@@ -47,7 +47,8 @@ impl Stream {
         sources: HashSet<String>,
         node: NodeId,
     ) -> Self {
-        let (plan, repartitioned) = (plan.clone(), Rc::default());
+        let plan = plan.clone();
+        let repartitioned = Rc::default();
         Self {
             plan,
             name,
@@ -64,7 +65,8 @@ impl Stream {
     /// Returns the stream that a child node produces, with the same serdes.
     pub(super) fn after(&self, name: String, node: NodeId) -> Self {
         let mut next = self.clone();
-        (next.name, next.node) = (name, node);
+        next.name = name;
+        next.node = node;
         next.repartitioned = Rc::default();
         next.partitioner = None;
         next
@@ -193,7 +195,8 @@ impl Stream {
         node.is_merge = true;
         let node = plan.add(&[self.node, other.node], node);
         let mut merged = self.after(name, node);
-        (merged.key, merged.value) = (None, None);
+        merged.key = None;
+        merged.value = None;
         merged.sources.extend(other.sources.iter().cloned());
         merged.is_rekeyed |= other.is_rekeyed;
         Ok(merged)
@@ -228,7 +231,8 @@ impl Stream {
         let name = plan.name_or(options.name.as_deref(), "KSTREAM-SINK-")?;
         let key = SerdeChoice::key(options.key_serde.or_else(|| self.key.clone()));
         let value = SerdeChoice::value(options.value_serde.or_else(|| self.value.clone()));
-        let (topic, partitioner) = (topic.into(), self.partitioner.clone());
+        let topic = topic.into();
+        let partitioner = self.partitioner.clone();
         let sink = SinkSpec { topic, key, value, partitioner };
         plan.add(&[self.node], GraphNode::new(&name, Step::Sink(sink)));
         Ok(())
@@ -250,14 +254,13 @@ impl Stream {
         let stored = plan.materialize(materialized, "KSTREAM-TOTABLE-")?;
         let key = stored.options.key_serde.clone().or_else(|| self.key.clone());
         let value = stored.options.value_serde.clone().or_else(|| self.value.clone());
-        let (parent, sources) = match self.is_rekeyed {
-            true => {
-                let step = repartition(&mut plan, (key.clone(), value.clone()), &name);
-                let source = step.source.clone();
-                let node = GraphNode::new(&source, Step::Repartition(step));
-                (plan.add(&[self.node], node), HashSet::from([source]))
-            }
-            false => (self.node, self.sources.clone()),
+        let (parent, sources) = if self.is_rekeyed {
+            let step = repartition(&mut plan, (key.clone(), value.clone()), &name);
+            let source = step.source.clone();
+            let node = GraphNode::new(&source, Step::Repartition(step));
+            (plan.add(&[self.node], node), HashSet::from([source]))
+        } else {
+            (self.node, self.sources.clone())
         };
         let table = SourceTable::new(&stored.name, stored.is_queryable);
         let step = Step::ToTable { table: table.clone(), store: stored.row_store() };
@@ -265,7 +268,8 @@ impl Stream {
         node.is_versioned = Some(stored.is_versioned());
         let node = plan.add(&[parent], node);
         drop(plan);
-        let (origin, store_name) = (Rc::new(TableOrigin::Source(table)), stored.queryable_name());
+        let origin = Rc::new(TableOrigin::Source(table));
+        let store_name = stored.queryable_name();
         Ok(Table::new(
             &self.plan,
             TableParts { name, key, value, sources, node, origin, store_name },

@@ -175,14 +175,16 @@ impl Join<'_> {
                         None => format!("{}-store", names.numbered[number]),
                     };
                     let retention = self.retention();
-                    let layout = match in_memory {
-                        true => Layout::Memory,
-                        false => Layout::KeyFirst { segment: segment_of(retention) },
+                    let layout = if in_memory {
+                        Layout::Memory
+                    } else {
+                        Layout::KeyFirst { segment: segment_of(retention) }
                     };
                     Stores::window_store(name, retention, self.windows.size(), true, layout)?
                 }
             };
-            let (key, value) = (self.options.key_serde.clone(), values[number].clone());
+            let key = self.options.key_serde.clone();
+            let value = values[number].clone();
             Ok(self.logged(StoreSpec::new(supplier, key, value)))
         };
         Ok([store(0)?, store(1)?])
@@ -248,15 +250,19 @@ impl Join<'_> {
                 Side::Right => (self.kind == JoinKind::Outer, &stores[0]),
             };
             let side = JoinSide { side, windows: self.windows, is_outer };
-            let (joiner, other) = (self.joiner.clone(), other.name.clone());
-            let (outer, join) = (outer.clone(), stores[0].name.clone());
+            let joiner = self.joiner.clone();
+            let other = other.name.clone();
+            let outer = outer.clone();
+            let join = stores[0].name.clone();
             supply(move || StreamJoin::new(side, joiner.clone(), &other, outer.clone(), &join))
         };
         (side(Side::Left), side(Side::Right))
     }
 
     fn self_join(&self, store: &StoreSpec) -> OperatorSupplier {
-        let (windows, joiner, store) = (self.windows, self.joiner.clone(), store.name.clone());
+        let windows = self.windows;
+        let joiner = self.joiner.clone();
+        let store = store.name.clone();
         supply(move || SelfJoin {
             windows,
             joiner: joiner.clone(),

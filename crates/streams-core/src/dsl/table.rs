@@ -61,7 +61,8 @@ impl GlobalTable {
 impl Table {
     pub(super) fn new(plan: &PlanRef, parts: TableParts) -> Self {
         let TableParts { name, key, value, sources, node, origin, store_name } = parts;
-        let (plan, partitioner) = (plan.clone(), None);
+        let plan = plan.clone();
+        let partitioner = None;
         Self { plan, name, key, value, sources, node, origin, store_name, partitioner }
     }
 
@@ -152,7 +153,8 @@ impl Table {
         let store = stored.as_ref().map(|stored| stored.name.clone());
         let has_history = Switch::default();
         let switches = (sends_old.clone(), has_history.clone());
-        let (row_step, store_name) = (step.clone(), store.clone());
+        let row_step = step.clone();
+        let store_name = store.clone();
         let supplier = supply(move || TableRows {
             step: row_step.clone(),
             store: store_name.as_ref().map(|store| TableStore::new(store, switches.0.is_set())),
@@ -236,7 +238,8 @@ impl Table {
             Some(time) => (time, false),
             None => (plan.grace_above(self.node)?, true),
         };
-        let (buffer, limits) = (store.clone(), suppressed.buffer);
+        let buffer = store.clone();
+        let limits = suppressed.buffer;
         let supplier = supply(move || Suppress::new(&buffer, wait, limits));
         let shape = StoreSupplier::new(&store, Shape::Suppress);
         let own = Some(StoreSpec::new(shape, self.key.clone(), self.value.clone()));

@@ -78,7 +78,8 @@ impl Table {
             stored
         });
         let store = stored.as_ref().map(|stored| stored.name.clone());
-        let (merge_store, switch) = (store.clone(), sends_old.clone());
+        let merge_store = store.clone();
+        let switch = sends_old.clone();
         let join = JoinedTables {
             parents: [self.name.clone(), other.name.clone()],
             sides: [(this_name, side(true)), (other_name, side(false))],
@@ -96,7 +97,8 @@ impl Table {
         let node = plan.add(&[self.node, other.node], node);
         drop(plan);
         let options = stored.map(|stored| stored.options).unwrap_or_default();
-        let (left, right) = (self.origin.clone(), other.origin.clone());
+        let left = self.origin.clone();
+        let right = other.origin.clone();
         let origin =
             TableOrigin::Joined { left, right, kind, joiner, store: store.clone(), sends_old };
         Ok(Self::new(
@@ -120,7 +122,9 @@ fn join_side(
     joiner: &Combiner,
     (sends_old, has_history): (&Switch, Switch),
 ) -> OperatorSupplier {
-    let (getter, joiner, sends_old) = (other.origin.getter(), joiner.clone(), sends_old.clone());
+    let getter = other.origin.getter();
+    let joiner = joiner.clone();
+    let sends_old = sends_old.clone();
     supply(move || TableJoin {
         other: getter.clone(),
         joiner: joiner.clone(),

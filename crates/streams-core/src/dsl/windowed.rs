@@ -168,7 +168,8 @@ impl AnyWindows {
         emit: EmitStrategy,
         sends_old: &Switch,
     ) -> OperatorSupplier {
-        let (store, sends_old) = (store.to_owned(), sends_old.clone());
+        let store = store.to_owned();
+        let sends_old = sends_old.clone();
         let emitter = move || Emitter::new(&store, emit, sends_old.is_set());
         match *self {
             Self::Fixed(windows) => {

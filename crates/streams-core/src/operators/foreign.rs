@@ -79,8 +79,8 @@ impl Send {
 
     /// Returns the subscriptions for a left join update.
     fn left(&self, old: Option<Value>, new: Option<Value>) -> Vec<(Option<Value>, Instruction)> {
-        let leave = old.filter(|old| new.as_ref() != Some(old));
-        let leave = leave.map(|old| (Some(old), Instruction::Delete));
+        let leave =
+            old.filter(|old| new.as_ref() != Some(old)).map(|old| (Some(old), Instruction::Delete));
         leave.into_iter().chain([(new, Instruction::PropagateAlways)]).collect()
     }
 }
@@ -99,13 +99,15 @@ impl Operator for Send {
             let value = value.as_ref();
             value.map(|value| (self.foreign_key)(record.key.as_ref(), Some(value))).transpose()
         };
-        let (old, new) = (foreign(&change.old)?, foreign(&change.new)?);
+        let old = foreign(&change.old)?;
+        let new = foreign(&change.new)?;
         if old.is_none() && new.is_none() {
             return Ok(());
         }
-        let subscriptions = match self.is_left {
-            true => self.left(old.flatten(), new.flatten()),
-            false => self.inner(context, old.flatten(), new)?,
+        let subscriptions = if self.is_left {
+            self.left(old.flatten(), new.flatten())
+        } else {
+            self.inner(context, old.flatten(), new)?
         };
         let hash = hash_of(context, &self.value, change.new.as_ref())?;
         for subscription in subscriptions {
@@ -274,9 +276,10 @@ impl Operator for Resolve {
             return drop_record(context);
         }
         let is_tombstone = response.value.is_none() && (!self.is_left || row.is_none());
-        let joined = match is_tombstone {
-            true => None,
-            false => (self.joiner)(None, row.as_ref(), response.value.as_ref())?,
+        let joined = if is_tombstone {
+            None
+        } else {
+            (self.joiner)(None, row.as_ref(), response.value.as_ref())?
         };
         context.forward(record.clone().with_value(joined))
     }

@@ -109,7 +109,8 @@ impl Operator for Regroup {
             Some(value) => (self.selector)(record.key.as_ref(), Some(&value)),
             None => Ok((None, None)),
         };
-        let (new, old) = (select(new)?, select(old)?);
+        let new = select(new)?;
+        let old = select(old)?;
         let is_full = |pair: &(Option<Value>, Option<Value>)| pair.0.is_some() && pair.1.is_some();
         let mut send = |key: Option<Value>, new: Option<Value>, old: Option<Value>| {
             let change = Change { new, old, is_latest };

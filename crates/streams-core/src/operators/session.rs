@@ -57,7 +57,8 @@ impl SessionAggregate {
         last: i64,
         close: i64,
     ) -> Result<()> {
-        let (from, to) = (last.max(0), close - 1);
+        let from = last.max(0);
+        let to = close - 1;
         if to < from {
             return Ok(());
         }
@@ -78,7 +79,8 @@ impl Operator for SessionAggregate {
 
     fn process(&self, context: &mut ProcessorContext<'_>, record: Record) -> Result<()> {
         let Some(key) = record.key.clone() else { return drop_record(context) };
-        let (time, gap) = (record.timestamp, self.windows.gap);
+        let time = record.timestamp;
+        let gap = self.windows.gap;
         let close = self.observed.advance(time) - self.windows.grace - gap;
         let last = self.emitter.last_close();
         if last < close && self.emitter.must_hurry(context, last.max(0), time)? {

@@ -245,7 +245,8 @@ impl SlidingAggregate {
         last: i64,
         close: i64,
     ) -> Result<()> {
-        let (from, to) = (self.first_open(last), close - self.windows.difference - 1);
+        let from = self.first_open(last);
+        let to = close - self.windows.difference - 1;
         if to < 0 {
             return Ok(());
         }

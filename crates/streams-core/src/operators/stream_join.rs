@@ -123,7 +123,8 @@ impl StreamJoin {
     }
 
     fn forward_alone(&self, context: &mut ProcessorContext<'_>, record: Record) -> Result<()> {
-        let (key, value) = (record.key.as_ref(), record.value.as_ref());
+        let key = record.key.as_ref();
+        let value = record.value.as_ref();
         let joined = self.side.join(&self.joiner, key, value, None)?;
         context.forward(record.with_value(joined))
     }
@@ -194,7 +195,8 @@ impl StreamJoin {
             let place = context.outer_place(store, (time, self.side.opposite()), key)?;
             context.outer_remove(store, &place)?;
         }
-        let (key, value) = (record.key.as_ref(), record.value.as_ref());
+        let key = record.key.as_ref();
+        let value = record.value.as_ref();
         let joined = self.side.join(&self.joiner, key, value, Some(&other))?;
         context
             .forward(record.clone().with_value(joined).with_timestamp(record.timestamp.max(time)))
@@ -221,7 +223,8 @@ impl Operator for StreamJoin {
             self.release(context, outer, &record)?;
         }
         let (before, after) = self.side.reach();
-        let (from, to) = ((time - before).max(0), (time + after).max(0));
+        let from = (time - before).max(0);
+        let to = (time + after).max(0);
         let other = self.other.id(context)?;
         let partners = context.windows(other).fetch_range(key, from, to)?;
         let is_alone = partners.is_empty();
@@ -279,9 +282,10 @@ impl Operator for SelfJoin {
             Ok(record.clone().with_value(joined).with_timestamp(at))
         };
         // A record that is too late for its own window is not joined with itself.
-        let mut own = match time > stream_time - (before + after + grace) + 1 {
-            true => Some(joined(value, value, time)?),
-            false => None,
+        let mut own = if time > stream_time - (before + after + grace) + 1 {
+            Some(joined(value, value, time)?)
+        } else {
+            None
         };
         for (at, other) in self.partners(context, key, time - before, time + after)? {
             context.forward(joined(value, &other, at.max(time))?)?;

@@ -59,10 +59,8 @@ impl Operator for Suppress {
             return Err(Error::streams("a table's record has no key"));
         };
         let change = Change::of(record.value.as_ref())?;
-        let time = match self.is_final {
-            true => key.cast::<WindowedKey>()?.window.end,
-            false => record.timestamp,
-        };
+        let time =
+            if self.is_final { key.cast::<WindowedKey>()?.window.end } else { record.timestamp };
         let expired = self.observed.advance(record.timestamp).saturating_sub(self.wait);
         context.buffer(store, time, key, &change)?;
         while context.buffered_since(store).is_some_and(|time| time <= expired) {

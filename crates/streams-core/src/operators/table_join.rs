@@ -129,9 +129,10 @@ impl Operator for TableJoin {
         let timestamp = other.as_ref().map_or(-1, |row| row.timestamp).max(record.timestamp);
         let other = other.map(|row| row.value);
         let new = self.join(key, change.new.as_ref(), other.as_ref())?;
-        let old = match self.sends_old {
-            true => self.join(key, change.old.as_ref(), other.as_ref())?,
-            false => None,
+        let old = if self.sends_old {
+            self.join(key, change.old.as_ref(), other.as_ref())?
+        } else {
+            None
         };
         let change = Change { new, old, is_latest: change.is_latest };
         context.forward(record.with_value(change.into_value()).with_timestamp(timestamp))

@@ -44,7 +44,8 @@ pub(crate) struct Emitter {
 
 impl Emitter {
     pub fn new(store: &str, strategy: EmitStrategy, sends_old: bool) -> Self {
-        let (next, last_close) = (Moment::new(0), Moment::new(-1));
+        let next = Moment::new(0);
+        let last_close = Moment::new(-1);
         Self { strategy, sends_old, store: StoreRef::new(store), next, last_close }
     }
 
@@ -231,7 +232,8 @@ impl WindowAggregate {
         last: i64,
         close: i64,
     ) -> Result<()> {
-        let (from, to) = (self.first_open(last), close - self.windows.size());
+        let from = self.first_open(last);
+        let to = close - self.windows.size();
         let is_new =
             last == -1 || !self.windows.windows_for(to).eq(self.windows.windows_for(from - 1));
         if to >= 0 && is_new {
@@ -254,7 +256,8 @@ impl WindowAggregate {
         if record.timestamp <= before || self.emitter.strategy == EmitStrategy::OnWindowUpdate {
             return Ok(());
         }
-        let (last, advance) = (self.emitter.last_close(), self.windows.advance());
+        let last = self.emitter.last_close();
+        let advance = self.windows.advance();
         let unsent = (self.first_open(last) + advance - 1) / advance * advance;
         let newest = record.timestamp / advance * advance;
         if !self.emitter.must_hurry(context, unsent, newest)? {

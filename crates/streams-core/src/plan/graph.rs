@@ -149,8 +149,11 @@ impl Plan {
         if let Some(grace) = node.grace {
             return Ok(grace);
         }
-        let graces = node.parents.iter().map(|parent| self.grace_above(*parent));
-        let graces = graces.collect::<Result<Vec<_>>>()?;
+        let graces = node
+            .parents
+            .iter()
+            .map(|parent| self.grace_above(*parent))
+            .collect::<Result<Vec<_>>>()?;
         graces.into_iter().max().ok_or_else(|| {
             Error::topology(format!(
                 "Window close time is only defined for windowed computations. Got [{}].",

@@ -42,7 +42,8 @@ impl Plan {
                     if is_key { found.key.named.clone() } else { found.value.named.clone() }
                 })
             };
-            let (key, value) = (serdes(self, true), serdes(self, false));
+            let key = serdes(self, true);
+            let value = serdes(self, false);
             let mut single = repartition(self, (key, value), &topic);
             single.topic = topic;
             single.is_optional = true;
@@ -91,8 +92,8 @@ impl Plan {
                     below.iter().all(|id| self.find_above(*id, &is_below(merge)).is_some());
                 if all_below_merge && self.find_above(merge, &is_below(*changer)).is_some() {
                     replaced.insert(*changer);
-                    let new = below.iter().filter(|id| !repartitions.contains(id));
-                    let new: Vec<_> = new.copied().collect();
+                    let new: Vec<_> =
+                        below.iter().filter(|id| !repartitions.contains(id)).copied().collect();
                     repartitions.extend(new);
                 }
             }
@@ -109,9 +110,14 @@ impl Plan {
             let (Step::StreamJoin(join), [parent]) = (&node.step, &node.parents[..]) else {
                 continue;
             };
-            let (parent, windows) = (*parent, join.windows.clone());
-            let second = self.node(parent).children.iter();
-            let second = second.copied().find(|child| self.node(*child).name == windows[1]);
+            let parent = *parent;
+            let windows = join.windows.clone();
+            let second = self
+                .node(parent)
+                .children
+                .iter()
+                .copied()
+                .find(|child| self.node(*child).name == windows[1]);
             if let Some(second) = second {
                 self.unlink(parent, second);
             }

@@ -123,7 +123,8 @@ impl Plan {
 
     fn write(&mut self, id: NodeId) -> Result<()> {
         let node = self.node(id);
-        let (name, step) = (node.name.clone(), node.step.clone());
+        let name = node.name.clone();
+        let step = node.step.clone();
         let parents: Vec<String> =
             node.parents.iter().map(|parent| self.node(*parent).name.clone()).collect();
         let parents: Vec<&str> = parents.iter().map(String::as_str).collect();
@@ -162,8 +163,8 @@ impl Plan {
                 }
             }
             Step::GlobalStore { source, processor, store } => {
-                let (source, processor) =
-                    ((&source.0[..], source.1), (&processor.0[..], processor.1));
+                let source = (&source.0[..], source.1);
+                let processor = (&processor.0[..], processor.1);
                 topology.global_store(store, source, processor)?;
             }
             Step::PatientJoin { supplier, stores, buffer, grace } => {

@@ -92,7 +92,8 @@ impl Serde for SubscriptionSerde {
     fn deserialize(&self, topic: &str, bytes: &Bytes) -> Result<Value> {
         let mut bytes = bytes.clone();
         let mut byte = || bytes.try_get_u8().map_err(|_| too_short());
-        let (flags, instruction) = (byte()?, byte()?);
+        let flags = byte()?;
+        let instruction = byte()?;
         let instruction = match instruction {
             0 => Instruction::Delete,
             1 => Instruction::DeleteAndPropagate,
@@ -130,10 +131,7 @@ impl Serde for ResponseSerde {
         let mut bytes = bytes.clone();
         let flags = bytes.try_get_u8().map_err(|_| too_short())?;
         let hash = get_hash(&mut bytes, flags)?;
-        let value = match bytes.is_empty() {
-            true => None,
-            false => Some(self.0.deserialize(topic, &bytes)?),
-        };
+        let value = if bytes.is_empty() { None } else { Some(self.0.deserialize(topic, &bytes)?) };
         Ok(Value::new(Response { hash, value, partition: None }))
     }
 }

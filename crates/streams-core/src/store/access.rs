@@ -94,7 +94,8 @@ impl ProcessorContext<'_> {
 
     /// Fails if the changelog's gate rejects the row.
     pub(super) fn check_row(&self, store: usize, key: &[u8], value: &RowValue) -> Result<()> {
-        let (slot, record) = (&self.state.stores[store], self.state.record.as_ref());
+        let slot = &self.state.stores[store];
+        let record = self.state.record.as_ref();
         let (Some(gate), Some(topic)) = (&slot.gate, &slot.changelog) else { return Ok(()) };
         let takes = gate.takes(&LeavingRecord {
             key_bytes: Some(key.len()),
@@ -119,7 +120,8 @@ impl ProcessorContext<'_> {
         if let Some(value) = &value {
             self.check_row(store, place, value)?;
         }
-        let (slot, record) = (&mut self.state.stores[store], &self.state.record);
+        let slot = &mut self.state.stores[store];
+        let record = &self.state.record;
         if let Some(context) = record {
             slot.move_on(&context.metadata);
         }
@@ -396,9 +398,11 @@ impl ProcessorContext<'_> {
         let slot = self.slot(store);
         let is_live =
             |key: &Bytes| oldest.is_none_or(|(layout, oldest)| layout.read(key).time >= oldest);
-        let stored = slot.rows.range(bounds.clone());
-        let stored = stored.filter(|row| row.as_ref().map_or(true, |(key, _)| is_live(key)));
-        let stored = stored.map(|row| row.map(|(key, value)| (key, RowValue::Bytes(value))));
+        let stored = slot
+            .rows
+            .range(bounds.clone())
+            .filter(|row| row.as_ref().map_or(true, |(key, _)| is_live(key)))
+            .map(|row| row.map(|(key, value)| (key, RowValue::Bytes(value))));
         match &slot.cache {
             None => stored.collect(),
             Some(cache) => {

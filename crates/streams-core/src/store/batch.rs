@@ -50,9 +50,14 @@ impl ProcessorContext<'_> {
             let value = is_live(&key).then_some(RowValue::Bytes(value));
             Ok((key, value))
         });
-        let cached = slot.cache.iter().flat_map(|cache| cache.range(bounds.clone()));
-        let cached = cached.map(|(key, value)| (key, value.map(|value| Some(value.clone()))));
-        let (mut rows, mut left, mut bytes) = (Vec::new(), ROWS_MAX, 0);
+        let cached = slot
+            .cache
+            .iter()
+            .flat_map(|cache| cache.range(bounds.clone()))
+            .map(|(key, value)| (key, value.map(|value| Some(value.clone()))));
+        let mut rows = Vec::new();
+        let mut left = ROWS_MAX;
+        let mut bytes = 0;
         for row in overlay(cached, stored) {
             let (key, value) = row?;
             if let Some(value) = value {

@@ -122,7 +122,8 @@ impl ProcessorContext<'_> {
         let write = |value: &Option<Value>| {
             value.as_ref().map(|value| slot.value.serialize(&slot.serde_topic, value)).transpose()
         };
-        let (old, new) = (write(&change.old)?, write(&change.new)?);
+        let old = write(&change.old)?;
+        let new = write(&change.new)?;
         let is_logged = slot.changelog.is_some();
         let buffer = &mut slot.buffer;
         let time = *buffer.times.entry(key.clone()).or_insert(time);

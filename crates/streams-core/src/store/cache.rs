@@ -215,7 +215,8 @@ impl Cache {
             self.settled_size = self.settled_size - last + size;
         }
         let is_dirty = write.is_some();
-        (entry.value, entry.write) = (value, write);
+        entry.value = value;
+        entry.write = write;
         if is_dirty {
             self.dirty.push(&mut self.entries, DIRTY, place);
         }
@@ -231,7 +232,9 @@ impl Cache {
         self.clock += 1;
         self.latest = Some(place);
         let entry = &mut self.entries[place];
-        (entry.key, entry.hash, entry.used) = (key.clone(), hash, self.clock);
+        entry.key = key.clone();
+        entry.hash = hash;
+        entry.used = self.clock;
         if let Some(ordered) = self.ordered.get_mut() {
             ordered.insert(key, place);
         }
@@ -346,7 +349,8 @@ impl Cache {
     /// Returns the index of the next entry to evict, sparing a just-used probation entry if there
     /// are settled entries.
     fn next(&self) -> usize {
-        let (first, eldest) = (self.probation.first, self.settled.first);
+        let first = self.probation.first;
+        let eldest = self.settled.first;
         let is_candidate = first != NOWHERE && self.latest != Some(first);
         if is_candidate || eldest == NOWHERE { first } else { eldest }
     }
@@ -478,7 +482,8 @@ mod tests {
                 chance ^= chance << 17;
                 (chance % bound) as u32
             };
-            let (mut cache, mut written) = (Cache::default(), Vec::new());
+            let mut cache = Cache::default();
+            let mut written = Vec::new();
             for _ in 0..2_000 {
                 let row = next(40);
                 match next(10) {

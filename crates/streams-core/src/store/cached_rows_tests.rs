@@ -46,7 +46,8 @@ fn config(cache: &str) -> StreamsConfig {
 }
 
 fn process(task: &mut Task, offset: i64, key: &str, value: Option<Bytes>) {
-    let (topic, key) = ("in".into(), Some(Bytes::copy_from_slice(key.as_bytes())));
+    let topic = "in".into();
+    let key = Some(Bytes::copy_from_slice(key.as_bytes()));
     let headers = Vec::new();
     let record =
         InputRecord { topic, partition: 0, offset, timestamp: offset, key, value, headers };
@@ -88,7 +89,8 @@ fn standby_tasks_have_their_newest_rows_after_a_query() {
     let topology = builder.build().expect("a topology");
     let mut task = topology.task(&config, &TaskOptions::default()).expect("a task");
     for sum in [1_i64, 2] {
-        let (topic, key) = ("changelog".into(), Some(Bytes::from_static(b"a")));
+        let topic = "changelog".into();
+        let key = Some(Bytes::from_static(b"a"));
         let (value, headers) = (Some(sum.write()), Vec::new());
         let record =
             InputRecord { topic, partition: 0, offset: sum, timestamp: sum, key, value, headers };
@@ -132,11 +134,13 @@ impl Gate for Narrow {
 #[test]
 fn gates_judge_values_by_the_bytes_that_they_will_have() {
     let run = |is_exact: bool, expected: usize| {
-        let (mut config, gate) = (config("1000000"), Arc::new(Narrow::default()));
+        let mut config = config("1000000");
+        let gate = Arc::new(Narrow::default());
         let shared: GateRef = gate.clone();
         config.guard_topics(Arc::new(move |_| Arc::clone(&shared)));
         let builder = StreamsBuilder::new(&config);
-        let (inner, written) = (String::serde(), Arc::new(AtomicUsize::new(0)));
+        let inner = String::serde();
+        let written = Arc::new(AtomicUsize::new(0));
         let serde: SerdeRef = Arc::new(Counting { inner, is_exact, written: written.clone() });
         let consumed = Consumed { value_serde: Some(serde), ..Consumed::default() };
         builder.table_with::<String, String>("in", consumed, Materialized::named("rows"));
@@ -167,7 +171,9 @@ fn rows_are_the_last_ones_written_whatever_the_cache_holds() {
         };
         let config = config(["300", "900", "100000"][seed as usize % 3]);
         let builder = StreamsBuilder::new(&config);
-        let (inner, is_exact, written) = (String::serde(), seed % 2 == 0, Arc::default());
+        let inner = String::serde();
+        let is_exact = seed % 2 == 0;
+        let written = Arc::default();
         let serde: SerdeRef = Arc::new(Counting { inner, is_exact, written });
         let consumed = Consumed { value_serde: Some(serde), ..Consumed::default() };
         let table =
@@ -177,7 +183,8 @@ fn rows_are_the_last_ones_written_whatever_the_cache_holds() {
         let mut task = topology.start(&config, &TaskOptions::default()).expect("a task");
         let disk = Disk::default();
         task.keep_on_disk("rows", Box::new(disk.clone()));
-        let (mut expected, mut topics) = (Rows::new(), BTreeMap::<Arc<str>, Rows>::new());
+        let mut expected = Rows::new();
+        let mut topics = BTreeMap::<Arc<str>, Rows>::new();
         for offset in 0..300 {
             let key = format!("key-{}", next(20));
             if next(5) == 0 {

@@ -41,7 +41,8 @@ impl Changes {
         if let Some(place) = self.places.find(hash, is_same) {
             return Some(std::mem::replace(&mut self.rows[*place].1, value));
         }
-        let (place, hasher) = (self.rows.len(), &self.hasher);
+        let place = self.rows.len();
+        let hasher = &self.hasher;
         if let Some(ordered) = self.ordered.get_mut() {
             ordered.insert(key.clone(), place);
         }

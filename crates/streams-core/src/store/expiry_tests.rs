@@ -107,9 +107,10 @@ fn a_look_for_expired_versions_keeps_those_that_can_be_asked_for() {
         }
         disk.write(slot.take_changes().expect("readable"));
     }
-    let rows = disk.range((Bound::Unbounded, Bound::Unbounded));
-    let rows = rows.map(|row| String::from_utf8_lossy(&row.expect("readable").0).into_owned());
-    let rows: Vec<_> = rows.collect();
+    let rows: Vec<_> = disk
+        .range((Bound::Unbounded, Bound::Unbounded))
+        .map(|row| String::from_utf8_lossy(&row.expect("readable").0).into_owned())
+        .collect();
     let versions = keys.map(|key| {
         let key = String::from_utf8_lossy(&key).into_owned();
         rows.iter().filter(|place| place.contains(&key)).count()

@@ -17,9 +17,12 @@ impl Slot {
         let Some(key) = &record.key else { return Ok(()) };
         // Copy, because long-lived slices would keep the whole fetch buffer alive.
         let key = &Bytes::copy_from_slice(key);
-        let value = record.value.as_ref().map(|value| match self.is_timestamped {
-            true => stamped(record.timestamp, value),
-            false => Bytes::copy_from_slice(value),
+        let value = record.value.as_ref().map(|value| {
+            if self.is_timestamped {
+                stamped(record.timestamp, value)
+            } else {
+                Bytes::copy_from_slice(value)
+            }
         });
         match self.shape {
             Shape::KeyValue { capacity, .. } => {
@@ -31,7 +34,8 @@ impl Slot {
             }
             Shape::Window { layout, duplicates, .. } => {
                 let (key, mut rest) = split_end(key, 12).ok_or_else(|| self.unreadable())?;
-                let (time, second) = (rest.get_i64(), i64::from(rest.get_i32()));
+                let time = rest.get_i64();
+                let second = i64::from(rest.get_i32());
                 if duplicates {
                     self.rows.sequence = self.rows.sequence.max(second);
                 }
@@ -39,7 +43,8 @@ impl Slot {
             }
             Shape::Session { layout, .. } => {
                 let (key, mut rest) = split_end(key, 16).ok_or_else(|| self.unreadable())?;
-                let (end, start) = (rest.get_i64(), rest.get_i64());
+                let end = rest.get_i64();
+                let start = rest.get_i64();
                 self.store(&layout.encode(&EntryKey::of_session(layout, key, (start, end))), value);
             }
             Shape::Versioned { retention } => {

@@ -114,8 +114,8 @@ impl Rows {
             let live = (from, to);
             (!is_empty(&live)).then(|| disk.range(live))
         });
-        let memory = self.memory.range(bounds.clone());
-        let memory = memory.map(|(key, value)| (key, Some(value.clone())));
+        let memory =
+            self.memory.range(bounds.clone()).map(|(key, value)| (key, Some(value.clone())));
         // Either `memory` or `changed` is empty, so chaining them preserves the order.
         overlay(memory.chain(self.changed.range(bounds)), stored.into_iter().flatten())
     }
@@ -182,8 +182,11 @@ impl Rows {
         if is_empty(&bounds) {
             return Ok(Vec::new());
         }
-        let expired = disk.range(bounds).take(rows_max).map(|row| Ok((row?.0, None)));
-        let expired = expired.collect::<Result<Vec<RowChange>>>()?;
+        let expired = disk
+            .range(bounds)
+            .take(rows_max)
+            .map(|row| Ok((row?.0, None)))
+            .collect::<Result<Vec<RowChange>>>()?;
         let last = expired.last().filter(|_| expired.len() == rows_max).map(|(key, _)| key);
         self.deleted = Some(last.unwrap_or(start).clone());
         Ok(expired)
@@ -221,7 +224,8 @@ pub(super) fn overlay<'a, V>(
     changed: impl Iterator<Item = (&'a Bytes, Option<V>)>,
     stored: impl Iterator<Item = Result<(Bytes, V)>>,
 ) -> impl Iterator<Item = Result<(Bytes, V)>> {
-    let (mut changed, mut stored) = (changed.peekable(), stored.peekable());
+    let mut changed = changed.peekable();
+    let mut stored = stored.peekable();
     std::iter::from_fn(move || {
         loop {
             let next = changed.peek().map(|(key, _)| *key);
@@ -301,7 +305,8 @@ mod tests {
                     model.get(&key),
                     "seed {seed}"
                 );
-                let (from, to) = (bytes(next(10)), bytes(10 + next(10)));
+                let from = bytes(next(10));
+                let to = bytes(10 + next(10));
                 let bounds = (Bound::Included(from), Bound::Excluded(to));
                 let found: Result<Vec<_>> = rows.range(bounds.clone()).collect();
                 let expected = model.range(bounds).map(|(key, value)| (key.clone(), value.clone()));

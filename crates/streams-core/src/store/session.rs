@@ -64,9 +64,11 @@ impl SessionStore<'_, '_> {
     ) -> Result<Vec<(WindowedKey, Value)>> {
         let layout = self.layout()?;
         let key = self.context.slot(self.id).key_bytes(key)?;
-        let entries =
-            self.context.fetch_key(self.id, layout, &key, (earliest_end.max(0), i64::MAX))?;
-        let entries = entries.into_iter().map(|(entry, value)| (layout.encode(&entry), value));
+        let entries = self
+            .context
+            .fetch_key(self.id, layout, &key, (earliest_end.max(0), i64::MAX))?
+            .into_iter()
+            .map(|(entry, value)| (layout.encode(&entry), value));
         self.sessions(entries.collect(), |window| window.start <= latest_start)
     }
 

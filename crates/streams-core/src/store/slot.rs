@@ -162,9 +162,10 @@ impl Slot {
 
     /// Returns a value in its stored form, clearing the timestamp if the store discards timestamps.
     pub fn kept(&self, value: Bytes) -> Bytes {
-        match self.forgets_times {
-            true => [&NO_TIME[..], &value[NO_TIME.len()..]].concat().into(),
-            false => value,
+        if self.forgets_times {
+            [&NO_TIME[..], &value[NO_TIME.len()..]].concat().into()
+        } else {
+            value
         }
     }
 

@@ -232,8 +232,10 @@ impl VersionedStore<'_, '_> {
         let slot = self.context.slot(self.id);
         let key = slot.key_bytes(key)?;
         let is_beyond = time < slot.rows.observed - retention;
-        let found = slot.rows.version_at(&key, time)?;
-        let found = found.filter(|version| !is_beyond || version.valid_to.is_none());
+        let found = slot
+            .rows
+            .version_at(&key, time)?
+            .filter(|version| !is_beyond || version.valid_to.is_none());
         let Some(StoredVersion { value: Some(bytes), timestamp, valid_to }) = found else {
             return Ok(None);
         };

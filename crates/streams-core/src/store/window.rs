@@ -204,8 +204,10 @@ impl ProcessorContext<'_> {
             |entry: &EntryKey| entry.key == *key && entry.time >= from && entry.time <= to;
         let mut found = Vec::new();
         for bounds in self.ranges_of(store, layout, key, (from, to))? {
-            let entries = self.scan(store, &bounds)?.into_iter();
-            let entries = entries.map(|(bytes, value)| (layout.decode(&bytes), value));
+            let entries = self
+                .scan(store, &bounds)?
+                .into_iter()
+                .map(|(bytes, value)| (layout.decode(&bytes), value));
             found.extend(entries.filter(|(entry, _)| is_wanted(entry)));
         }
         Ok(found)

@@ -69,7 +69,8 @@ impl Run {
         let topology = counts(kind);
         let config =
             StreamsConfig::new([("application.id", "app"), ("statestore.cache.max.bytes", cache)]);
-        let (disk, interval) = (Disk::default(), SECOND);
+        let disk = Disk::default();
+        let interval = SECOND;
         let options = TaskOptions { emit_interval: interval, ..TaskOptions::default() };
         let mut task = topology.task(&config, &options).expect("a task");
         let store = task.stores_on_disk().remove(0).to_string();
@@ -79,8 +80,10 @@ impl Run {
     }
 
     fn give(&mut self, time: i64) {
-        let (key, value) = (Some(Bytes::from_static(b"k")), Some(Bytes::from_static(b"v")));
-        let (topic, headers) = ("lines".into(), Vec::new());
+        let key = Some(Bytes::from_static(b"k"));
+        let value = Some(Bytes::from_static(b"v"));
+        let topic = "lines".into();
+        let headers = Vec::new();
         let record =
             InputRecord { topic, partition: 0, offset: 0, timestamp: time, key, value, headers };
         self.task.add_record(record).expect("taken");

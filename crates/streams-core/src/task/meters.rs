@@ -137,8 +137,7 @@ impl TaskMeters {
 impl NodeMeters {
     fn add_bytes(&mut self, topic: &Arc<str>, bytes: usize, now: i64) {
         let is_same = |(known, _): &(Arc<str>, Meter)| Arc::ptr_eq(known, topic) || known == topic;
-        let place = self.topics.iter().position(is_same);
-        let place = place.unwrap_or_else(|| {
+        let place = self.topics.iter().position(is_same).unwrap_or_else(|| {
             self.topics.push((topic.clone(), Meter::new(now)));
             self.topics.len() - 1
         });
@@ -155,7 +154,8 @@ impl ProcessorContext<'_> {
     /// Records the latency of a store operation that was started with [`begin`](Self::begin).
     pub(crate) fn end(&mut self, store: usize, operation: Operation, begun: Option<Duration>) {
         let (Some(begun), Some(now)) = (begun, self.begin()) else { return };
-        let (taken, time) = ((now - begun).as_secs_f64() * 1e9, self.state.wall_clock);
+        let taken = (now - begun).as_secs_f64() * 1e9;
+        let time = self.state.wall_clock;
         self.state.meters.stores[store].calls[operation as usize].record(taken, time);
     }
 
@@ -179,7 +179,8 @@ pub(super) struct Reader<'a> {
 
 impl Reader<'_> {
     pub fn read(mut self, meters: &mut TaskMeters) -> Vec<Metric> {
-        let (tags, is_debug) = (self.tags.clone(), meters.stopwatch.is_some());
+        let tags = self.tags.clone();
+        let is_debug = meters.stopwatch.is_some();
         self.count(TASK, "dropped-records", &tags, &mut meters.dropped);
         if is_debug {
             self.count(TASK, "process", &tags, &mut meters.process);

@@ -157,10 +157,11 @@ pub(super) fn read(
     };
     let wall_clock = context.state.wall_clock;
     let consumed = ConsumedRecord { topic, offset, key, value, timestamp, wall_clock };
-    let extracted = match source.is_global {
+    let extracted = if source.is_global {
         // Global stores always use the embedded timestamp.
-        true => Ok(timestamp),
-        false => source.extractor.extract(&consumed, partition_time),
+        Ok(timestamp)
+    } else {
+        source.extractor.extract(&consumed, partition_time)
     };
     let timestamp = extracted.map_err(|error| {
         if error.is_streams() {

@@ -28,7 +28,8 @@ impl<'a> Run<'a> {
         let config =
             StreamsConfig::new([("application.id", "app"), ("statestore.cache.max.bytes", "0")]);
         let task = topology.start(&config, &TaskOptions::default()).expect("a task");
-        let (changelogs, output) = (BTreeMap::new(), Vec::new());
+        let changelogs = BTreeMap::new();
+        let output = Vec::new();
         Self { topology, config, task, now: 0, changelogs, output }
     }
 
@@ -41,9 +42,10 @@ impl<'a> Run<'a> {
         }
         self.task.commit().expect("committed");
         for record in self.task.take_produced() {
-            match record.topic.ends_with("-changelog") {
-                true => self.changelogs.entry(record.topic.clone()).or_default().push(record),
-                false => self.output.push(record),
+            if record.topic.ends_with("-changelog") {
+                self.changelogs.entry(record.topic.clone()).or_default().push(record)
+            } else {
+                self.output.push(record)
             }
         }
     }
@@ -116,9 +118,8 @@ fn unmatched_rows_of_a_join_leave_with_the_next_record_after_a_restart() {
 
 /// Returns the output, sorted so that comparisons ignore order.
 fn sorted(run: &Run<'_>) -> Vec<(Option<Bytes>, Option<Bytes>, Option<i64>)> {
-    let rows = run.output.iter();
     let mut rows: Vec<_> =
-        rows.map(|row| (row.key.clone(), row.value.clone(), row.timestamp)).collect();
+        run.output.iter().map(|row| (row.key.clone(), row.value.clone(), row.timestamp)).collect();
     rows.sort();
     rows
 }
@@ -135,11 +136,13 @@ fn outer_joins_lose_and_repeat_nothing_in_a_restart() {
         for seed in 0..60 {
             let _shown = Seed(seed);
             let dice = Dice::new(seed);
-            let (mut steady, mut restarted) = (Run::new(&topology), Run::new(&topology));
+            let mut steady = Run::new(&topology);
+            let mut restarted = Run::new(&topology);
             let mut time = 0;
             for _ in 0..40 {
                 time += dice.between(0, 6);
-                let (topic, key) = (dice.pick(&["left", "right"]), dice.pick(&["a", "b", "c"]));
+                let topic = dice.pick(&["left", "right"]);
+                let key = dice.pick(&["a", "b", "c"]);
                 steady.give(topic, key, time);
                 if dice.one_in(4) {
                     restarted.restart();
@@ -206,11 +209,13 @@ fn results_of_aggregates_do_not_depend_on_restarts() {
         for seed in 0..60 {
             let _shown = Seed(seed);
             let dice = Dice::new(seed);
-            let (mut steady, mut restarted) = (Run::new(&topology), Run::new(&topology));
+            let mut steady = Run::new(&topology);
+            let mut restarted = Run::new(&topology);
             let mut time = 0;
             for _ in 0..40 {
                 time += dice.between(0, 6);
-                let (topic, key) = (dice.pick(&["left", "right"]), dice.pick(&["a", "b", "c"]));
+                let topic = dice.pick(&["left", "right"]);
+                let key = dice.pick(&["a", "b", "c"]);
                 steady.give(topic, key, time);
                 if dice.one_in(4) {
                     restarted.restart();

@@ -41,15 +41,21 @@ pub struct Task {
 impl Task {
     pub(crate) fn new(nodes: Vec<Node>, state: TaskState) -> Self {
         // Queues for topics that match a pattern are created once the topics are known.
-        let queues = nodes.iter().enumerate().flat_map(|(id, node)| match &node.role {
-            Role::Source(SourceNode {
-                topics: Topics::Named(topics), is_global: false, ..
-            }) => topics.iter().map(|topic| Queue::new(id, topic.clone())).collect(),
-            _ => Vec::new(),
-        });
-        let queues = queues.collect();
+        let queues = nodes
+            .iter()
+            .enumerate()
+            .flat_map(|(id, node)| match &node.role {
+                Role::Source(SourceNode {
+                    topics: Topics::Named(topics),
+                    is_global: false,
+                    ..
+                }) => topics.iter().map(|topic| Queue::new(id, topic.clone())).collect(),
+                _ => Vec::new(),
+            })
+            .collect();
         let next = TimeHeap::new();
-        let (last_topic, last_offset) = (None, None);
+        let last_topic = None;
+        let last_offset = None;
         Self { nodes, state, queues, next, offsets: Offsets::new(), last_topic, last_offset }
     }
 
@@ -88,8 +94,12 @@ impl Task {
 
     /// Returns the names of the persistent stores, excluding global stores.
     pub fn stores_on_disk(&self) -> Vec<Arc<str>> {
-        let stores = self.state.stores.iter().filter(|store| !store.is_global);
-        let stores = stores.filter(|store| store.shape.is_on_disk());
+        let stores = self
+            .state
+            .stores
+            .iter()
+            .filter(|store| !store.is_global)
+            .filter(|store| store.shape.is_on_disk());
         stores.map(|store| store.name.clone()).collect()
     }
 
@@ -342,7 +352,8 @@ impl Task {
 
     /// Returns false if the task must wait for records on an input whose queue is empty.
     pub fn is_ready(&mut self) -> bool {
-        let (idle, now) = (self.state.settings.idle, self.state.wall_clock);
+        let idle = self.state.settings.idle;
+        let now = self.state.wall_clock;
         let next_timestamp = self.next_timestamp();
         let mut is_ready = true;
         for queue in self.queues.iter_mut().filter(|_| idle >= 0) {
@@ -417,11 +428,13 @@ impl Task {
         self.state.record = Some(read.context);
         let mut context = self.context();
         context.node = node;
-        let outcome =
-            context.send(read.record, None).map_err(|error| match context.state.is_global {
-                true => error,
-                false => final_error(error, context.where_it_failed()),
-            });
+        let outcome = context.send(read.record, None).map_err(|error| {
+            if context.state.is_global {
+                error
+            } else {
+                final_error(error, context.where_it_failed())
+            }
+        });
         self.state.record = None;
         outcome
     }
@@ -513,7 +526,8 @@ impl Task {
         tags.push(("task-id", self.state.settings.task_id.clone()));
         let now = self.state.wall_clock;
         self.state.meters.dropped(self.state.dropped, now);
-        let (nodes, stores) = (&self.nodes, &self.state.stores);
+        let nodes = &self.nodes;
+        let stores = &self.state.stores;
         let reader = Reader { tags, nodes, stores, now, metrics: Vec::new() };
         reader.read(&mut self.state.meters)
     }

@@ -66,7 +66,8 @@ pub(crate) enum Destination {
 
 impl SinkNode {
     pub fn send(&self, context: &mut ProcessorContext<'_>, record: &Record) -> Result<()> {
-        let (key, value) = (record.key.as_ref(), record.value.as_ref());
+        let key = record.key.as_ref();
+        let value = record.value.as_ref();
         let topic = match &self.destination {
             Destination::Topic(topic) => topic.clone(),
             Destination::Chosen(chosen) => {
@@ -85,8 +86,11 @@ impl SinkNode {
         let Some(value) = self.write(context, &topic, record, content)? else { return Ok(()) };
         // A foreign-key join response returns to the subscriber's partition, unless that table has
         // a custom partitioner.
-        let response = record.value.as_ref().filter(|_| self.partitioner.is_none());
-        let response = response.and_then(Value::get::<Response>);
+        let response = record
+            .value
+            .as_ref()
+            .filter(|_| self.partitioner.is_none())
+            .and_then(Value::get::<Response>);
         let written = ProducerRecord {
             topic,
             partition: response.and_then(|response| response.partition),
@@ -100,7 +104,8 @@ impl SinkNode {
             context.state.dropped += 1;
             return Ok(());
         }
-        let (node, now) = (context.node, context.state.wall_clock);
+        let node = context.node;
+        let now = context.state.wall_clock;
         context.state.meters.produced(node, &written, now);
         match partitions {
             None => context.state.produced.push(written),

@@ -29,7 +29,8 @@ fn topics(names: &[&str]) -> BTreeSet<Arc<str>> {
 fn give(task: &mut Task, topic: &str, offset: i64, timestamp: i64) {
     let value = Some(Bytes::from(format!("{topic}@{timestamp}")));
     let topic = topic.into();
-    let (key, headers) = (None, Vec::new());
+    let key = None;
+    let headers = Vec::new();
     task.add_record(InputRecord { topic, partition: 0, offset, timestamp, key, value, headers })
         .expect("taken");
 }

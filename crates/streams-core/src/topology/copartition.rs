@@ -46,11 +46,11 @@ fn merged(joins: impl Iterator<Item = Vec<Arc<str>>>) -> Vec<Vec<Arc<str>>> {
     for join in joins {
         let mut joined = Vec::new();
         add(&mut joined, join);
-        let place = joined.iter().find_map(|topic| places.get(topic).copied());
-        let place = place.unwrap_or_else(|| {
-            groups.push(Vec::new());
-            groups.len() - 1
-        });
+        let place =
+            joined.iter().find_map(|topic| places.get(topic).copied()).unwrap_or_else(|| {
+                groups.push(Vec::new());
+                groups.len() - 1
+            });
         for topic in &joined {
             if places.insert(Arc::clone(topic), place).is_none() {
                 topics.push(Arc::clone(topic));

@@ -14,7 +14,8 @@ impl Groups {
     }
 
     pub fn unite(&mut self, one: &str, other: &str) {
-        let (one, other) = (self.root(one).to_owned(), self.root(other).to_owned());
+        let one = self.root(one).to_owned();
+        let other = self.root(other).to_owned();
         self.parents.insert(one, other);
     }
 

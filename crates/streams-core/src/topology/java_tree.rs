@@ -24,7 +24,9 @@ struct Entry {
 impl TreeSet {
     /// Inserts a value unless it compares equal to an element on its search path.
     pub fn insert(&mut self, value: usize, order: impl Fn(usize, usize) -> Ordering) {
-        let (mut parent, mut side, mut next) = (None, 0, self.root);
+        let mut parent = None;
+        let mut side = 0;
+        let mut next = self.root;
         while let Some(place) = next {
             let entry = &self.entries[place];
             side = match order(value, entry.value) {
@@ -32,7 +34,8 @@ impl TreeSet {
                 Ordering::Greater => 1,
                 Ordering::Equal => return,
             };
-            (parent, next) = (next, entry.children[side]);
+            parent = next;
+            next = entry.children[side];
         }
         let new = self.entries.len();
         self.entries.push(Entry { value, parent, children: [None; 2], is_red: true });
@@ -101,7 +104,9 @@ impl TreeSet {
 
     /// Returns the values by in-order traversal.
     pub fn values(&self) -> Vec<usize> {
-        let (mut found, mut above, mut next) = (Vec::new(), Vec::new(), self.root);
+        let mut found = Vec::new();
+        let mut above = Vec::new();
+        let mut next = self.root;
         loop {
             while let Some(place) = next {
                 above.push(place);

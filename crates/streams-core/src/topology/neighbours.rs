@@ -24,7 +24,9 @@ pub(super) struct Neighbours<'a> {
 impl<'a> Neighbours<'a> {
     pub fn new(nodes: &'a [&'a NodeSpec]) -> Self {
         let none = vec![TreeSet::default(); nodes.len()];
-        let (below, parents, children) = (vec![Vec::new(); nodes.len()], none.clone(), none);
+        let below = vec![Vec::new(); nodes.len()];
+        let parents = none.clone();
+        let children = none;
         let mut connected = Self { nodes, below, parents, children };
         let mut named: Vec<(&str, usize)> =
             nodes.iter().map(|node| &node.name[..]).zip(0..).collect();

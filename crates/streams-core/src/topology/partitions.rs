@@ -313,8 +313,8 @@ mod tests {
             sinks: names(&[sink]),
             ..SubtopologyTopics::default()
         };
-        let (asking, answering) =
-            (reading(0, &["answers", "in"], "asked"), reading(1, &["asked"], "answers"));
+        let asking = reading(0, &["answers", "in"], "asked");
+        let answering = reading(1, &["asked"], "answers");
         let join = [asking, answering.clone()];
         let plan = TaskPlan::new(&join, &counts(&[("in", 4)])).expect("planned");
         assert!(plan.internal_topics.iter().all(|topic| topic.partitions == 4), "{plan:?}");

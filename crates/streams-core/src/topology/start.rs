@@ -180,9 +180,11 @@ impl Topology {
         // A node that names a parent twice gets each record twice.
         let times =
             |child: &NodeSpec| child.parents.iter().filter(|parent| **parent == node.name).count();
-        let children =
-            self.nodes.iter().flat_map(|child| vec![self.places[&child.name]; times(child)]);
-        let children = children.collect();
+        let children = self
+            .nodes
+            .iter()
+            .flat_map(|child| vec![self.places[&child.name]; times(child)])
+            .collect();
         Ok(Node { name: node.name[..].into(), role, children, stores: used })
     }
 

@@ -174,13 +174,15 @@ impl Topology {
                 }
             }
             let sources = nodes.iter().filter(|node| group.contains(&node.name));
-            let topics = sources.flat_map(|node| match &node.kind {
-                NodeKind::Source(SourceSpec { topics: TopicSelection::Topics(topics), .. }) => {
-                    &topics[..]
-                }
-                _ => &[],
-            });
-            let topics: BTreeSet<_> = topics.map(|topic| self.decorated(topic, config)).collect();
+            let topics: BTreeSet<_> = sources
+                .flat_map(|node| match &node.kind {
+                    NodeKind::Source(SourceSpec {
+                        topics: TopicSelection::Topics(topics), ..
+                    }) => &topics[..],
+                    _ => &[],
+                })
+                .map(|topic| self.decorated(topic, config))
+                .collect();
             if topics.len() > 1 {
                 found.copartitioned.push(topics);
             }

@@ -91,7 +91,8 @@ impl<K: Data, A: Data> CogroupedKStream<K, A> {
 impl<K: Data, A: Data, W> WindowedCogroupedKStream<K, A, W> {
     /// Sets an explicit name for the next operation, like Kafka's `Named`.
     pub fn named(&self, name: impl Into<String>) -> Self {
-        let (draft, key) = (self.draft.named(name), self.key.clone());
+        let draft = self.draft.named(name);
+        let key = self.key.clone();
         Self { draft, key, types: PhantomData }
     }
 }
@@ -137,7 +138,8 @@ impl<K: Data, A: Data> WindowedCogroupedKStream<K, A, SessionWindows> {
         merge: impl Fn(K::Ref<'_>, A::Ref<'_>, A::Ref<'_>) -> A + Send + Sync + 'static,
         options: Materialized,
     ) -> KTable<Windowed<K>, A::NonNull> {
-        let (first, merger) = (initializer(first), Some(merger::<K, A>(merge)));
+        let first = initializer(first);
+        let merger = Some(merger::<K, A>(merge));
         let options = stored(options, self.key.as_ref(), Some(&A::serde()));
         KTable::new(
             self.draft.then(|cogrouped, name| cogrouped.aggregate(first, merger, options, name)),

@@ -42,7 +42,8 @@ pub(super) fn row_mapper<K: Data, V: Data, R: Outcome<Value: Data>>(
     mapper: impl Fn(&mut StoreContext<'_>, K::Ref<'_>, Option<V::Ref<'_>>) -> R + Send + Sync + 'static,
 ) -> RowMapper {
     Arc::new(move |context, key, value| {
-        let (key, value) = (K::view(key)?, Option::<V>::view(value)?);
+        let key = K::view(key)?;
+        let value = Option::<V>::view(value)?;
         Ok(mapper(&mut StoreContext::new(context), key, value).outcome()?.into_value())
     })
 }

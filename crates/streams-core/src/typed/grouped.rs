@@ -71,7 +71,8 @@ impl<K: Data, V: Data> KGroupedStream<K, V> {
         adder: impl Fn(K::Ref<'_>, V::Ref<'_>, A) -> A + Send + Sync + 'static,
         options: Materialized,
     ) -> KTable<K, A::NonNull> {
-        let (first, adder) = (initializer(first), aggregator::<K, V, A>(adder));
+        let first = initializer(first);
+        let adder = aggregator::<K, V, A>(adder);
         let options = stored(options, None, Some(&A::serde()));
         KTable::new(self.draft.then(|grouped, name| grouped.aggregate(first, adder, options, name)))
     }
@@ -121,7 +122,8 @@ impl<K: Data, V: Data> KGroupedTable<K, V> {
         subtractor: impl Fn(V::Ref<'_>, V::Ref<'_>) -> V + Send + Sync + 'static,
         options: Materialized,
     ) -> KTable<K, V::NonNull> {
-        let (adder, subtractor) = (joiner::<V, V, V>(adder), joiner::<V, V, V>(subtractor));
+        let adder = joiner::<V, V, V>(adder);
+        let subtractor = joiner::<V, V, V>(subtractor);
         KTable::new(
             self.draft.then(|grouped, name| grouped.reduce(adder, subtractor, Some(options), name)),
         )
@@ -147,7 +149,8 @@ impl<K: Data, V: Data> KGroupedTable<K, V> {
         options: Materialized,
     ) -> KTable<K, A::NonNull> {
         let functions = (aggregator::<K, V, A>(adder), aggregator::<K, V, A>(subtractor));
-        let (first, options) = (initializer(first), stored(options, None, Some(&A::serde())));
+        let first = initializer(first);
+        let options = stored(options, None, Some(&A::serde()));
         KTable::new(
             self.draft.then(|grouped, name| grouped.aggregate(first, functions, options, name)),
         )

@@ -105,7 +105,8 @@ impl<K: Data, V: Data> KStream<K, V> {
     where
         R::Value: Data,
     {
-        let (selector, joiner) = (mapper::<K, V, R>(key), joiner::<V, T, W>(function));
+        let selector = mapper::<K, V, R>(key);
+        let joiner = joiner::<V, T, W>(function);
         KStream::new(self.draft.with(&table.draft, |(stream, table), name| {
             stream.join_global_table(table, selector, joiner, name)
         }))
@@ -121,7 +122,8 @@ impl<K: Data, V: Data> KStream<K, V> {
         let selector = mapper::<K, V, Option<L>>(key);
         let looked_up = selector.clone();
         let joiner: Combiner = Arc::new(move |key, value, row| {
-            let (own, other) = (key, looked_up(key, value)?);
+            let own = key;
+            let other = looked_up(key, value)?;
             let keys = (K::view(own)?, L::view(other.as_ref())?);
             Ok(joiner(keys.0, keys.1, V::view(value)?, T::view(row)?).into_value())
         });
@@ -140,7 +142,8 @@ impl<K: Data, V: Data> KStream<K, V> {
     where
         R::Value: Data,
     {
-        let (selector, joiner) = (mapper::<K, V, R>(key), joiner::<V, Option<T>, W>(function));
+        let selector = mapper::<K, V, R>(key);
+        let joiner = joiner::<V, Option<T>, W>(function);
         KStream::new(self.draft.with(&table.draft, |(stream, table), name| {
             stream.left_join_global_table(table, selector, joiner, name)
         }))
@@ -160,7 +163,8 @@ impl<K: Data, V: Data> KStream<K, V> {
         let selector = mapper::<K, V, Option<L>>(key);
         let looked_up = selector.clone();
         let joiner: Combiner = Arc::new(move |key, value, row| {
-            let (own, other) = (key, looked_up(key, value)?);
+            let own = key;
+            let other = looked_up(key, value)?;
             let keys = (K::view(own)?, Option::<L>::view(other.as_ref())?);
             Ok(joiner(keys.0, keys.1, V::view(value)?, Option::<T>::view(row)?).into_value())
         });

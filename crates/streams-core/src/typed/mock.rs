@@ -107,8 +107,14 @@ impl<K: Data, V: Data> MockProcessorContext<K, V> {
 
     /// Takes the records that were forwarded since the last call.
     pub fn forwarded(&mut self) -> Result<Vec<CapturedForward<K, V>>> {
-        let captured = self.untyped().state.captured.as_mut().map(std::mem::take);
-        let captured = captured.unwrap_or_default().into_iter();
+        let captured = self
+            .untyped()
+            .state
+            .captured
+            .as_mut()
+            .map(std::mem::take)
+            .unwrap_or_default()
+            .into_iter();
         let typed = captured
             .map(|(record, child)| Ok(CapturedForward { record: Record::checked(record)?, child }));
         typed.collect()

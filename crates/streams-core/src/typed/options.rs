@@ -29,7 +29,8 @@ pub fn timestamp_extractor<K: Data, V: Data>(
     function: impl Fn(K::Ref<'_>, V::Ref<'_>, i64) -> i64 + Send + Sync + 'static,
 ) -> TimestampExtractorRef {
     Arc::new(Extractor(move |record: &ConsumedRecord| {
-        let (key, value) = (K::view(record.key.as_ref())?, V::view(record.value.as_ref())?);
+        let key = K::view(record.key.as_ref())?;
+        let value = V::view(record.value.as_ref())?;
         Ok(function(key, value, record.timestamp))
     }))
 }

@@ -128,7 +128,9 @@ impl<K: Data, V: Data> KeyValueStore<'_, K, V> {
 
     /// Sets the value of `key` only if it is absent. Returns the existing value, if any.
     pub fn put_if_absent(&mut self, key: K::Ref<'_>, value: V) -> Result<Option<V>> {
-        let (key, value, timestamp) = (key_of::<K>(key)?, value.into_value(), now(&self.context));
+        let key = key_of::<K>(key)?;
+        let value = value.into_value();
+        let timestamp = now(&self.context);
         let found = self.untyped().put_if_absent(&key, value.as_ref(), timestamp)?;
         found.map(value_of).transpose()
     }
@@ -149,7 +151,8 @@ impl<K: Data, V: Data> KeyValueStore<'_, K, V> {
         from: Option<K::Ref<'_>>,
         to: Option<K::Ref<'_>>,
     ) -> Result<Vec<(K, ValueAndTimestamp<V>)>> {
-        let (from, to) = (from.map(key_of::<K>).transpose()?, to.map(key_of::<K>).transpose()?);
+        let from = from.map(key_of::<K>).transpose()?;
+        let to = to.map(key_of::<K>).transpose()?;
         let rows = self.untyped().range(from.as_ref(), to.as_ref())?.into_iter();
         rows.map(|(key, row)| Ok((K::from_value(Some(key))?, stamped(row)?))).collect()
     }
@@ -170,7 +173,8 @@ impl<K: Data, V: Data> KeyValueStore<'_, K, V> {
         from: Option<K::Ref<'_>>,
         to: Option<K::Ref<'_>>,
     ) -> Result<Vec<(K, V)>> {
-        let (from, to) = (from.map(key_of::<K>).transpose()?, to.map(key_of::<K>).transpose()?);
+        let from = from.map(key_of::<K>).transpose()?;
+        let to = to.map(key_of::<K>).transpose()?;
         self.untyped().range(from.as_ref(), to.as_ref())?.into_iter().map(pair).collect()
     }
 
@@ -241,7 +245,9 @@ impl<K: Data, V: Data> VersionedKeyValueStore<'_, K, V> {
 impl<K: Data, V: Data> WindowStore<'_, K, V> {
     /// Sets the value of `key` in the window that starts at `window_start`.
     pub fn put(&mut self, key: K::Ref<'_>, value: V, window_start: i64) -> Result<()> {
-        let (key, value, timestamp) = (key_of::<K>(key)?, value.into_value(), now(&self.context));
+        let key = key_of::<K>(key)?;
+        let value = value.into_value();
+        let timestamp = now(&self.context);
         self.untyped().put(&key, value.as_ref(), timestamp, window_start)
     }
 

@@ -149,7 +149,8 @@ impl<K: Data, V: Data> KStream<K, V> {
         self.draft.then(|stream, name| {
             let label = printed.label.unwrap_or_else(|| stream.name().to_owned());
             let action: Action = Arc::new(move |key, value| {
-                let (key, value) = (K::view(key)?, V::view(value)?);
+                let key = K::view(key)?;
+                let value = V::view(value)?;
                 (printed.write)(&format!("[{label}]: {key:?}, {value:?}"));
                 Ok(())
             });

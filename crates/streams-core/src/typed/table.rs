@@ -148,7 +148,8 @@ impl<K: Data, V: Data> KTable<K, V> {
         mapper: impl Fn(V::Ref<'_>) -> R + Send + Sync + 'static,
         options: Materialized,
     ) -> KTable<K, <R::Value as Data>::NonNull> {
-        let (mapper, value) = (value_mapper::<V, R>(mapper), R::Value::serde());
+        let mapper = value_mapper::<V, R>(mapper);
+        let value = R::Value::serde();
         KTable::new(self.draft.then(|table, name| {
             table.map_values(mapper, stored(options, table.key.as_ref(), Some(&value)), name)
         }))
@@ -189,7 +190,8 @@ impl<K: Data, V: Data> KTable<K, V> {
         stores: &[&str],
         options: Materialized,
     ) -> KTable<K, <R::Value as Data>::NonNull> {
-        let (mapper, value) = (row_mapper::<K, V, R>(function), R::Value::serde());
+        let mapper = row_mapper::<K, V, R>(function);
+        let value = R::Value::serde();
         KTable::new(self.draft.then(|table, name| {
             let options = stored(options, table.key.as_ref(), Some(&value));
             table.transform_values(mapper, stores, options, name)

@@ -100,7 +100,8 @@ impl<K: Data, V: Data, W: SeparateWindows> WindowedKStream<K, V, W> {
         adder: impl Fn(K::Ref<'_>, V::Ref<'_>, A) -> A + Send + Sync + 'static,
         options: Materialized,
     ) -> KTable<Windowed<K>, A::NonNull> {
-        let (first, adder) = (initializer(first), aggregator::<K, V, A>(adder));
+        let first = initializer(first);
+        let adder = aggregator::<K, V, A>(adder);
         let options = stored(options, None, Some(&A::serde()));
         KTable::new(
             self.draft.then(|windowed, name| windowed.aggregate(first, adder, None, options, name)),
@@ -128,9 +129,10 @@ impl<K: Data, V: Data> SessionWindowedKStream<K, V> {
         merge: impl Fn(K::Ref<'_>, A::Ref<'_>, A::Ref<'_>) -> A + Send + Sync + 'static,
         options: Materialized,
     ) -> KTable<Windowed<K>, A::NonNull> {
-        let (first, adder) = (initializer(first), aggregator::<K, V, A>(adder));
-        let (merger, options) =
-            (Some(merger::<K, A>(merge)), stored(options, None, Some(&A::serde())));
+        let first = initializer(first);
+        let adder = aggregator::<K, V, A>(adder);
+        let merger = Some(merger::<K, A>(merge));
+        let options = stored(options, None, Some(&A::serde()));
         KTable::new(
             self.draft
                 .then(|windowed, name| windowed.aggregate(first, adder, merger, options, name)),

@@ -95,7 +95,9 @@ impl Writer {
 /// are written with the first part.
 pub async fn judged(settings: &Settings<'_>) -> Result<(), Error> {
     let number = |name| settings.number(name);
-    let (records, part, parts) = (number("records"), number("part"), number("parts"));
+    let records = number("records");
+    let part = number("part");
+    let parts = number("parts");
     let seed = number("seed").wrapping_mul(31).wrapping_add(part);
     let mut draw = Draw(seed.cast_unsigned().wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
     let customers = (records / 200).max(10);
@@ -141,7 +143,8 @@ pub async fn judged(settings: &Settings<'_>) -> Result<(), Error> {
 /// Writes `records` records with `keys` distinct keys and 100-byte values to a topic, in timestamp
 /// order.
 pub async fn plain(topic: &str, settings: &Settings<'_>) -> Result<(), Error> {
-    let (records, keys) = (settings.number("records"), settings.number("keys"));
+    let records = settings.number("records");
+    let keys = settings.number("keys");
     let base = settings.number("base");
     let mut writer = Writer::new(settings)?;
     for record in 0..records {

@@ -38,8 +38,8 @@ fn lines(topology: &GroupTopology) -> Vec<String> {
     };
     let mut lines = Vec::new();
     for part in &topology.subtopologies {
-        let (sources, sinks) =
-            (part.source_topics.join(", "), part.repartition_sink_topics.join(", "));
+        let sources = part.source_topics.join(", ");
+        let sinks = part.repartition_sink_topics.join(", ");
         lines.push(format!("{} reads [{sources}] writes [{sinks}]", part.subtopology_id));
         lines.extend(part.repartition_source_topics.iter().map(|one| topic("repartition", one)));
         lines.extend(part.state_changelog_topics.iter().map(|one| topic("changelog", one)));

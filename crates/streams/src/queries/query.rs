@@ -59,9 +59,10 @@ impl<K: Data, V: Data> KeyQuery<K, V> {
 
     fn row(&self, context: ProcessorContext<'_>, store: &str) -> Result<Option<Stamped<V>>> {
         let mut store = KeyValueStore::<K, V>::open(context, store)?;
-        match self.skips_cache {
-            true => store.get_uncached(self.key.view()?),
-            false => store.get_with_timestamp(self.key.view()?),
+        if self.skips_cache {
+            store.get_uncached(self.key.view()?)
+        } else {
+            store.get_with_timestamp(self.key.view()?)
         }
     }
 }
@@ -111,7 +112,8 @@ pub struct TimestampedRangeQuery<K, V>(RangeQuery<K, V>);
 impl<K: Data, V: Data> RangeQuery<K, V> {
     /// Queries the keys between `from` and `to`, inclusive. `None` means unbounded.
     pub fn with_range(from: Option<K>, to: Option<K>) -> Self {
-        let (from, to) = (from.map(Key::new), to.map(Key::new));
+        let from = from.map(Key::new);
+        let to = to.map(Key::new);
         Self { from, to, is_descending: false, value: PhantomData }
     }
 

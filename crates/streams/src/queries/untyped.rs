@@ -61,7 +61,8 @@ pub struct StoreIterator<T> {
 impl<T> StoreIterator<T> {
     fn new(store: &ReadOnlyStore, read: ReadBatch<T>) -> Result<Self> {
         let partitions = store.partitions()?.into_iter().rev().collect();
-        let (cursor, batch) = (Cursor::default(), Vec::new().into_iter());
+        let cursor = Cursor::default();
+        let batch = Vec::new().into_iter();
         Ok(Self { store: store.clone(), read, partitions, cursor, batch })
     }
 
@@ -73,7 +74,8 @@ impl<T> StoreIterator<T> {
         }
         while let Some(partition) = self.partitions.last() {
             self.store.parameters.partition = Some(*partition);
-            let (read, cursor) = (self.read, &mut self.cursor);
+            let read = self.read;
+            let cursor = &mut self.cursor;
             let rows = self.store.all_of(|context, name| read(context, name, cursor));
             if self.cursor.has_ended() {
                 self.partitions.pop();

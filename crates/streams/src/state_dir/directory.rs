@@ -203,7 +203,8 @@ mod tests {
     #[test]
     fn instances_that_start_again_keep_their_process_id() {
         let folder = tempfile::tempdir().expect("a folder");
-        let (first, second) = (Uuid::from_bytes([7; 16]), Uuid::from_bytes([9; 16]));
+        let first = Uuid::from_bytes([7; 16]);
+        let second = Uuid::from_bytes([9; 16]);
         let directory = StateDirectory::open(folder.path(), "app", first).expect("opened");
         assert_eq!(directory.process_id, first);
         let refused = StateDirectory::open(folder.path(), "app", second).err().expect("locked");
@@ -218,7 +219,8 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let directory =
             StateDirectory::open(folder.path(), "app", Uuid::from_bytes([1; 16])).expect("opened");
-        let (used, left) = (TaskId::new(0, 1), TaskId::new(0, 2));
+        let used = TaskId::new(0, 1);
+        let left = TaskId::new(0, 2);
         let state = TaskState::open(&directory.of_task(used), &["counts".into()]).expect("opened");
         drop(TaskState::open(&directory.of_task(left), &["counts".into()]).expect("opened"));
         directory.clean(Duration::from_secs(3600));

@@ -80,9 +80,12 @@ impl TaskState {
             let positions = keyspace(POSITIONS)?;
             let is_new = |store: &&Arc<str>| !database.keyspace_exists(store);
             let new_stores = stores.iter().filter(is_new).cloned().collect();
-            let stores = stores.iter().map(|store| Ok((Arc::clone(store), keyspace(store)?)));
-            let stores = stores.collect::<fjall::Result<_>>()?;
-            let (folder, offset_sum) = (folder.to_owned(), Mutex::new((0, Instant::now())));
+            let stores = stores
+                .iter()
+                .map(|store| Ok((Arc::clone(store), keyspace(store)?)))
+                .collect::<fjall::Result<_>>()?;
+            let folder = folder.to_owned();
+            let offset_sum = Mutex::new((0, Instant::now()));
             Ok(Self { folder, offset_sum, database, stores, new_stores, positions })
         };
         open().map_err(|error| match error {

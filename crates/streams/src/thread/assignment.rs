@@ -51,9 +51,10 @@ impl Worker<'_> {
         self.waits_for_state = false;
         let mut begun = Vec::new();
         for (id, partitions) in active {
-            let partitions = partitions.into_iter();
-            let partitions =
-                partitions.map(|(topic, partition)| TopicPartition { topic, partition }).collect();
+            let partitions = partitions
+                .into_iter()
+                .map(|(topic, partition)| TopicPartition { topic, partition })
+                .collect();
             match present.get(&id) {
                 None => {
                     let created = self.create(id, partitions, Role::Restoring).await?;
@@ -159,9 +160,11 @@ impl Worker<'_> {
         is_new: impl Fn(&TopicPartition) -> bool,
     ) -> Result<()> {
         let assigned: BTreeSet<_> = self.consumer.assignment().into_iter().collect();
-        let new =
-            partitions.iter().filter(|partition| assigned.contains(partition) && is_new(partition));
-        let new: Vec<_> = new.cloned().collect();
+        let new: Vec<_> = partitions
+            .iter()
+            .filter(|partition| assigned.contains(partition) && is_new(partition))
+            .cloned()
+            .collect();
         self.consumer.seek_to_beginning(&new).map_err(|error| failed(&error))?;
         let mut offsets = Vec::new();
         for partition in partitions {
@@ -247,8 +250,8 @@ impl Worker<'_> {
         if partitions.is_empty() {
             return Ok(Vec::new());
         }
-        let committed = self.consumer.committed(&partitions).await;
-        let committed = committed.map_err(|error| failed(&error))?.into_iter();
+        let committed =
+            self.consumer.committed(&partitions).await.map_err(|error| failed(&error))?.into_iter();
         Ok(committed.filter_map(|(partition, offset)| Some((partition, offset?))).collect())
     }
 
@@ -257,8 +260,8 @@ impl Worker<'_> {
         &mut self,
         changelogs: &BTreeMap<Arc<str>, TopicPartition>,
     ) -> Result<Positions> {
-        let read = changelogs.values().filter(|partition| self.reads(partition));
-        let read: Vec<_> = read.cloned().collect();
+        let read: Vec<_> =
+            changelogs.values().filter(|partition| self.reads(partition)).cloned().collect();
         let mut limits: Positions = read.iter().map(|partition| (partition.clone(), 0)).collect();
         let committed = self.committed(read).await?.into_iter();
         limits.extend(committed.map(|(partition, committed)| (partition, committed.offset)));
@@ -287,9 +290,10 @@ impl Worker<'_> {
         let delete = || {
             let is_deleted = directory.delete(&id.to_string(), Duration::ZERO);
             // If the state is locked, another thread has opened it in the meantime.
-            match !is_deleted && TaskState::lock(&folder).is_some() {
-                true => Err(streams(format!("the local state of task {id} cannot be deleted"))),
-                false => Ok(()),
+            if !is_deleted && TaskState::lock(&folder).is_some() {
+                Err(streams(format!("the local state of task {id} cannot be deleted")))
+            } else {
+                Ok(())
             }
         };
         let can_be_restored = stores.iter().all(|store| changelogs.contains_key(store));
@@ -335,13 +339,21 @@ impl Worker<'_> {
         changelogs: &BTreeMap<Arc<str>, TopicPartition>,
         stores: &[Arc<str>],
     ) -> Result<TopicIds> {
-        let topics = stores.iter().filter_map(|store| changelogs.get(store));
-        let topics: Vec<&str> = topics.map(|changelog| &*changelog.topic).collect();
+        let topics: Vec<&str> = stores
+            .iter()
+            .filter_map(|store| changelogs.get(store))
+            .map(|changelog| &*changelog.topic)
+            .collect();
         if topics.is_empty() {
             return Ok(TopicIds::new());
         }
-        let image = self.application.admin.cluster().metadata_of(&topics).await;
-        let image = image.map_err(|error| failed(&error))?;
+        let image = self
+            .application
+            .admin
+            .cluster()
+            .metadata_of(&topics)
+            .await
+            .map_err(|error| failed(&error))?;
         let known = topics.iter().filter_map(|topic| image.topic(topic));
         let ids = known.map(|topic| (Arc::clone(&topic.name), topic.topic_id));
         Ok(ids.filter(|(_, id)| *id != Uuid::ZERO).collect())
@@ -351,13 +363,11 @@ impl Worker<'_> {
     pub async fn restore(&mut self) -> Result<()> {
         if !self.restorer.is_idle() {
             let meters = &self.handle.meters;
-            let activity = match self.restorer.is_urgent() {
-                true => &meters.restore,
-                false => &meters.update,
-            };
+            let activity = if self.restorer.is_urgent() { &meters.restore } else { &meters.update };
             let begun = Instant::now();
             let records = self.restorer.step(&self.shared.tasks).await?;
-            let (saving, now) = (self.restorer.take_saving_time(), self.now());
+            let saving = self.restorer.take_saving_time();
+            let now = self.now();
             activity.record(1, records, begun.elapsed().saturating_sub(saving), now);
             if records > 0 {
                 self.task_timeout.clear();

@@ -25,8 +25,11 @@ impl Worker<'_> {
     /// Records the end offsets of newly assigned partitions.
     pub async fn add_backlog(&mut self, partitions: &[TopicPartition]) {
         let image = self.consumer.cluster().metadata();
-        let partitions = partitions.iter().filter(|partition| image.leader(partition).is_ok());
-        let partitions: Vec<_> = partitions.cloned().collect();
+        let partitions: Vec<_> = partitions
+            .iter()
+            .filter(|partition| image.leader(partition).is_ok())
+            .cloned()
+            .collect();
         if partitions.is_empty() {
             return;
         }

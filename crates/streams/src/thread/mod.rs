@@ -92,7 +92,8 @@ impl ThreadHandle {
         let name = format!("{}-StreamThread-{index}", application.client_id);
         let thread = Arc::new(Self::new(name, index, application.admin.cluster().now_ms()));
         threads.push(Arc::clone(&thread));
-        let (application, running) = (Arc::clone(application), Arc::clone(&thread));
+        let application = Arc::clone(application);
+        let running = Arc::clone(&thread);
         let run = move || {
             Scope::Service.adopt_thread();
             let work = || application.runtime.block_on(worker::run(&application, &running));
@@ -176,7 +177,10 @@ impl ThreadHandle {
 
 /// Converts a panic in user code to an error.
 fn panicked(panic: Box<dyn Any + Send>) -> Result<()> {
-    let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
-    let text = text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_default();
+    let text = panic
+        .downcast_ref::<&str>()
+        .map(|text| (*text).to_owned())
+        .or_else(|| panic.downcast_ref::<String>().cloned())
+        .unwrap_or_default();
     Err(streams(format!("a stream thread has panicked: {text}")))
 }

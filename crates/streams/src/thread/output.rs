@@ -133,11 +133,11 @@ impl Output {
             }
             (partition, _) => partition,
         };
-        let headers = record
+        let headers: Vec<_> = record
             .headers
             .iter()
-            .map(|(key, value)| HeaderView { key: key.as_bytes(), value: value.as_deref() });
-        let headers: Vec<_> = headers.collect();
+            .map(|(key, value)| HeaderView { key: key.as_bytes(), value: value.as_deref() })
+            .collect();
         let sent = RecordRef {
             topic: &record.topic,
             partition,
@@ -168,7 +168,8 @@ impl Output {
                 Some(other) => delivery = other,
             }
         }
-        let (record, is_dead_letter) = (None, false);
+        let record = None;
+        let is_dead_letter = false;
         self.deliveries.push_back(Sent { delivery, is_placed, record, is_dead_letter });
     }
 

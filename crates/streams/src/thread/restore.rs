@@ -58,7 +58,9 @@ pub(super) struct Restorer {
 impl Restorer {
     pub fn new(config: ConsumerConfig, application: Arc<Application>) -> Result<Self> {
         let consumer = Consumer::new(config).map_err(|error| failed(&error))?;
-        let (changelogs, saved_at, saving) = (BTreeMap::new(), Instant::now(), Duration::ZERO);
+        let changelogs = BTreeMap::new();
+        let saved_at = Instant::now();
+        let saving = Duration::ZERO;
         Ok(Self { consumer, changelogs, saved_at, saving, application })
     }
 
@@ -90,7 +92,8 @@ impl Restorer {
             }
             let limit = limits.get(partition).copied();
             let end = Some(limit.unwrap_or(end).max(start));
-            let (partition, store) = (partition.clone(), Arc::clone(store));
+            let partition = partition.clone();
+            let store = Arc::clone(store);
             let is_source = limit.is_some();
             found.push(Changelog { partition, store, start, end, is_source, records: 0 });
         }
@@ -102,7 +105,8 @@ impl Restorer {
     async fn find_leaders(&self, changelogs: &[TopicPartition]) -> Result<()> {
         let topics: BTreeSet<&str> = changelogs.iter().map(|changelog| &*changelog.topic).collect();
         let topics: Vec<&str> = topics.into_iter().collect();
-        let (own, reader) = (self.application.admin.cluster(), self.consumer.cluster());
+        let own = self.application.admin.cluster();
+        let reader = self.consumer.cluster();
         let found = future::try_join(
             own.metadata_from_several(&topics),
             reader.metadata_from_several(&topics),
@@ -153,15 +157,20 @@ impl Restorer {
 
     /// Promotes a standby task to active by bounding its changelogs at their current end offsets.
     pub async fn finish(&mut self, task: TaskId) -> Result<()> {
-        let own = self.changelogs.values().filter(|(owner, _)| *owner == task);
-        let own: Vec<_> = own.map(|(_, part)| part.partition.clone()).collect();
+        let own: Vec<_> = self
+            .changelogs
+            .values()
+            .filter(|(owner, _)| *owner == task)
+            .map(|(_, part)| part.partition.clone())
+            .collect();
         if own.is_empty() {
             return Ok(());
         }
         self.find_leaders(&own).await?;
         for (partition, end) in self.offsets(&own, OffsetSpec::Latest).await? {
             let Some((_, part)) = self.changelogs.get_mut(&partition) else { continue };
-            (part.end, part.records) = (Some(end), 0);
+            part.end = Some(end);
+            part.records = 0;
             let part = part.clone();
             self.application.listeners.standby(|listener| {
                 listener.on_update_suspended(&partition, &part.store, SuspendReason::Promoted);
@@ -312,7 +321,8 @@ impl Restorer {
     fn tell_taken(&mut self, partition: &TopicPartition, next: i64, records: u64) {
         let Some((_, part)) = self.changelogs.get_mut(partition) else { return };
         part.records += records;
-        let (store, listeners) = (&part.store, &self.application.listeners);
+        let store = &part.store;
+        let listeners = &self.application.listeners;
         match part.end {
             Some(_) => listeners
                 .restore(|listener| listener.on_batch_restored(partition, store, next, records)),

@@ -116,7 +116,8 @@ pub(super) async fn heartbeat(
 impl Worker<'_> {
     /// Starts joining the group, reporting the offsets of the instance's local state.
     pub fn join_streams_group(&mut self) -> Result<()> {
-        let (config, offsets) = (group_member::config(self.application)?, self.task_offsets());
+        let config = group_member::config(self.application)?;
+        let offsets = self.task_offsets();
         let group = self.group();
         group.progress = Progress::default();
         group.member.join(config, offsets);
@@ -185,8 +186,11 @@ impl Worker<'_> {
             }
         }
         let image = cluster.metadata();
-        let known = active.iter().map(|(id, part)| (*id, partitions_of(*id, part, &image)));
-        let known: BTreeMap<_, _> = known.filter(|(_, read)| !read.is_empty()).collect();
+        let known: BTreeMap<_, _> = active
+            .iter()
+            .map(|(id, part)| (*id, partitions_of(*id, part, &image)))
+            .filter(|(_, read)| !read.is_empty())
+            .collect();
         let is_complete = known.len() == active.len();
         Ok((AssignedTasks { active: known, standby }, is_complete))
     }
@@ -199,9 +203,13 @@ impl Worker<'_> {
             standby = %names(tasks.standby.iter()),
             "the group has assigned tasks"
         );
-        let partitions = tasks.active.values().flatten().cloned();
-        let partitions: BTreeSet<_> =
-            partitions.map(|(topic, partition)| TopicPartition { topic, partition }).collect();
+        let partitions: BTreeSet<_> = tasks
+            .active
+            .values()
+            .flatten()
+            .cloned()
+            .map(|(topic, partition)| TopicPartition { topic, partition })
+            .collect();
         let mut revoked = self.consumer.assignment();
         revoked.retain(|partition| !partitions.contains(partition));
         if !revoked.is_empty() {
@@ -218,7 +226,8 @@ impl Worker<'_> {
 
     /// Logs new statuses and fails on unrecoverable ones. Returns true if all topics exist.
     fn check_statuses(&mut self, view: &StreamsGroupView) -> Result<bool> {
-        let (application, handle) = (self.application, self.handle);
+        let application = self.application;
+        let handle = self.handle;
         let progress = &mut self.group().progress;
         let thread = handle.name();
         for (status, detail) in view.statuses.iter().filter(|one| !progress.statuses.contains(one))
@@ -301,7 +310,8 @@ fn partitions_of(id: TaskId, part: &SubtopologyTopics, image: &MetadataImage) ->
 
 /// Converts tasks and endpoints to the classic protocol's assignment format.
 fn received(tasks: &AssignedTasks, view: &StreamsGroupView) -> ReceivedAssignment {
-    let (mut partitions, mut info) = (Vec::new(), AssignmentInfo::default());
+    let mut partitions = Vec::new();
+    let mut info = AssignmentInfo::default();
     for (id, read) in &tasks.active {
         partitions.extend_from_slice(read);
         info.active_tasks.extend(read.iter().map(|_| *id));

@@ -154,7 +154,8 @@ impl LocalTask {
             }
         }
         if !renewed.is_empty() {
-            let (all, ids) = (self.partitions.clone(), self.topic_ids.clone());
+            let all = self.partitions.clone();
+            let ids = self.topic_ids.clone();
             self.read(all.iter().filter(|one| !renewed.contains(one)).cloned().collect());
             self.read(all);
             self.topic_ids = ids;
@@ -214,7 +215,8 @@ impl LocalTask {
     pub fn save(&mut self, positions: &Positions) -> Result<()> {
         self.advance(positions);
         let Some(state) = &self.state else { return Ok(()) };
-        let (mut changes, mut written) = (Vec::new(), Positions::new());
+        let mut changes = Vec::new();
+        let mut written = Positions::new();
         for store in self.task.stores_on_disk() {
             let changed = self.task.take_changes(&store)?;
             let position =
@@ -479,8 +481,7 @@ impl Tasks {
     /// Flushes a task's caches. Returns the resulting records and the offsets to commit.
     pub fn prepare_commit(&mut self, id: TaskId) -> Result<(Vec<ProducerRecord>, CommitOffsets)> {
         let Some(task) = self.tasks.get_mut(&id) else { return Ok(Default::default()) };
-        let processed = task.task.commit()?;
-        let processed = processed.into_iter();
+        let processed = task.task.commit()?.into_iter();
         task.offsets.extend(
             processed
                 .map(|((topic, partition), offset)| (TopicPartition { topic, partition }, offset)),

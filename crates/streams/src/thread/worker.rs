@@ -225,12 +225,13 @@ impl<'a> Worker<'a> {
 
     async fn work(&mut self) -> Result<()> {
         while !self.handle.is_stopping() {
-            let outcome = match self.must_join {
-                true => tokio::select! {
+            let outcome = if self.must_join {
+                tokio::select! {
                     () = self.handle.stop.notified() => return Ok(()),
                     outcome = self.join() => outcome,
-                },
-                false => self.run_once().await,
+                }
+            } else {
+                self.run_once().await
             };
             let Err(error) = outcome else { continue };
             self.application.hinder(Some(&error));
@@ -591,9 +592,10 @@ impl<'a> Worker<'a> {
             let leaving = group.close(self.application.remains_in_group());
             let _ = tokio::time::timeout(CLOSE_TIMEOUT, leaving).await;
         }
-        let closed = match self.application.remains_in_group() {
-            true => self.consumer.close_and_remain_in_group(CLOSE_TIMEOUT).await,
-            false => self.consumer.close(CLOSE_TIMEOUT).await,
+        let closed = if self.application.remains_in_group() {
+            self.consumer.close_and_remain_in_group(CLOSE_TIMEOUT).await
+        } else {
+            self.consumer.close(CLOSE_TIMEOUT).await
         };
         if let Err(error) = closed {
             tracing::warn!(thread = self.handle.name(), %error, "the consumer did not close cleanly");
@@ -608,8 +610,9 @@ fn beginnings(
     application: &Application,
     subtopologies: &[SubtopologyTopics],
 ) -> impl Fn(&str) -> Option<OffsetReset> + Send + Sync + 'static {
-    let own = subtopologies.iter().flat_map(|part| part.repartitions.keys().cloned());
-    let (own, topology): (BTreeSet<Arc<str>>, _) = (own.collect(), application.topology.clone());
+    let own: BTreeSet<Arc<str>> =
+        subtopologies.iter().flat_map(|part| part.repartitions.keys().cloned()).collect();
+    let topology = application.topology.clone();
     move |topic| match topology.first_offset(topic) {
         _ if own.contains(topic) => Some(OffsetReset::Earliest),
         Ok(Some(FirstOffset::Age(age))) => Some(OffsetReset::ByDuration(age)),

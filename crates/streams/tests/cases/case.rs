@@ -82,9 +82,13 @@ pub fn difference_with_partitions(case: &Json) -> Result<Option<String>> {
     let topics = &case["topics"];
     let config = config(case);
     let topology = Steps::new(topics, &config)?.build(&case["steps"])?;
-    let inputs =
-        case["input"].as_array().into_iter().flatten().filter(|input| input["advance"].is_null());
-    let inputs = inputs.map(|input| record(topics, input)).collect::<Result<Vec<_>>>()?;
+    let inputs = case["input"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter(|input| input["advance"].is_null())
+        .map(|input| record(topics, input))
+        .collect::<Result<Vec<_>>>()?;
     Ok(partitioned::compare(&topology, &config, &inputs, |result| result).err())
 }
 

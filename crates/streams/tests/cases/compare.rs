@@ -24,10 +24,14 @@ fn differ(path: &str, kafka: &Json, ours: &Json) -> Option<String> {
     match (kafka, ours) {
         (Json::Object(left), Json::Object(right)) => {
             // Compare the error first, since it explains any missing results.
-            let names = ["error"].into_iter().map(str::to_owned);
-            let names = names.chain(left.keys().cloned()).chain(right.keys().cloned());
+            let names = ["error"]
+                .into_iter()
+                .map(str::to_owned)
+                .chain(left.keys().cloned())
+                .chain(right.keys().cloned());
             let part = |name: String| {
-                let (left, right) = (left.get(&name), right.get(&name));
+                let left = left.get(&name);
+                let right = right.get(&name);
                 differ(
                     &format!("{path}/{name}"),
                     left.unwrap_or(&Json::Null),
@@ -38,7 +42,8 @@ fn differ(path: &str, kafka: &Json, ours: &Json) -> Option<String> {
         }
         (Json::Array(left), Json::Array(right)) => {
             let part = |index: usize| {
-                let (left, right) = (left.get(index), right.get(index));
+                let left = left.get(index);
+                let right = right.get(index);
                 let path = format!("{path}/{index}");
                 differ(&path, left.unwrap_or(&Json::Null), right.unwrap_or(&Json::Null))
             };

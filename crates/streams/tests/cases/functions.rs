@@ -208,7 +208,8 @@ pub fn combine(
         "list" if a.is_none() || text(a).is_empty() => string(text(b)),
         "list" => string(format!("{},{}", text(a), text(b))),
         "unlist" => {
-            let (list, gone) = (text(a), text(b));
+            let list = text(a);
+            let gone = text(b);
             let mut pieces: Vec<_> = list.split(',').collect();
             if let Some(at) = pieces.iter().position(|piece| *piece == gone) {
                 pieces.remove(at);

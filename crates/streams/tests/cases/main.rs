@@ -31,7 +31,8 @@ fn main() -> ExitCode {
     let mut files = Vec::new();
     find(&folder, &mut files);
     files.sort();
-    let (mut passed, mut failed) = (0, 0);
+    let mut passed = 0;
+    let mut failed = 0;
     let mut compared = 0;
     for file in files {
         let name = file.strip_prefix(&folder).unwrap_or(&file).display().to_string();

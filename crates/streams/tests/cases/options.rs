@@ -147,7 +147,8 @@ pub fn aggregate_store(step: &Json) -> Result<Option<Materialized>> {
 }
 
 pub fn store_builder(store: &Json) -> Result<StoreBuilder> {
-    let (key, value) = (serde(store, "key_serde"), serde(store, "value_serde"));
+    let key = serde(store, "key_serde");
+    let value = serde(store, "value_serde");
     let mut builder = if store["timestamped"] == true {
         Stores::timestamped_store_builder(supplier(store)?, key, value)
     } else {

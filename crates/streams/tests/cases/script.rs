@@ -110,8 +110,9 @@ impl Script {
         let timestamp = time(value(action, "timestamp", scope)?)?;
         if let Some(record) = &self.fixed {
             let mut record = record.clone();
-            (record.value, record.timestamp, record.headers) =
-                (content, timestamp, headers.clone());
+            record.value = content;
+            record.timestamp = timestamp;
+            record.headers = headers.clone();
             return record.forward(context);
         }
         let record = Record { key, value: content, timestamp, headers: headers.clone() };
@@ -127,7 +128,8 @@ impl Script {
             Some("STREAM_TIME") => PunctuationType::StreamTime,
             _ => PunctuationType::WallClockTime,
         };
-        let (script, actions) = (self.clone(), action["punctuate"].clone());
+        let script = self.clone();
+        let actions = action["punctuate"].clone();
         let punctuator = Box::new(move |context: &mut ProcessorContext<'_>, timestamp: i64| {
             let mut scope = scope(None, None);
             scope.insert("timestamp".to_owned(), Some(Value::new(timestamp)));
@@ -182,8 +184,10 @@ impl FixedKeyProcessor for Script {
         record: FixedKeyRecord,
     ) -> Result<()> {
         self.fixed = Some(record.clone());
-        let (key, headers) = (record.key().cloned(), record.headers);
-        let (value, timestamp) = (record.value, record.timestamp);
+        let key = record.key().cloned();
+        let headers = record.headers;
+        let value = record.value;
+        let timestamp = record.timestamp;
         self.start(context, "process", &Record { key, value, timestamp, headers })
     }
 }
@@ -302,7 +306,8 @@ fn entries(
         Some(expression) => evaluate(expression.as_str().expect("an expression"), scope),
         None => Ok(None),
     };
-    let (from, to) = (bound("from")?, bound("to")?);
+    let from = bound("from")?;
+    let to = bound("to")?;
     let key_of = || key.clone().ok_or_else(|| null("key"));
     let row = |(key, row): (Value, Row)| (key, of_row(Some(row)));
     let windowed = |(key, row): (WindowedKey, Row)| (Value::new(key), of_row(Some(row)));
@@ -318,7 +323,9 @@ fn entries(
                     store.fetch_all(time(from)?, time(to)?)?.into_iter().map(windowed).collect()
                 }
                 _ => {
-                    let (key, from, to) = (key_of()?, time(from)?, time(to)?);
+                    let key = key_of()?;
+                    let from = time(from)?;
+                    let to = time(to)?;
                     let found = match by {
                         "fetch" => store.fetch_range(&key, from, to)?,
                         _ => store.backward_fetch_range(&key, from, to)?,
@@ -328,7 +335,8 @@ fn entries(
             }
         }
         Kind::Sessions => {
-            let (key, mut store) = (key_of()?, context.session_store(name)?);
+            let key = key_of()?;
+            let mut store = context.session_store(name)?;
             let (from, to) = match by {
                 "findSessions" | "backwardFindSessions" => (time(from)?, time(to)?),
                 _ => (0, i64::MAX),

@@ -125,7 +125,8 @@ impl<'a> Steps<'a> {
     }
 
     fn start(&mut self, step: &Json, op: &str) -> Result<Built> {
-        let (builder, consumed) = (&self.builder, consumed(self.topics, step));
+        let builder = &self.builder;
+        let consumed = consumed(self.topics, step);
         let topic = text(step, "topic").unwrap_or_default();
         Ok(match op {
             "stream" => {
@@ -163,7 +164,8 @@ impl<'a> Steps<'a> {
             "map" => stream.map(pair(step), name)?,
             "mapValues" => stream.map_values(mapper(step, "value"), name)?,
             "flatMap" => {
-                let (items, pair) = (mapper(step, "items"), pair(step));
+                let items = mapper(step, "items");
+                let pair = pair(step);
                 let mapper: FlatMapper = Arc::new(move |key, value| {
                     let items = list(items(key, value)?)?;
                     items.iter().map(|item| pair(key, Some(item))).collect()
@@ -233,7 +235,8 @@ impl<'a> Steps<'a> {
             (Built::Table(table), "join") => stream.join_table(&table, joiner, joined(step)),
             (Built::Table(table), _) => stream.left_join_table(&table, joiner, joined(step)),
             (Built::Stream(other), op) => {
-                let (windows, options) = (join_windows(step)?, stream_joined(step)?);
+                let windows = join_windows(step)?;
+                let options = stream_joined(step)?;
                 match op {
                     "join" => stream.join(&other, joiner, windows, options),
                     "leftJoin" => stream.left_join(&other, joiner, windows, options),
@@ -282,7 +285,8 @@ impl<'a> Steps<'a> {
     }
 
     fn log(&self, step: &Json) -> Action {
-        let (calls, word) = (self.calls.clone(), text(step, "log").unwrap_or_default().to_owned());
+        let calls = self.calls.clone();
+        let word = text(step, "log").unwrap_or_default().to_owned();
         Arc::new(move |key, value| {
             let line = format!("{word} {}={}", functions::text(key), functions::text(value));
             calls.lock().expect("a lock").push(line);
@@ -365,7 +369,8 @@ fn cogrouped_step(
         }
         "windowedBy" => Built::WindowedCogrouped(cogrouped.windowed_by(windows(step)?)),
         _ => {
-            let (store, name) = (aggregate_store(step)?, text(step, "name"));
+            let store = aggregate_store(step)?;
+            let name = text(step, "name");
             Built::Table(cogrouped.aggregate(initializer(step), store, name)?)
         }
     })
@@ -431,14 +436,15 @@ fn mapper(step: &Json, field: &str) -> Mapper {
 /// Returns the foreign-key extractor. The expression receives the row's key only if it starts with
 /// `key`.
 fn foreign_key(step: &Json) -> Mapper {
-    let (mapper, gets_key) =
-        (mapper(step, "foreign_key"), step["foreign_key"].to_string().starts_with("\"key"));
+    let mapper = mapper(step, "foreign_key");
+    let gets_key = step["foreign_key"].to_string().starts_with("\"key");
     Arc::new(move |key, value| mapper(key.filter(|_| gets_key), value))
 }
 
 fn pair(step: &Json) -> PairMapper {
     let part = |field: &str| step.get(field).map(|_| mapper(step, field));
-    let (new_key, new_value) = (part("key"), part("value"));
+    let new_key = part("key");
+    let new_value = part("value");
     Arc::new(move |key, value| {
         Ok((
             new_key.as_ref().map_or_else(|| Ok(key.cloned()), |mapper| mapper(key, value))?,

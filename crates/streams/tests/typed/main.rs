@@ -71,7 +71,8 @@ fn run(steps: fn(&StreamsBuilder) -> Result<()>, topics: &[&str]) -> Result<Stri
     }
     for topic in driver.produced_topic_names().iter().filter(|topic| topic.starts_with("out")) {
         for record in driver.read_output(topic) {
-            let (key, value) = (shown(record.key.as_ref()), shown(record.value.as_ref()));
+            let key = shown(record.key.as_ref());
+            let value = shown(record.value.as_ref());
             let timestamp = record.timestamp.expect("sinks write times");
             writeln!(text, "{topic} {key} {value} {timestamp}").expect("text takes all");
         }

@@ -31,7 +31,8 @@ impl BucketCatalog {
 
     /// Returns the names of all tables.
     pub async fn names(&self) -> Result<Vec<String>, StoreError> {
-        let (prefix, mut names) = (folder(""), Vec::new());
+        let prefix = folder("");
+        let mut names = Vec::new();
         let mut after = None;
         while let Some(first) = self.store.list(&prefix, after.as_deref()).await?.first() {
             let rest = first.key.strip_prefix(&prefix).and_then(|rest| rest.split_once('/'));
@@ -92,7 +93,8 @@ impl Catalog for BucketCatalog {
             None => self.create(name, mode).await?,
         };
         // The previous writer may have crashed between its commit and the update of the hint.
-        let (key, number) = (hint_key(name), Bytes::from(version.number().to_string()));
+        let key = hint_key(name);
+        let number = Bytes::from(version.number().to_string());
         if self.store.get(&key).await.as_ref() != Ok(&number) {
             self.store.put(&key, number).await?;
         }
@@ -100,8 +102,10 @@ impl Catalog for BucketCatalog {
     }
 
     async fn commit(&self, name: &str, base: &Version, commit: &Commit) -> Result<Version, Error> {
-        let applied = base.table.apply(commit, &base.location, now_ms());
-        let applied = applied.map_err(|refusal| Error::Catalog(refusal.to_string()))?;
+        let applied = base
+            .table
+            .apply(commit, &base.location, now_ms())
+            .map_err(|refusal| Error::Catalog(refusal.to_string()))?;
         // Do not resurrect a table whose directory was deleted, because its files are gone.
         self.store.size(&key(name, base.number())).await?;
         let number = base.number().saturating_add(1);

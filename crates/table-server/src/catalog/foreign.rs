@@ -38,7 +38,8 @@ struct Answer {
 
 impl ForeignCatalog {
     pub fn new(config: ForeignConfig, store: Arc<dyn ObjectStore>) -> Self {
-        let (http, token) = (HttpClient::new(config.tls.clone()), Mutex::new(config.token.clone()));
+        let http = HttpClient::new(config.tls.clone());
+        let token = Mutex::new(config.token.clone());
         Self { config, store, http, token, namespaces: Mutex::default() }
     }
 
@@ -103,7 +104,9 @@ impl ForeignCatalog {
 
     async fn log_in(&self, Secret(credential): &Secret) -> Result<(), Error> {
         let (id, secret) = credential.split_once(':').unwrap_or(("", credential));
-        let (id, secret, scope) = (escaped(id), escaped(secret), escaped(&self.config.scope));
+        let id = escaped(id);
+        let secret = escaped(secret);
+        let scope = escaped(&self.config.scope);
         let form = format!(
             "grant_type=client_credentials&client_id={id}&client_secret={secret}&scope={scope}"
         );
@@ -127,8 +130,11 @@ impl ForeignCatalog {
         }
         let request =
             request.body(body).map_err(|error| Error::Catalog(format!("{uri}: {error}")))?;
-        let response = self.http.exchange(request, TIMEOUT).await;
-        let response = response.map_err(|error| Error::Catalog(error.to_string()))?;
+        let response = self
+            .http
+            .exchange(request, TIMEOUT)
+            .await
+            .map_err(|error| Error::Catalog(error.to_string()))?;
         let body = serde_json::from_slice(response.body()).unwrap_or_default();
         Ok(Answer { status: response.status(), body })
     }

@@ -31,8 +31,13 @@ const ENDPOINTS: [&str; 6] = [
 
 pub(super) async fn answer(rest: &Rest, request: Request) -> Result<Response, Refusal> {
     let (head, body) = request.into_parts();
-    let steps = head.uri.path().split('/').filter(|step| !step.is_empty());
-    let steps: Vec<_> = steps.map(|step| percent_decode_str(step).decode_utf8_lossy()).collect();
+    let steps: Vec<_> = head
+        .uri
+        .path()
+        .split('/')
+        .filter(|step| !step.is_empty())
+        .map(|step| percent_decode_str(step).decode_utf8_lossy())
+        .collect();
     let path: Vec<&str> = steps.iter().map(|step| &**step).collect();
     if head.method == Method::POST && path == ["v1", "oauth", "tokens"] {
         return Ok(token(rest, &head, body).await);
@@ -88,8 +93,12 @@ async fn load_table(rest: &Rest, user: &User, name: &str) -> Result<Value, Refus
     if !is_topic_name(name) || user.readable(vec![name.to_owned()]).await?.is_empty() {
         return Err(no_table(NAMESPACE, name));
     }
-    let version = rest.catalog.load(name).await.map_err(Refusal::unavailable)?;
-    let version = version.ok_or_else(|| no_table(NAMESPACE, name))?;
+    let version = rest
+        .catalog
+        .load(name)
+        .await
+        .map_err(Refusal::unavailable)?
+        .ok_or_else(|| no_table(NAMESPACE, name))?;
     Ok(json!({
         "metadata-location": version.location,
         "metadata": version.table,

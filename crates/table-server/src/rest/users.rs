@@ -258,8 +258,8 @@ impl Users {
             let has_many =
                 known.values().filter(|(other, _)| *other == settings).count() >= KNOWN_OF_USER;
             let candidates = known.iter().filter(|(_, (other, _))| !has_many || *other == settings);
-            let oldest = candidates.min_by_key(|(_, (_, since))| *since);
-            let oldest = oldest.map(|(login, _)| login.clone());
+            let oldest =
+                candidates.min_by_key(|(_, (_, since))| *since).map(|(login, _)| login.clone());
             oldest.and_then(|oldest| known.remove(&oldest));
         }
         known.insert(login, (settings, Instant::now()));

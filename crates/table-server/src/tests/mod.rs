@@ -94,8 +94,10 @@ async fn two_writers_that_are_killed_on_a_failing_store_write_each_record_once()
     let mut all = 0;
     for seed in seeds {
         let _seed = ottla_sim::Seed(seed);
-        let (store, dice) = (MemoryStore::new(seed, now_ms()), SeededRandom::new(!seed));
-        let (delay_max, late_max) = (Duration::from_millis(100), Duration::from_secs(3));
+        let store = MemoryStore::new(seed, now_ms());
+        let dice = SeededRandom::new(!seed);
+        let delay_max = Duration::from_millis(100);
+        let late_max = Duration::from_secs(3);
         let one_in = 40;
         store.set_faults(Faults {
             delay_max,
@@ -121,7 +123,8 @@ async fn a_writer_whose_next_version_was_deleted_as_old_commits_nothing() {
     let store = MemoryStore::new(0, now_ms());
     let catalog = BucketCatalog::new(store.clone());
     let old = catalog.open("t", Mode::Raw).await.expect("created");
-    let (nothing, mut newest) = (ottla_tables::Commit::default(), old.clone());
+    let nothing = ottla_tables::Commit::default();
+    let mut newest = old.clone();
     for _ in 0..110 {
         newest = catalog.commit("t", &newest, &nothing).await.expect("taken");
     }

@@ -30,7 +30,8 @@ pub async fn rows(store: &dyn ObjectStore, table: &TableMetadata) -> Vec<Row> {
     locations.retain(|location| location.starts_with(&format!("{}/data/", table.location)));
     // With the older snapshots removed, every file outside the current snapshot is an orphan.
     let snapshots = Vec::from_iter(table.current_snapshot().cloned());
-    let (files, current) = (Stored(store), TableMetadata { snapshots, ..table.clone() });
+    let files = Stored(store);
+    let current = TableMetadata { snapshots, ..table.clone() };
     let listing = locations.iter().map(|location| (location.clone(), 0)).collect();
     let others = upkeep::orphans(&files, &current, "", listing, i64::MAX).await.expect("manifests");
     let mut rows = Vec::new();

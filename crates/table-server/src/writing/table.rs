@@ -48,7 +48,8 @@ impl Table {
         topic: &TableTopic,
         jobs: &JobMonitor,
     ) -> Result<Self, Error> {
-        let (name, source) = (topic.name.clone(), topic.source.clone());
+        let name = topic.name.clone();
+        let source = topic.source.clone();
         let version = catalog.open(&name, source.mode).await?;
         let folder = TableFolder::new(Arc::clone(&store), &version.table.location)?;
         let files = Arc::new(TableFiles { folder, topic: name.clone(), jobs: jobs.clone() });
@@ -150,7 +151,8 @@ impl Table {
         let Version { location, table } = &self.version;
         let orphans = upkeep::orphans(&*self.files, table, location, listing, now_ms()).await?;
         if !orphans.is_empty() {
-            let (topic, files) = (&self.name, orphans.len());
+            let topic = &self.name;
+            let files = orphans.len();
             tracing::info!(topic, files, "deleting orphan files of the Iceberg table");
         }
         Ok(self.files.folder.delete(&orphans).await?)

@@ -70,8 +70,7 @@ impl Digits {
     /// Returns the precision and the scale of the column, or `None` if no decimal of Iceberg holds such numbers.
     fn column(self) -> Option<(u8, u8)> {
         let scale = u8::try_from(self.scale?).ok()?;
-        let precision = self.precision.map_or(Ok(PRECISION_MAX), u8::try_from).ok()?;
-        let precision = precision.max(scale);
+        let precision = self.precision.map_or(Ok(PRECISION_MAX), u8::try_from).ok()?.max(scale);
         (1..=PRECISION_MAX).contains(&precision).then_some((precision, scale))
     }
 }

@@ -161,7 +161,8 @@ impl Columns {
     }
 
     fn extend(&mut self, layout: &Layout) -> Result<Placement, String> {
-        let (mut fields, mut last_id) = (self.fields.clone(), self.last_id);
+        let mut fields = self.fields.clone();
+        let mut last_id = self.last_id;
         let placement =
             evolve::extend(&mut fields, &layout.fields, &mut last_id, self.last_legacy_id);
         if layout.is_bounded && last_id > self.last_id && last_id as usize > FIELDS_MAX {
@@ -173,6 +174,7 @@ impl Columns {
 
     pub fn replace(&mut self, fields: Vec<Field>, last_id: i32) {
         self.version += u64::from(fields != self.fields);
-        (self.fields, self.last_id) = (fields, last_id);
+        self.fields = fields;
+        self.last_id = last_id;
     }
 }

@@ -27,8 +27,8 @@ pub async fn read_list(files: &dyn Files, snapshot: &Snapshot) -> Result<Vec<Man
 /// Reads the added and existing entries of a manifest.
 pub async fn read_entries(files: &dyn Files, manifest: &Manifest) -> Result<Vec<Entry>, Error> {
     let bytes = files.read(&manifest.location).await?;
-    let entries = records(&bytes, |record| entry(record, manifest));
-    let mut entries = entries.map_err(|reason| Error::invalid(&manifest.location, reason))?;
+    let mut entries = records(&bytes, |record| entry(record, manifest))
+        .map_err(|reason| Error::invalid(&manifest.location, reason))?;
     entries.retain(|entry| entry.status != Status::Deleted);
     Ok(entries)
 }

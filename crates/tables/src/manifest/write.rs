@@ -48,8 +48,11 @@ fn container<T>(
     records: &[T],
     write: impl Fn(&T, &mut Vec<u8>),
 ) -> Vec<u8> {
-    let metadata = metadata.iter().map(|(key, value)| (*key, value.as_str()));
-    let metadata: Vec<_> = metadata.chain([("format-version", "2")]).collect();
+    let metadata: Vec<_> = metadata
+        .iter()
+        .map(|(key, value)| (*key, value.as_str()))
+        .chain([("format-version", "2")])
+        .collect();
     let marker = digest(location.as_bytes()).to_be_bytes();
     let mut writer = Writer::new(&schema.to_string(), &metadata, Codec::Deflate, marker);
     for record in records {

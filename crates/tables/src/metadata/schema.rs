@@ -93,7 +93,8 @@ fn highest_id(fields: &[Field]) -> i32 {
 /// Fields and types are created without IDs, which are assigned when they are added to a table.
 impl Field {
     pub(crate) fn optional(name: &str, kind: impl Into<Type>) -> Self {
-        let (name, kind) = (name.to_owned(), kind.into());
+        let name = name.to_owned();
+        let kind = kind.into();
         Self { id: 0, name, required: false, kind, other: Other::new() }
     }
 }
@@ -104,7 +105,8 @@ impl Type {
     }
 
     pub(crate) fn map(key: Self, value: Self) -> Self {
-        let (key, value) = (Box::new(key), Box::new(value));
+        let key = Box::new(key);
+        let value = Box::new(value);
         Self::Map { key_id: 0, key, value_id: 0, value, value_required: false }
     }
 
@@ -155,7 +157,8 @@ impl From<String> for Primitive {
         let decimal = || {
             let (precision, scale) =
                 name.strip_prefix("decimal(")?.strip_suffix(')')?.split_once(',')?;
-            let (precision, scale) = (precision.trim().parse().ok()?, scale.trim().parse().ok()?);
+            let precision = precision.trim().parse().ok()?;
+            let scale = scale.trim().parse().ok()?;
             Some(Self::Decimal { precision, scale })
         };
         let plain = NAMES.into_iter().find(|(known, _)| *known == name).map(|(_, plain)| plain);

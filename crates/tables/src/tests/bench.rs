@@ -76,7 +76,8 @@ pub struct Bench {
 
 impl Bench {
     pub fn new(mode: Mode, write_mode: WriteMode) -> Self {
-        let (store, now_ms) = (Arc::<Store>::default(), 1_700_000_000_000);
+        let store = Arc::<Store>::default();
+        let now_ms = 1_700_000_000_000;
         let table = TableMetadata::new(LOCATION, mode, 1, now_ms);
         let source = Source { topic_id: "first".to_owned(), mode, write_mode };
         // Cache the keys of only 40 rows, to force files to be reread.
@@ -143,7 +144,8 @@ impl Bench {
     /// Appends the next record of partition 0.
     pub fn send(&mut self, key: Option<&str>, value: Option<&[u8]>) {
         let offset = self.writer.next_offset(0).unwrap_or_default();
-        let (key, timestamp_ms) = (key.map(str::as_bytes), self.now_ms);
+        let key = key.map(str::as_bytes);
+        let timestamp_ms = self.now_ms;
         self.append(&Record { offset, key, value, timestamp_ms, ..Record::default() }).unwrap();
     }
 
@@ -169,7 +171,8 @@ impl Bench {
         let applied = self.table.apply(&sent, &self.metadata_location(), self.now_ms)?;
         self.table = TableMetadata::parse("", &applied.table.to_bytes()).unwrap();
         assert_eq!(self.table, applied.table);
-        (self.version, self.now_ms) = (self.version + 1, self.now_ms + 1000);
+        self.version = self.version + 1;
+        self.now_ms = self.now_ms + 1000;
         let bytes = self.table.to_bytes().into();
         self.store.files.lock().unwrap().insert(self.metadata_location(), bytes);
         self.delete(&applied.unused);
@@ -236,14 +239,16 @@ impl Bench {
 }
 
 fn live(store: &Store, table: &TableMetadata) -> Vec<Live> {
-    let (schema, mut names) = (table.current_schema().unwrap(), Names::new("", 0));
+    let schema = table.current_schema().unwrap();
+    let mut names = Names::new("", 0);
     run(run(Draft::begin(store, table, schema, &mut names)).unwrap().live()).unwrap()
 }
 
 /// Returns the rows of the current snapshot, sorted by partition and offset. Nulls are omitted, and
 /// bytes are shown as strings.
 pub fn rows(store: &Store, table: &TableMetadata) -> Vec<Json> {
-    let (fields, live) = (&table.current_schema().unwrap().fields, live(store, table));
+    let fields = &table.current_schema().unwrap().fields;
+    let live = live(store, table);
     let specs = Spec::all_of(table, table.current_schema().unwrap());
     check_totals(table, &live);
     let mut deletes_by_partition = BTreeMap::new();
@@ -255,7 +260,8 @@ pub fn rows(store: &Store, table: &TableMetadata) -> Vec<Json> {
             run(Deletes::read(store, &related.cloned().collect::<Vec<_>>())).unwrap()
         });
         let spec = specs.iter().find(|spec| spec.id == file.partition.spec_id).unwrap();
-        let (bytes, mut positions) = (run(store.read(&file.location)).unwrap(), 0..);
+        let bytes = run(store.read(&file.location)).unwrap();
+        let mut positions = 0..;
         assert_eq!(bytes.len() as i64, file.bytes);
         let read = data_file::read(&file.location, bytes, fields, |row| {
             if spec.field.is_some() {

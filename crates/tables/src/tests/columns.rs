@@ -23,7 +23,8 @@ fn bench() -> Bench {
 fn raw_rows_have_all_of_their_records() {
     let mut bench = Bench::new(Mode::Raw, WriteMode::Append);
     let headers = vec![(&b"a"[..], Some(&b"1"[..])), (b"a", None)];
-    let (key, value) = (Some(&b"k"[..]), Some(&b"v"[..]));
+    let key = Some(&b"k"[..]);
+    let value = Some(&b"v"[..]);
     bench
         .append(&Record { partition: 2, offset: 7, timestamp_ms: 5, key, value, headers })
         .unwrap();
@@ -64,7 +65,8 @@ fn types_of_avro_become_columns() {
         ),
     ]);
     let twice = [longs(&[2]), text("a"), longs(&[0]), text("a"), longs(&[1, 4, 0, 0])].concat();
-    let (price, links) = ([4, 0xff, 0x38], longs(&[1, 1, 1, 2, 0]));
+    let price = [4, 0xff, 0x38];
+    let links = longs(&[1, 1, 1, 2, 0]);
     let moments = longs(&[3, 4, 5, 6]);
     bench.send_parts(&[&prefix, &[1], &longs(&[0, 2, 9, 1]), &price, &moments, &twice, &links]);
     bench.commit();

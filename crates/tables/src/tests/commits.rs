@@ -52,7 +52,8 @@ fn commit_has_the_members_of_the_rest_catalog() {
 fn commit_that_arrives_after_its_repetition_was_planned_counts_once() {
     let mut bench = bench_with(&["a"]);
     bench.send_parts(&[b"b"]);
-    let (late, repeated) = (bench.plan().unwrap().unwrap(), bench.plan().unwrap().unwrap());
+    let late = bench.plan().unwrap().unwrap();
+    let repeated = bench.plan().unwrap().unwrap();
     bench.apply(&late).unwrap();
     assert!(matches!(bench.apply(&repeated), Err(Refusal::Conflict(_))));
     assert_eq!(bench.plan(), Ok(None));

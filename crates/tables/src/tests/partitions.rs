@@ -15,9 +15,13 @@ const HOUR_MS: i64 = 60 * 60 * 1000;
 
 /// Returns the spec ID and partition value of each data file, sorted.
 fn data_files(bench: &Bench) -> Vec<(i64, PartitionValue)> {
-    let files = bench.live().into_iter().map(|live| live.file).filter(|file| file.content == DATA);
-    let mut files: Vec<_> =
-        files.map(|file| (file.partition.spec_id, file.partition.value)).collect();
+    let mut files: Vec<_> = bench
+        .live()
+        .into_iter()
+        .map(|live| live.file)
+        .filter(|file| file.content == DATA)
+        .map(|file| (file.partition.spec_id, file.partition.value))
+        .collect();
     files.sort();
     files
 }

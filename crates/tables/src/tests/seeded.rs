@@ -68,7 +68,9 @@ impl Trial {
             bench.avro(&[("list", json!({"type": "array", "items": "long"}))]),
             bench.register(SchemaType::Json, r#"{"properties": {"note": {"type": "string"}}}"#),
         ];
-        let (dice, topic, late) = (Dice::new(seed), Default::default(), Vec::new());
+        let dice = Dice::new(seed);
+        let topic = Default::default();
+        let late = Vec::new();
         let mut trial = Self { dice, bench, prefixes, topic, late };
         for step in 0..25 {
             (0..trial.dice.below(12)).for_each(|_| trial.produce(step));
@@ -87,7 +89,8 @@ impl Trial {
 
     /// Produces a random record. Later steps use more kinds of records.
     fn produce(&mut self, step: u64) {
-        let (number, key) = (self.dice.between(-1000, 1000), self.dice.below(45) as usize);
+        let number = self.dice.between(-1000, 1000);
+        let key = self.dice.below(45) as usize;
         let framed = |schema: usize, parts: &[&[u8]]| {
             Some([&self.prefixes[schema][..], &parts.concat()].concat())
         };
@@ -135,7 +138,8 @@ impl Trial {
             let next = self.bench.writer.next_offset(partition).unwrap_or_default();
             // A consumer may deliver a record twice.
             for (offset, sent) in (0..).zip(records).skip((next as usize).saturating_sub(1)) {
-                let (key, value) = (sent.key.as_deref().map(str::as_bytes), sent.value.as_deref());
+                let key = sent.key.as_deref().map(str::as_bytes);
+                let value = sent.value.as_deref();
                 self.bench.append(&Record {
                     partition,
                     offset,

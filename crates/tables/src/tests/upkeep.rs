@@ -45,7 +45,8 @@ fn merges_leave_few_files_with_the_same_rows_and_offsets() {
 
 #[test]
 fn snapshots_stay_for_their_age_after_they_are_replaced_and_while_they_are_tagged() {
-    let (mut bench, limits) = (Bench::new(Mode::Raw, WriteMode::Append), Limits::default());
+    let mut bench = Bench::new(Mode::Raw, WriteMode::Append);
+    let limits = Limits::default();
     commit_each(&mut bench, 10);
     let tagged = bench.table.snapshots[1].snapshot_id;
     change(

@@ -14,7 +14,9 @@ fn last_record_of_a_key_is_its_row_within_and_across_commits() {
         bench.commit();
         bench.rows().iter().map(|row| row["value"].as_str().unwrap()).collect::<Vec<_>>().join(" ")
     };
-    let (a, b, c) = (Some("a"), Some("b"), Some("c"));
+    let a = Some("a");
+    let b = Some("b");
+    let c = Some("c");
     assert_eq!(send(&mut bench, &[(a, None)]), "");
     let changes = [
         (a, Some("a1")),

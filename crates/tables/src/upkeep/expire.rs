@@ -39,7 +39,8 @@ pub async fn expire(
     {
         return Ok(None);
     }
-    let (kept_manifests, mut unused) = (manifests_of(files, &kept).await?, Unused::default());
+    let kept_manifests = manifests_of(files, &kept).await?;
+    let mut unused = Unused::default();
     expired.iter().for_each(|snapshot| unused.add(snapshot.manifest_list.clone()));
     for (location, manifest) in manifests_of(files, &expired).await? {
         if !kept_manifests.contains_key(&location) {
@@ -76,7 +77,8 @@ fn kept(table: &TableMetadata, limits: &Limits, now_ms: i64) -> HashSet<i64> {
         Some(age_ms) => (age_ms, i64::MAX),
         None => (limits.snapshot_age_ms, limits.snapshots_max as i64),
     };
-    let (since_ms, count_min) = (now_ms.saturating_sub(age_ms), rule("min-snapshots-to-keep"));
+    let since_ms = now_ms.saturating_sub(age_ms);
+    let count_min = rule("min-snapshots-to-keep");
 
     // Snapshots outside the current lineage are staged or rolled back, so only their own age
     // matters.

@@ -39,7 +39,8 @@ pub async fn merge_files(
     seed: u128,
     now_ms: i64,
 ) -> Result<Option<Commit>, Error> {
-    let (mut names, schema) = (Names::new(&table.location, seed), table.writable()?.0);
+    let mut names = Names::new(&table.location, seed);
+    let schema = table.writable()?.0;
     let mut draft = Draft::begin(files, table, schema, &mut names).await?;
     let live = draft.live().await?;
     let (data, mut delete_files): (Vec<&Live>, Vec<_>) =
@@ -57,8 +58,9 @@ pub async fn merge_files(
     let mut deletes = Deletes::read(files, &live).await?;
     let groups = choose_groups(data, &deletes, limits);
     let mut changed: BTreeSet<&Partition> = groups.keys().copied().collect();
-    let crowded = by_partition(delete_files.iter().copied()).into_iter();
-    let crowded = crowded.filter(|(_, files)| files.len() >= limits.files_per_merge.max(2));
+    let crowded = by_partition(delete_files.iter().copied())
+        .into_iter()
+        .filter(|(_, files)| files.len() >= limits.files_per_merge.max(2));
     changed.extend(crowded.map(|(partition, _)| partition));
     if changed.is_empty() {
         return Ok(None);

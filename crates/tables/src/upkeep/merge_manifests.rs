@@ -32,13 +32,15 @@ pub async fn merge_manifests(
         return Ok(None);
     }
     for content in [DATA, POSITION_DELETES] {
-        let (mut group, mut bytes) = (Vec::new(), 0);
+        let mut group = Vec::new();
+        let mut bytes = 0;
         for manifest in small.iter().filter(|manifest| manifest.content == content) {
             group.push(manifest.location.clone());
             bytes += manifest.bytes;
             if bytes >= MANIFEST_BYTES {
                 draft.rewrite(&group, &[]).await?;
-                (group, bytes) = (Vec::new(), 0);
+                group = Vec::new();
+                bytes = 0;
             }
         }
         if group.len() > 1 {

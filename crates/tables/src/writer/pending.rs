@@ -91,8 +91,10 @@ impl Pending {
             self.close_all(files).await?;
             self.version = columns.version;
         }
-        let partition = self.spec(columns).and_then(|spec| spec.partition_of(row));
-        let partition = partition.unwrap_or_else(|| self.unpartitioned.clone());
+        let partition = self
+            .spec(columns)
+            .and_then(|spec| spec.partition_of(row))
+            .unwrap_or_else(|| self.unpartitioned.clone());
         if !self.open.contains_key(&partition) {
             self.open_file(files, names, columns, &partition).await?;
         }
@@ -141,8 +143,11 @@ impl Pending {
     }
 
     pub async fn close_largest(&mut self, files: &dyn Files) -> Result<(), Error> {
-        let largest = self.open.iter().max_by_key(|(_, open)| open.bytes());
-        let largest = largest.map(|(partition, _)| partition.clone());
+        let largest = self
+            .open
+            .iter()
+            .max_by_key(|(_, open)| open.bytes())
+            .map(|(partition, _)| partition.clone());
         self.close(files, largest).await
     }
 
@@ -177,8 +182,11 @@ impl Pending {
         partition: &Partition,
     ) -> Result<(), Error> {
         if self.open.len() >= OPEN_FILES_MAX {
-            let oldest = self.open.iter().min_by_key(|(_, open)| open.used_at);
-            let oldest = oldest.map(|(partition, _)| partition.clone());
+            let oldest = self
+                .open
+                .iter()
+                .min_by_key(|(_, open)| open.used_at)
+                .map(|(partition, _)| partition.clone());
             self.close(files, oldest).await?;
         }
         let location = names.location("data", OWN_SUFFIX);

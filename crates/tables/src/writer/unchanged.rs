@@ -167,11 +167,13 @@ impl Unchanged {
         }
         let mut incomplete = read_incomplete(files, columns, &pending, &chains).await?;
 
-        let committed = chains.iter().filter_map(|(_, chain)| match chain.origin {
-            Origin::Committed(key) => Some(key),
-            _ => None,
-        });
-        let committed: HashSet<u128> = committed.collect();
+        let committed: HashSet<u128> = chains
+            .iter()
+            .filter_map(|(_, chain)| match chain.origin {
+                Origin::Committed(key) => Some(key),
+                _ => None,
+            })
+            .collect();
         let mut found = keys.find(files, columns, live, &committed).await?;
         // A table that was previously in append mode may have several rows per key. Insert the
         // newest row last, so that it wins.
@@ -186,10 +188,14 @@ impl Unchanged {
         let mut filling = Filling::new(placeholder);
         for (key, chain) in chains {
             let (partition, offset) = chain.record;
-            let changes = chain.incomplete.iter().zip(chain.written).filter_map(|(at, written)| {
-                Some(Change { row: incomplete.remove(&(at.file, at.row))?, written })
-            });
-            let changes: Vec<Change> = changes.collect();
+            let changes: Vec<Change> = chain
+                .incomplete
+                .iter()
+                .zip(chain.written)
+                .filter_map(|(at, written)| {
+                    Some(Change { row: incomplete.remove(&(at.file, at.row))?, written })
+                })
+                .collect();
             if changes.is_empty() {
                 continue;
             }

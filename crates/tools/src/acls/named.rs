@@ -60,7 +60,8 @@ pub(super) fn to_add(options: &Options<'_>) -> Result<Vec<Named>, Mistake> {
 /// Returns the ACLs to remove, grouped by resource. An empty list means all ACLs of the resource.
 pub(super) fn to_remove(options: &Options<'_>) -> Result<Vec<Named>, Mistake> {
     use AclOperation::{Create, Describe, IdempotentWrite, Read, Write};
-    let (produces, consumes) = (options.has("producer"), options.has("consumer"));
+    let produces = options.has("producer");
+    let consumes = options.has("consumer");
     let mut named: Vec<Named> = Vec::new();
     if !produces && !consumes {
         let operations = operations(options);
@@ -135,7 +136,8 @@ fn check_operations(resource: &Resource, grants: &[Grant], is_wrong: bool) -> Re
     }
     let mut names: Vec<&str> = known.into_iter().map(AclOperation::name).collect();
     names.sort_unstable();
-    let (kind, names) = (resource.kind, names.join(", "));
+    let kind = resource.kind;
+    let names = names.join(", ");
     Err(Mistake::Usage(format!("ResourceType {kind} only supports operations [{names}]")))
 }
 

@@ -32,7 +32,8 @@ impl Resource {
 
 impl fmt::Display for Resource {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (kind, name) = (self.kind, &self.name);
+        let kind = self.kind;
+        let name = &self.name;
         let pattern = pattern_name(self.pattern);
         write!(
             formatter,

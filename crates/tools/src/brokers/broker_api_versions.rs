@@ -50,10 +50,13 @@ async fn print(admin: &Admin, servers: &str) -> Result<(), Stop> {
         if error.kind() == ErrorKind::Authentication {
             return Stop::refused(connect::message(&error));
         }
-        let asked = servers.split(',').enumerate().map(|(at, server)| {
-            format!("{} (id: -{} rack: null isFenced: false)", server.trim(), at + 1)
-        });
-        let asked: Vec<String> = asked.collect();
+        let asked: Vec<String> = servers
+            .split(',')
+            .enumerate()
+            .map(|(at, server)| {
+                format!("{} (id: -{} rack: null isFenced: false)", server.trim(), at + 1)
+            })
+            .collect();
         Stop::refused(format!("Request METADATA failed on brokers [{}]", asked.join(", ")))
     })?;
     print_versions(brokers)
@@ -90,9 +93,10 @@ fn table(versions: &[ApiVersionRange]) -> String {
 }
 
 fn row(range: &ApiVersionRange) -> String {
-    let versions = match range.min == range.max {
-        true => range.min.to_string(),
-        false => format!("{} to {}", range.min, range.max),
+    let versions = if range.min == range.max {
+        range.min.to_string()
+    } else {
+        format!("{} to {}", range.min, range.max)
     };
     let Some(api) = range.api() else { return format!("UNKNOWN({}): {versions}", range.key) };
     let usable = match range.usable {

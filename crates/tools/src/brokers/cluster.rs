@@ -212,7 +212,8 @@ fn endpoints(nodes: &[ClusterNode], are_controllers: bool) -> String {
         let node = &known.node;
         let state = if known.is_fenced { "fenced" } else { "unfenced" };
         let rack = node.rack.as_deref().unwrap_or("null");
-        let (id, port) = (node.id.to_string(), node.port.to_string());
+        let id = node.id.to_string();
+        let port = node.port.to_string();
         let kind = if are_controllers { "controller" } else { "broker" };
         rows.push(row([&id, &node.host, &port, rack, state, kind]));
     }

@@ -163,8 +163,10 @@ async fn describe(admin: &Admin, arguments: &Arguments) -> Result<(), Stop> {
     if let Some(node) = node.filter(|node| *node < 0) {
         return Err(Stop::refused(format!("Invalid node id {node}: must be non-negative.")));
     }
-    let told = admin.describe_features(node).await;
-    let told = told.map_err(|error| Stop::refused(connect::exception(&error)))?;
+    let told = admin
+        .describe_features(node)
+        .await
+        .map_err(|error| Stop::refused(connect::exception(&error)))?;
     let epoch = told.finalized_epoch.map_or_else(|| "-".to_owned(), |epoch| epoch.to_string());
     for (feature, range) in &told.supported {
         let finalized = told.finalized.iter().find(|(name, _)| name == feature);
@@ -181,7 +183,8 @@ async fn describe(admin: &Admin, arguments: &Arguments) -> Result<(), Stop> {
 
 /// Returns the levels requested on the command line, sorted by feature name.
 fn wanted(operation: &str, arguments: &Arguments) -> Result<Vec<(String, i16)>, Stop> {
-    let (metadata, given) = (arguments.text("metadata"), arguments.texts("feature"));
+    let metadata = arguments.text("metadata");
+    let given = arguments.texts("feature");
     let mut levels: Vec<(String, i16)> = Vec::new();
     if let Some(release) = arguments.text("release-version") {
         if metadata.is_some() || !given.is_empty() {
@@ -219,7 +222,8 @@ fn name_and_level(setting: &str) -> Result<(&str, i16), Stop> {
     let Some((name, level)) = setting.split_once('=') else {
         return Err(Stop::refused(format!("{cannot}: equals sign not found.")));
     };
-    let (name, level) = (name.trim(), level.trim());
+    let name = name.trim();
+    let level = level.trim();
     let wrong = |_| Stop::refused(format!("{cannot}: unable to parse {level} as a short."));
     Ok((name, level.parse().map_err(wrong)?))
 }
@@ -244,8 +248,10 @@ async fn retain_moved(
     operation: &str,
     levels: &mut Vec<(String, i16)>,
 ) -> Result<(), Stop> {
-    let told = admin.describe_features(None).await;
-    let told = told.map_err(|error| Stop::refused(connect::exception(&error)))?;
+    let told = admin
+        .describe_features(None)
+        .await
+        .map_err(|error| Stop::refused(connect::exception(&error)))?;
     let brokers = admin.api_versions().await.unwrap_or_default();
     let answers: Vec<&BrokerApiVersions> =
         brokers.iter().filter_map(|(_, versions)| versions.as_ref().ok()).collect();

@@ -39,7 +39,8 @@ fn metadata_quorum(arguments: &[String]) -> Result<(), Stop> {
             // to the client.
             of_client.retain(|key, _| is_shared_with_clients(key));
         }
-        let (brokers, controllers) = ("bootstrap-server", "bootstrap-controller");
+        let brokers = "bootstrap-server";
+        let controllers = "bootstrap-controller";
         connect::name_servers(&mut of_client, arguments.text(brokers), arguments.text(controllers));
         let admin = connect::admin(None, of_client)?;
         match arguments.subcommand {
@@ -295,8 +296,9 @@ async fn add(admin: &Admin, arguments: &Arguments, file: &Properties) -> Result<
 
 fn controller_id(file: &Properties) -> Result<i32, String> {
     let question = "Is this a valid controller configuration file?";
-    let id = file.get("node.id");
-    let id = id.ok_or_else(|| format!("node.id not found in configuration file. {question}"))?;
+    let id = file
+        .get("node.id")
+        .ok_or_else(|| format!("node.id not found in configuration file. {question}"))?;
     let id: i32 = id.trim().parse().map_err(|_| format!("For input string: \"{id}\""))?;
     if id < 0 {
         return Err(format!("node.id was negative in configuration file. {question}"));
@@ -311,14 +313,15 @@ fn controller_id(file: &Properties) -> Result<i32, String> {
 /// Reads the ID of the metadata log directory from its `meta.properties`.
 fn directory_id(file: &Properties) -> Result<Uuid, String> {
     let listed = file.get("log.dirs").and_then(|list| list.trim().split(',').next());
-    let directory = file.get("metadata.log.dir").map(String::as_str).or(listed);
-    let directory = directory.ok_or(
+    let directory = file.get("metadata.log.dir").map(String::as_str).or(listed).ok_or(
         "Neither metadata.log.dir nor log.dirs were found. Is this a valid controller configuration file?",
     )?;
     let entries = files::properties(Path::new(directory).join("meta.properties"))
         .map_err(|_| format!("Unable to read meta.properties from {directory}"))?;
-    let id = entries.iter().find(|entry| entry.key == "directory.id");
-    let id = id.ok_or_else(|| format!("No directory id found in {directory}"))?;
+    let id = entries
+        .iter()
+        .find(|entry| entry.key == "directory.id")
+        .ok_or_else(|| format!("No directory id found in {directory}"))?;
     id.value.trim().parse().map_err(|_| format!("No directory id found in {directory}"))
 }
 
@@ -389,9 +392,10 @@ async fn remove_voter(
     // A controller that is not a voter may still be registered.
     let is_no_voter = matches!(error, Error::UnsupportedVersion { .. })
         || matches!(error.code(), Some(ErrorCode::UnsupportedVersion | ErrorCode::VoterNotFound));
-    Err(match is_unregistered && is_no_voter {
-        true => left_registered(id, &format!("Failed to remove KRaft voter {id}"), error),
-        false => told(error),
+    Err(if is_unregistered && is_no_voter {
+        left_registered(id, &format!("Failed to remove KRaft voter {id}"), error)
+    } else {
+        told(error)
     })
 }
 

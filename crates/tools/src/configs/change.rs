@@ -20,7 +20,8 @@ pub(super) async fn alter(
     let added = to_be_added(options)?;
     let deleted: Vec<String> =
         options.texts("delete-config").iter().map(|key| key.trim().to_owned()).collect();
-    let (kind, name) = (entities.kinds[0], &entities.names[0]);
+    let kind = entities.kinds[0];
+    let name = &entities.names[0];
     match kind.resource() {
         None => quotas::alter(admin, entities, &added, &deleted).await?,
         Some((resource, _)) => {

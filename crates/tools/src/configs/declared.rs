@@ -76,8 +76,8 @@ fn keys() -> String {
          commas: 'k1=v1,k2=[v1,v2,v2],k3=v3'. The following is a list of valid configurations: ",
     );
     let client_metrics: Vec<&str> = CLIENT_METRICS_KEYS.iter().map(|key| key.name).collect();
-    let group = GROUP_KEYS.iter().chain(INTERNAL_GROUP_KEYS);
-    let mut group: Vec<&str> = group.map(|entry| entry.key.name).collect();
+    let mut group: Vec<&str> =
+        GROUP_KEYS.iter().chain(INTERNAL_GROUP_KEYS).map(|entry| entry.key.name).collect();
     group.sort_unstable();
     let kinds: [(&str, &[&str]); 7] = [
         ("topics", &topic),

@@ -106,8 +106,8 @@ impl Entities {
             return Err(options.usage(message));
         }
         options.forbid_with("describe", &["alter", "add-config", "delete-config"])?;
-        let (servers, controllers) =
-            (options.has("bootstrap-server"), options.has("bootstrap-controller"));
+        let servers = options.has("bootstrap-server");
+        let controllers = options.has("bootstrap-controller");
         let types = types(options)?;
         let repeated = repeated(&types);
         if !repeated.is_empty() {
@@ -212,7 +212,8 @@ impl Entities {
                 self.listed()
             )));
         }
-        let (added, file) = (options.has("add-config"), options.has("add-config-file"));
+        let added = options.has("add-config");
+        let file = options.has("add-config-file");
         if added && file {
             return Err(Stop::refused(
                 "Only one of --add-config or --add-config-file must be specified",

@@ -22,9 +22,12 @@ pub(super) async fn describe(admin: &Admin, entities: &Entities) -> Result<(), T
         sort_as_hash_map(&mut quotas.values, |(key, _)| key);
         let count = quotas.values.len();
         sort_as_sized_hash_map(&mut quotas.values, count, |(key, _)| key);
-        let values = quotas.values.iter();
-        let values = values.map(|(key, value)| format!("{key}={}", double_text(*value)));
-        let values = values.collect::<Vec<String>>().join(", ");
+        let values = quotas
+            .values
+            .iter()
+            .map(|(key, value)| format!("{key}={}", double_text(*value)))
+            .collect::<Vec<String>>()
+            .join(", ");
         let shown = shown(&quotas.entity);
         output::line(format_args!("Quota configs for {shown} are {values}"))?;
     }
@@ -102,8 +105,7 @@ pub(super) async fn alter(
         changes.push((key.clone(), Some(parsed)));
     }
     changes.extend(deleted.iter().map(|key| (key.clone(), None)));
-    let parts = entities.kinds.iter().zip(&entities.names);
-    let parts = parts.map(|(kind, name)| {
+    let parts = entities.kinds.iter().zip(&entities.names).map(|(kind, name)| {
         (entity_type(*kind).to_owned(), (!name.is_empty()).then(|| name.clone()))
     });
     let alteration = QuotaAlteration { entity: parts.collect(), changes };
@@ -123,9 +125,12 @@ fn check_keys(
     let about_users = entities.kinds == [Kind::Users];
     let about_addresses = entities.kinds == [Kind::Ips];
     let is_credential = |key: &&String| ScramMechanism::from_name(key).is_some();
-    let is_known = |key: &&String| match about_addresses {
-        true => IP.contains(&key.as_str()),
-        false => CLIENT.contains(&key.as_str()) || (about_users && is_credential(key)),
+    let is_known = |key: &&String| {
+        if about_addresses {
+            IP.contains(&key.as_str())
+        } else {
+            CLIENT.contains(&key.as_str()) || (about_users && is_credential(key))
+        }
     };
     let (what, kind) = match (about_users, about_addresses) {
         (true, _) => ("quota and SCRAM credential", "users"),

@@ -57,9 +57,12 @@ pub(super) fn read(text: &str, single_group: bool) -> Result<Vec<Line>, Mistake>
     };
     let names_group = !(single_group && first.fields().is_ok_and(|fields| fields.len() == 3));
     let lines: Result<Vec<Line>, Mistake> = rows.iter().map(|row| line(row, names_group)).collect();
-    lines.map_err(|mistake| match first.is_title() && mistake.line == first.number {
-        true => first.mistake(first.text, "remove the header row"),
-        false => mistake,
+    lines.map_err(|mistake| {
+        if first.is_title() && mistake.line == first.number {
+            first.mistake(first.text, "remove the header row")
+        } else {
+            mistake
+        }
     })
 }
 

@@ -19,7 +19,8 @@ const PAGE: i32 = 2_000;
 pub(super) async fn delete_groups(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
     let mut chosen = list::chosen(admin, options).await?;
     sort_as_hash_map(&mut chosen, |group| group);
-    let (mut deleted, mut failed) = (Vec::new(), Vec::new());
+    let mut deleted = Vec::new();
+    let mut failed = Vec::new();
     for group in chosen {
         let outcome = match admin.delete_groups(std::slice::from_ref(&group)).await {
             Ok(results) => {
@@ -92,12 +93,14 @@ pub(crate) async fn named_partitions(
     admin: &Admin,
     arguments: &[String],
 ) -> Result<(Vec<TopicPartition>, Results), Failure> {
-    let (mut keys, mut unknown) = (Vec::new(), Results::new());
+    let mut keys = Vec::new();
+    let mut unknown = Results::new();
     let mut topics = Vec::new();
     for argument in arguments {
-        match argument.contains(':') {
-            true => keys.extend(partitions::parse(argument)?),
-            false => topics.push(TopicRef::Name(argument.clone())),
+        if argument.contains(':') {
+            keys.extend(partitions::parse(argument)?)
+        } else {
+            topics.push(TopicRef::Name(argument.clone()))
         }
     }
     topics.sort();

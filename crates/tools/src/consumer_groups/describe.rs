@@ -16,9 +16,10 @@ pub(super) async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(),
     let chosen = list::chosen(admin, options).await?;
     let mut groups = Vec::new();
     let explains = ["rebalances", "expiry", "rates"].iter().any(|option| options.has(option));
-    let described = match explains {
-        true => admin.explain_groups(&chosen).await,
-        false => admin.describe_groups(&chosen).await,
+    let described = if explains {
+        admin.explain_groups(&chosen).await
+    } else {
+        admin.describe_groups(&chosen).await
     };
     for (_, group) in described.map_err(Failure::named)? {
         groups.push(group.map_err(Failure::named)?);

@@ -106,9 +106,8 @@ fn lines(group: &str, rebalance: &Rebalance) -> Vec<[String; 10]> {
         (false, ..0) => ("under way", false),
         (false, _) => ("completed", true),
     };
-    let or_nothing = |is_known: bool, value: &dyn ToString| match is_known {
-        true => value.to_string(),
-        false => NOTHING.to_owned(),
+    let or_nothing = |is_known: bool, value: &dyn ToString| {
+        if is_known { value.to_string() } else { NOTHING.to_owned() }
     };
     let line = |[cause, member, client, reason]: [String; 4]| {
         [

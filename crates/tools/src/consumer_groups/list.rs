@@ -54,7 +54,8 @@ pub(super) async fn chosen(admin: &Admin, options: &Options<'_>) -> Result<Vec<S
 
 /// Runs the action.
 pub(super) async fn list(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
-    let (shows_type, shows_state) = (options.has("type"), options.has("state"));
+    let shows_type = options.has("type");
+    let shows_state = options.has("state");
     let states = filter(options, "state", &STATES, "state", "states")?;
     let types = filter(options, "type", &TYPES, "types", "types")?;
     let groups = groups(admin, states, types).await?;
@@ -99,9 +100,10 @@ fn filter(
     let given = options.text(option).map_err(|stop| Failure::Usage(stop.err.trim().to_owned()))?;
     let Some(given) = given.filter(|given| !given.is_empty()) else { return Ok(Vec::new()) };
     let names = given.split(',').map(str::trim);
-    let known = names.map(|name| valid.iter().find(|known| known.eq_ignore_ascii_case(name)));
-    let known: Option<Vec<String>> =
-        known.map(|name| name.map(|name| (*name).to_owned())).collect();
+    let known: Option<Vec<String>> = names
+        .map(|name| valid.iter().find(|known| known.eq_ignore_ascii_case(name)))
+        .map(|name| name.map(|name| (*name).to_owned()))
+        .collect();
     known.ok_or_else(|| {
         Failure::Usage(format!(
             "Invalid {singular} list '{given}'. Valid {plural} are: {}",

@@ -146,7 +146,8 @@ pub(crate) async fn check(admin: &Admin, scope: &[TopicPartition]) -> Result<(),
         let keys = scope.iter().filter(|key| known.get(key).copied() == state);
         keys.map(ToString::to_string).collect::<Vec<_>>().join(",")
     };
-    let (missing, leaderless) = (names(None), names(Some(false)));
+    let missing = names(None);
+    let leaderless = names(Some(false));
     if !missing.is_empty() {
         return Err(Failure::Work(format!("The partitions \"{missing}\" do not exist")));
     }
@@ -243,8 +244,10 @@ pub(crate) async fn at_timestamp(
     scope: Vec<TopicPartition>,
     timestamp: i64,
 ) -> Result<Plan, Failure> {
-    let found = partitions::offsets(admin, &scope, OffsetSpec::Timestamp(timestamp)).await?;
-    let mut found: Plan = found.into_iter().collect();
+    let mut found: Plan = partitions::offsets(admin, &scope, OffsetSpec::Timestamp(timestamp))
+        .await?
+        .into_iter()
+        .collect();
     found.sort();
     sort_as_hash_map(&mut found, |(key, _)| key);
     let (mut plan, missing): (Plan, Plan) = found.into_iter().partition(|(_, offset)| *offset >= 0);

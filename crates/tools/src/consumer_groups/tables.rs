@@ -87,9 +87,8 @@ pub(super) fn offsets(group: &str, rows: &[OffsetRow], shown: Columns) -> String
     let mut print = |columns: [&str; 12]| {
         let [group, topic, partition, epoch, offset, end, lag, rate, expiry, id, host, client] =
             columns;
-        let column = |is_shown: bool, text: &str, width: usize| match is_shown {
-            true => format!(" {text:<width$}"),
-            false => String::new(),
+        let column = |is_shown: bool, text: &str, width: usize| {
+            if is_shown { format!(" {text:<width$}") } else { String::new() }
         };
         let epoch = column(shown.leader_epoch, epoch, 15);
         let more = column(shown.rate, rate, 15) + &column(shown.expiry, expiry, 24);
@@ -141,11 +140,14 @@ fn assignment(partitions: &[TopicPartition]) -> String {
     }
     let mut sorted = partitions.to_vec();
     sorted.sort();
-    let topics = sorted.chunk_by(|left, right| left.topic == right.topic).map(|partitions| {
-        let indexes: Vec<String> = partitions.iter().map(|key| key.partition.to_string()).collect();
-        format!("{}:{}", partitions[0].topic, indexes.join(","))
-    });
-    let mut topics: Vec<String> = topics.collect();
+    let mut topics: Vec<String> = sorted
+        .chunk_by(|left, right| left.topic == right.topic)
+        .map(|partitions| {
+            let indexes: Vec<String> =
+                partitions.iter().map(|key| key.partition.to_string()).collect();
+            format!("{}:{}", partitions[0].topic, indexes.join(","))
+        })
+        .collect();
     topics.sort();
     topics.join(";")
 }
@@ -182,10 +184,8 @@ pub(super) fn members(group: &str, rows: &[MemberRow], verbose: bool) -> String 
     let mut print = |group: &str, columns: [&str; 10]| {
         let [id, instance, host, client, count, epoch, current, target_epoch, target, upgraded] =
             columns;
-        let instance = match has_instances {
-            true => format!(" {instance:<instance_width$}"),
-            false => String::new(),
-        };
+        let instance =
+            if has_instances { format!(" {instance:<instance_width$}") } else { String::new() };
         let _ = write!(
             table,
             "{group:<group_width$} {id:<id_width$}{instance} {host:<host_width$} {client:<client_width$} {count:<15} "
@@ -234,10 +234,8 @@ pub(super) fn state(group: &str, row: &StateRow, verbose: bool) -> String {
             Some(_) => format!(" {lag:<15} {rate:<15}"),
             None => String::new(),
         };
-        let epochs = match verbose {
-            true => format!(" {epoch:<15} {assignment_epoch:<25}"),
-            false => String::new(),
-        };
+        let epochs =
+            if verbose { format!(" {epoch:<15} {assignment_epoch:<25}") } else { String::new() };
         format!(
             "\n{group:<group_width$} {coordinator:<coordinator_width$} {assignor:<20} {state:<20}{epochs}{totals} {members}"
         )

@@ -66,7 +66,8 @@ async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
 }
 
 async fn renew(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
-    let (hmac, period_ms) = (options.text("hmac")?, period(options, "renew-time-period")?);
+    let hmac = options.text("hmac")?;
+    let period_ms = period(options, "renew-time-period")?;
     let hmac = hmac.unwrap_or_default();
     output::line(format_args!(
         "Calling renew token operation with hmac :{hmac} , renew-time-period :{period_ms}"
@@ -76,7 +77,8 @@ async fn renew(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
 }
 
 async fn expire(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
-    let (hmac, period_ms) = (options.text("hmac")?, period(options, "expiry-time-period")?);
+    let hmac = options.text("hmac")?;
+    let period_ms = period(options, "expiry-time-period")?;
     let hmac = hmac.unwrap_or_default();
     output::line(format_args!(
         "Calling expire token operation with hmac :{hmac} , expire-time-period :{period_ms}"

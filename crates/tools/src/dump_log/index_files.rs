@@ -79,9 +79,11 @@ impl Entries<OFFSET_ENTRY_BYTES> {
     }
 
     fn check(&self, path: &Path) -> Result<()> {
-        let (name, length) = (absolute(path), self.bytes.len());
+        let name = absolute(path);
+        let length = self.bytes.len();
         if let Some(last) = self.last() {
-            let (last, base) = (self.base_offset + i64::from(number(last)), self.base_offset);
+            let last = self.base_offset + i64::from(number(last));
+            let base = self.base_offset;
             if last < base {
                 bail!(
                     "Corrupt index found, index file ({name}) has non-zero size but the last offset is {last} which is less than the base offset {base}"
@@ -105,7 +107,8 @@ impl Entries<TIME_ENTRY_BYTES> {
     }
 
     fn check(&self, path: &Path) -> Result<()> {
-        let (name, length) = (absolute(path), self.bytes.len());
+        let name = absolute(path);
+        let length = self.bytes.len();
         if let Some(last) = self.len().checked_sub(1) {
             let (last_timestamp, last_offset) = self.timestamp_and_offset(last);
             let (first_timestamp, _) = self.timestamp_and_offset(0);

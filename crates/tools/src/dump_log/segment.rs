@@ -174,7 +174,8 @@ fn print_contents(
 }
 
 fn print_control(out: &mut dyn Write, record: &Record) -> Result<()> {
-    let (key, value) = (record.key.as_deref(), record.value.as_deref());
+    let key = record.key.as_deref();
+    let value = record.value.as_deref();
     let bytes = record.value.clone().unwrap_or_default();
     match ControlType::from_key(key)? {
         Some(kind @ (ControlType::Abort | ControlType::Commit)) => {

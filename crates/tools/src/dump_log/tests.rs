@@ -11,7 +11,8 @@ fn golden() -> PathBuf {
 /// Returns the tool's output in the format of `capture.sh`: standard output, then standard error,
 /// with shortened paths.
 fn printed(files: &Path, arguments: &[String]) -> String {
-    let (mut out, mut complaints) = (Vec::new(), Vec::new());
+    let mut out = Vec::new();
+    let mut complaints = Vec::new();
     if let Err(stop) = dump_log(arguments, &mut out, &mut complaints) {
         complaints.extend_from_slice(stop.err.as_bytes());
     }
@@ -27,7 +28,8 @@ fn files_of_kafka_are_printed_as_kafka_prints_them() {
     let mut seen = 0;
     for case in cases.lines().filter(|line| !line.starts_with('#')) {
         let mut words = case.split(' ').map(str::to_owned);
-        let (name, listed) = (words.next().expect("a name"), words.next().expect("files"));
+        let name = words.next().expect("a name");
+        let listed = words.next().expect("files");
         let paths: Vec<String> =
             listed.split(',').map(|file| files.join(file).display().to_string()).collect();
         let mut arguments = vec!["--files".to_owned(), paths.join(",")];
@@ -63,8 +65,8 @@ fn unreadable_files_end_the_tool() {
         (file("06.txnindex", &[7; 34]), "Unexpected aborted transaction version 1799"),
         (file("snapshot.checkpoint", b""), "is not the name of a snapshot"),
     ] {
-        let stop = dump_log(&["--files".to_owned(), path], &mut Vec::new(), &mut Vec::new());
-        let stop = stop.expect_err("unreadable");
+        let stop = dump_log(&["--files".to_owned(), path], &mut Vec::new(), &mut Vec::new())
+            .expect_err("unreadable");
         assert!(stop.code == 1 && stop.err.contains(told), "{}", stop.err);
     }
 }

@@ -168,8 +168,10 @@ fn partitions_of_file(path: &str) -> Result<Vec<TopicPartition>, Stop> {
 /// Returns the partitions in the file, in the same order as the Apache tool.
 fn partitions(file: &Value) -> Result<Vec<TopicPartition>, String> {
     let mapping = |why: String| format!("{EXCEPTION}: {why}");
-    let listed = object(file).map_err(mapping)?.get("partitions");
-    let listed = listed.ok_or("Replica election data is missing \"partitions\" field")?;
+    let listed = object(file)
+        .map_err(mapping)?
+        .get("partitions")
+        .ok_or("Replica election data is missing \"partitions\" field")?;
     let mut partitions: Vec<TopicPartition> = Vec::new();
     let mut repeated: Vec<TopicPartition> = Vec::new();
     for entry in array(listed).map_err(mapping)? {
@@ -219,7 +221,9 @@ async fn elect(
         }
     };
     let name = if kind == ElectionKind::Preferred { "PREFERRED" } else { "UNCLEAN" };
-    let (mut elected, mut unneeded, mut failed) = (Vec::new(), Vec::new(), Vec::new());
+    let mut elected = Vec::new();
+    let mut unneeded = Vec::new();
+    let mut failed = Vec::new();
     for (key, outcome) in outcomes {
         match outcome {
             Ok(()) => elected.push(key),

@@ -101,9 +101,10 @@ async fn describe(admin: &Admin, wanted: &[i32], topics: &[String]) -> Result<()
     let brokers: Vec<String> = described
         .into_iter()
         .map(|(broker, directories)| {
-            let directories = directories.into_iter();
-            let directories: Vec<String> =
-                directories.map(|(path, outcome)| directory(&path, outcome, topics)).collect();
+            let directories: Vec<String> = directories
+                .into_iter()
+                .map(|(path, outcome)| directory(&path, outcome, topics))
+                .collect();
             format!("{{\"broker\":{broker},\"logDirs\":[{}]}}", directories.join(","))
         })
         .collect();

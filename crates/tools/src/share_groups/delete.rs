@@ -15,7 +15,8 @@ const ERRORS: &str = "org.apache.kafka.common.errors";
 /// Deletes groups without members.
 pub(super) async fn delete_groups(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
     let known = list::groups(admin, Vec::new()).await?;
-    let (mut deleted, mut failed) = (Vec::new(), Vec::new());
+    let mut deleted = Vec::new();
+    let mut failed = Vec::new();
     for group in list::chosen(admin, options).await? {
         let state = known.iter().find(|known| known.group_id == group).map(|known| &*known.state);
         let outcome = match state {

@@ -65,7 +65,8 @@ pub(super) async fn redrive(admin: &Admin, options: &Options<'_>) -> Result<(), 
         Producer::over(admin.cluster().clone(), config)
     });
     let own = current(admin, group).await?;
-    let (originals, tallies) = (Reader::over(admin), BTreeMap::new());
+    let originals = Reader::over(admin);
+    let tallies = BTreeMap::new();
     let mut redrive = Redrive { admin, group, own, originals, producer, tallies };
     redrive.topic(&topic).await?;
     Ok(redrive.report(&topic)?)
@@ -105,7 +106,8 @@ impl Redrive<'_> {
         let ends = offsets(self.admin, &partitions, OffsetSpec::Latest).await?;
         let mut reader = Reader::over(self.admin);
         for partition in partitions {
-            let (start, end) = (starts[&partition], ends[&partition]);
+            let start = starts[&partition];
+            let end = ends[&partition];
             let mut next = progress.get(&partition).copied().flatten().unwrap_or(0).max(start);
             while next < end {
                 let records;
@@ -132,9 +134,10 @@ impl Redrive<'_> {
             }
             let tally = self.tallies.entry(partition.clone()).or_default();
             for (offset, letter) in letters {
-                let original = match held.contains(&offset) {
-                    true => self.originals.record(&partition, offset).await?,
-                    false => None,
+                let original = if held.contains(&offset) {
+                    self.originals.record(&partition, offset).await?
+                } else {
+                    None
                 };
                 let Some(record) = returned(&partition, letter, original).filter(|_| is_own) else {
                     let reason =

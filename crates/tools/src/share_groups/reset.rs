@@ -37,10 +37,7 @@ pub(super) async fn reset(admin: &Admin, options: &Options<'_>) -> Result<(), Fa
         execute(admin, &group, &plan).await?;
     }
     let plans = if plan.is_empty() { Vec::new() } else { vec![(group, plan)] };
-    output::line(match options.has("export") {
-        true => exported(&plans, true),
-        false => table(&plans),
-    })?;
+    output::line(if options.has("export") { exported(&plans, true) } else { table(&plans) })?;
     Ok(())
 }
 
@@ -68,9 +65,10 @@ async fn plan(admin: &Admin, options: &Options<'_>, group: &str) -> Result<Plan,
     if let Some(path) = options.text("from-file")? {
         return from_file(admin, path, group, true).await;
     }
-    let scope: Vec<TopicPartition> = match options.has("topic") {
-        true => named(admin, options.texts("topic")).await?,
-        false => current(admin, group).await?.into_keys().collect(),
+    let scope: Vec<TopicPartition> = if options.has("topic") {
+        named(admin, options.texts("topic")).await?
+    } else {
+        current(admin, group).await?.into_keys().collect()
     };
     check(admin, &scope).await?;
     if let Some(offset) = options.number::<i64>("to-offset")? {

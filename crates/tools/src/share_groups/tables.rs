@@ -32,7 +32,8 @@ pub(super) fn offsets(
         let epoch = offset.as_ref().and_then(|offset| offset.leader_epoch);
         let start = offset.as_ref().map(|offset| offset.start_offset);
         let lag = offset.as_ref().and_then(|offset| offset.lag);
-        let (partition, epoch) = (key.partition.to_string(), text(epoch.map(i64::from)));
+        let partition = key.partition.to_string();
+        let epoch = text(epoch.map(i64::from));
         line(group, &key.topic, &partition, &epoch, &text(start), &text(lag));
     }
     table
@@ -100,7 +101,8 @@ pub(super) fn state(group: &GroupDescription, is_verbose: bool) -> String {
     };
     line(["GROUP", "COORDINATOR (ID)", "STATE", "GROUP-EPOCH", "ASSIGNMENT-EPOCH", "#MEMBERS"]);
     let text = |epoch: Option<i32>| epoch.map_or(NOTHING.to_owned(), |epoch| epoch.to_string());
-    let (epoch, assignment_epoch) = (text(group.group_epoch), text(group.assignment_epoch));
+    let epoch = text(group.group_epoch);
+    let assignment_epoch = text(group.assignment_epoch);
     let members = group.members.len().to_string();
     line([&group.group_id, &coordinator, &group.state, &epoch, &assignment_epoch, &members]);
     table

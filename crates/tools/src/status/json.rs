@@ -28,9 +28,9 @@ pub(super) fn json(looked: &Result<Health, Error>) -> Value {
 }
 
 fn finding(finding: &Finding) -> Value {
-    let record = finding.record.as_ref();
-    let record = record.map(|(key, offset)| {
-        let (topic, partition) = (&*key.topic, key.partition);
+    let record = finding.record.as_ref().map(|(key, offset)| {
+        let topic = &*key.topic;
+        let partition = key.partition;
         json!({ "topic": topic, "partition": partition, "offset": offset })
     });
     json!({

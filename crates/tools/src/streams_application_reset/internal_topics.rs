@@ -29,8 +29,11 @@ pub(super) async fn delete(
             .iter()
             .any(|name| options.texts(name).contains(topic))
     };
-    let found = existing.iter().filter(|topic| is_internal(application, topic) && !is_named(topic));
-    let found: Vec<String> = found.cloned().collect();
+    let found: Vec<String> = existing
+        .iter()
+        .filter(|topic| is_internal(application, topic) && !is_named(topic))
+        .cloned()
+        .collect();
     let chosen = options.texts("internal-topics");
     let (kind, topics) = match chosen {
         [] => ("inferred", &found[..]),

@@ -27,7 +27,8 @@ pub(super) fn read(text: &str) -> Result<Vec<(TopicPartition, i64)>, Mistake> {
                 "Reset plan CSV file is not following the format `TOPIC,PARTITION,OFFSET`.",
             ));
         };
-        let (key, offset) = (TopicPartition::new(topic, number(partition)?), number(offset)?);
+        let key = TopicPartition::new(topic, number(partition)?);
+        let offset = number(offset)?;
         match offsets.iter_mut().find(|(known, _)| *known == key) {
             Some((_, last)) => *last = offset,
             None => offsets.push((key, offset)),

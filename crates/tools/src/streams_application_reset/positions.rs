@@ -26,7 +26,8 @@ pub(super) async fn reset(
     options: &Options<'_>,
     existing: &[String],
 ) -> Result<bool, Trouble> {
-    let (input, between) = (options.texts("input-topics"), options.texts("intermediate-topics"));
+    let input = options.texts("input-topics");
+    let between = options.texts("intermediate-topics");
     if options.has("intermediate-topics") {
         output::deprecation(
             "WARN: `--intermediate-topics` is deprecated and will be removed in a future release",
@@ -198,7 +199,8 @@ async fn seek_in_range(
     let starts: HashMap<_, _> = consumer.beginning_offsets(&keys).await?.into_iter().collect();
     for (key, offset) in wanted {
         let of = |offsets: &HashMap<_, i64>| offsets.get(&key).copied().unwrap_or(0);
-        let (start, end) = (of(&starts), of(&ends));
+        let start = of(&starts);
+        let end = of(&ends);
         let (offset, relation) = match offset {
             offset if offset >= end => (end, Some(("higher than latest", offset))),
             offset if offset <= start => (start, Some(("lower than earliest", offset))),

@@ -24,9 +24,10 @@ fn reset(arguments: &[String]) -> Result<(), Stop> {
     let parser = options::parser();
     let options = options::parse(&parser, arguments)?;
     connect::block_on(async {
-        match work(&options).await.map_err(Trouble::into_stop)? {
-            true => Ok(()),
-            false => Err(Stop { out: String::new(), err: String::new(), code: 1 }),
+        if work(&options).await.map_err(Trouble::into_stop)? {
+            Ok(())
+        } else {
+            Err(Stop { out: String::new(), err: String::new(), code: 1 })
         }
     })
 }
@@ -38,8 +39,13 @@ async fn work(options: &Options<'_>) -> Result<bool, Trouble> {
     let servers = options::text(options, "bootstrap-server")?.unwrap_or("localhost:9092");
     let admin = connect::admin(Some(servers), properties.clone())?;
     members::remove(&admin, application, options).await?;
-    let topics = admin.list_topics(false).await.map_err(Trouble::wrapped)?;
-    let mut topics: Vec<String> = topics.into_iter().map(|topic| topic.name).collect();
+    let mut topics: Vec<String> = admin
+        .list_topics(false)
+        .await
+        .map_err(Trouble::wrapped)?
+        .into_iter()
+        .map(|topic| topic.name)
+        .collect();
     sort_as_hash_map(&mut topics, |name| name);
     if options.has("dry-run") {
         output::line(

@@ -22,7 +22,8 @@ pub(super) async fn delete_groups(admin: &Admin, options: &Options<'_>) -> Resul
     let known = list::groups(admin, Vec::new()).await?;
     let states: BTreeMap<&str, &str> =
         known.iter().map(|group| (group.group_id.as_str(), group.state.as_str())).collect();
-    let (mut deleted, mut failed) = (Vec::new(), Vec::new());
+    let mut deleted = Vec::new();
+    let mut failed = Vec::new();
     let mut topics = BTreeMap::new();
     for group in chosen {
         if let Some(reason) = refusal(&group, states.get(group.as_str()).copied()) {

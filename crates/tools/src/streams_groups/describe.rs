@@ -47,9 +47,10 @@ pub(super) async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(),
         };
         std::io::stdout().write_all(text.as_bytes()).map_err(Stop::from)?;
     }
-    match are_all_told {
-        true => Ok(()),
-        false => Err(Failure::Stop(Stop { out: String::new(), err: String::new(), code: 1 })),
+    if are_all_told {
+        Ok(())
+    } else {
+        Err(Failure::Stop(Stop { out: String::new(), err: String::new(), code: 1 }))
     }
 }
 

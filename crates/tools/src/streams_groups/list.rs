@@ -58,9 +58,10 @@ fn states(options: &Options<'_>) -> Result<Vec<String>, Failure> {
     let given = options.text("state").map_err(|stop| Failure::Usage(stop.err.trim().to_owned()))?;
     let Some(given) = given.filter(|given| !given.is_empty()) else { return Ok(Vec::new()) };
     let names = given.split(',').map(str::trim);
-    let known = names.map(|name| STATES.iter().find(|state| state.eq_ignore_ascii_case(name)));
-    let known: Option<Vec<String>> =
-        known.map(|state| state.map(|state| (*state).to_owned())).collect();
+    let known: Option<Vec<String>> = names
+        .map(|name| STATES.iter().find(|state| state.eq_ignore_ascii_case(name)))
+        .map(|state| state.map(|state| (*state).to_owned()))
+        .collect();
     known.ok_or_else(|| {
         let valid = STATES.join(", ");
         Failure::Usage(format!("Invalid state list '{given}'. Valid states are: {valid}"))

@@ -252,7 +252,8 @@ fn check_reset(options: &Options<'_>) -> Result<(), Stop> {
 }
 
 fn check_internal_topics(options: &Options<'_>) -> Result<(), Stop> {
-    let (resets, executes) = (options.has("reset-offsets"), options.has("execute"));
+    let resets = options.has("reset-offsets");
+    let executes = options.has("execute");
     if options.has("delete-all-internal-topics") {
         if !resets && !options.has("delete") {
             return Err(options.usage(

@@ -110,7 +110,8 @@ fn table(plans: &[(String, Plan)]) -> String {
         format!("\n{:<30} {:<30} {:<10} {:<15}", "GROUP", "TOPIC", "PARTITION", "NEW-OFFSET");
     for (group, plan) in plans {
         for (key, offset) in plan {
-            let (topic, partition) = (&key.topic, key.partition);
+            let topic = &key.topic;
+            let partition = key.partition;
             text.push_str(&format!("\n{group:<30} {topic:<30} {partition:<10} {offset:<15}"));
         }
     }

@@ -40,16 +40,19 @@ pub(super) fn offsets(group: &str, rows: &[OffsetRow], verbose: bool) -> String 
         let _ = write!(text, "{group:<groups$} {topic:<topics$} {partition:<10} ");
         let [offset, leader_epoch, end, lag] = rest;
         // Writing to a string can't fail.
-        let _ = match verbose {
-            true => writeln!(text, "{offset:<15} {leader_epoch:<15} {end:<15} {lag:<15}"),
-            false => writeln!(text, "{lag}"),
+        let _ = if verbose {
+            writeln!(text, "{offset:<15} {leader_epoch:<15} {end:<15} {lag:<15}")
+        } else {
+            writeln!(text, "{lag}")
         };
     };
     let titles = ["CURRENT-OFFSET", "LEADER-EPOCH", "LOG-END-OFFSET", "OFFSET-LAG"];
     line("GROUP", "TOPIC", "PARTITION", titles);
     for row in rows {
-        let (offset, epoch) = (or_nothing(row.offset), or_nothing(row.leader_epoch));
-        let (end, lag) = (row.end.to_string(), row.lag.to_string());
+        let offset = or_nothing(row.offset);
+        let epoch = or_nothing(row.leader_epoch);
+        let end = row.end.to_string();
+        let lag = row.lag.to_string();
         let partition = row.partition.partition.to_string();
         line(group, &row.partition.topic, &partition, [&offset, &epoch, &end, &lag]);
     }
@@ -67,13 +70,14 @@ pub(super) fn members(group: &DescribedGroup, verbose: bool) -> String {
         let [group, target_epoch, topology_epoch, id, protocol, epoch, process, client, tasks] =
             cells;
         let _ = write!(text, "{group:<groups$} ");
-        let _ = match verbose {
+        let _ = if verbose {
             // The Apache tool prints no space before the member column.
-            true => write!(
+            write!(
                 text,
                 "{target_epoch:<25} {topology_epoch:<15}{id:<ids$} {protocol:<15} {epoch:<15} "
-            ),
-            false => write!(text, "{id:<ids$} "),
+            )
+        } else {
+            write!(text, "{id:<ids$} ")
         };
         let _ = writeln!(text, "{process:<processes$} {client:<clients$} {tasks}");
     };
@@ -133,7 +137,8 @@ fn listed(ids: &TaskIds) -> String {
 
 /// Formats the state of a group.
 pub(super) fn state(description: &StreamsGroupDescription, verbose: bool) -> String {
-    let (group, node) = (&description.group, &description.coordinator);
+    let group = &description.group;
+    let node = &description.coordinator;
     let coordinator = format!("{}:{} ({})", node.host, node.port, node.id);
     let assignor = group.assignor_name.as_deref().unwrap_or_default();
     let groups = width(std::iter::once(group.group_id.as_str()));
@@ -146,14 +151,16 @@ pub(super) fn state(description: &StreamsGroupDescription, verbose: bool) -> Str
             text,
             "{group:<groups$} {coordinator:<coordinators$} {assignor:<assignors$} {state:<25} "
         );
-        let _ = match verbose {
-            true => writeln!(text, "{epoch:<15} {target_epoch:<25} {members}"),
-            false => writeln!(text, "{members}"),
+        let _ = if verbose {
+            writeln!(text, "{epoch:<15} {target_epoch:<25} {members}")
+        } else {
+            writeln!(text, "{members}")
         };
     };
     let titles = ["STATE", "GROUP-EPOCH", "TARGET-ASSIGNMENT-EPOCH", "#MEMBERS"];
     line("GROUP", "COORDINATOR (ID)", "ASSIGNOR", titles);
-    let (epoch, target) = (group.group_epoch.to_string(), group.assignment_epoch.to_string());
+    let epoch = group.group_epoch.to_string();
+    let target = group.assignment_epoch.to_string();
     let members = group.members.len().to_string();
     line(&group.group_id, &coordinator, assignor, [&group.group_state, &epoch, &target, &members]);
     text

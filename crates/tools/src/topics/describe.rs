@@ -100,8 +100,10 @@ fn print(
     if only_overridden {
         return Ok(());
     }
-    let min_in_sync = configs.iter().find(|entry| entry.name == "min.insync.replicas");
-    let min_in_sync = min_in_sync.and_then(|entry| entry.value.as_deref()?.parse().ok());
+    let min_in_sync = configs
+        .iter()
+        .find(|entry| entry.name == "min.insync.replicas")
+        .and_then(|entry| entry.value.as_deref()?.parse().ok());
     for partition in &topic.partitions {
         if reports.is_none() || reports.show(partition, live, min_in_sync.unwrap_or(1)) {
             output::line(line(&topic.name, partition))?;
@@ -151,8 +153,8 @@ impl Reports {
 }
 
 fn line(topic: &str, partition: &PartitionDescription) -> String {
-    let leader = partition.leader.as_ref();
-    let leader = leader.map_or_else(|| "none".to_owned(), |node| node.id.to_string());
+    let leader =
+        partition.leader.as_ref().map_or_else(|| "none".to_owned(), |node| node.id.to_string());
     let told = |nodes: &Option<Vec<Node>>| {
         nodes.as_ref().map_or_else(|| "N/A".to_owned(), |nodes| listed(nodes))
     };

@@ -61,8 +61,9 @@ async fn open_at(
     offset: i64,
 ) -> Result<TransactionToAbort, Stop> {
     let what = format!("Failed to validate producer state for partition {partition}");
-    let open = open_transactions(admin, std::slice::from_ref(&partition), None).await;
-    let open = open.map_err(because(what))?;
+    let open = open_transactions(admin, std::slice::from_ref(&partition), None)
+        .await
+        .map_err(because(what))?;
     let Some(part) = open.iter().find(|part| part.start_offset == offset) else {
         return Err(Stop::refused(format!(
             "Could not find any open transactions starting at offset {offset} on partition {partition}"
@@ -117,9 +118,10 @@ pub(super) async fn find(admin: &Admin, arguments: &Arguments) -> Result<(), Sto
         let is_old = |part: &Part| part.quiet_ms(now_ms()) > timeout.saturating_mul(MINUTE_MS);
         candidates.extend(open.into_iter().filter(is_old));
     }
-    let hanging = match candidates.is_empty() {
-        true => candidates,
-        false => without_coordinator(admin, candidates).await?,
+    let hanging = if candidates.is_empty() {
+        candidates
+    } else {
+        without_coordinator(admin, candidates).await?
     };
     print(&hanging)
 }
@@ -132,8 +134,7 @@ async fn partitions_to_search(
     let names: Vec<TopicRef> = match topic {
         Some(topic) => vec![TopicRef::Name(topic.to_owned())],
         None => {
-            let topics = admin.list_topics(true).await;
-            let topics = topics.map_err(because("Failed to list topics"))?;
+            let topics = admin.list_topics(true).await.map_err(because("Failed to list topics"))?;
             topics.into_iter().map(|topic| TopicRef::Name(topic.name)).collect()
         }
     };

@@ -23,7 +23,8 @@ pub(super) async fn list(admin: &Admin, arguments: &Arguments) -> Result<(), Sto
     let mut rows = Vec::new();
     for (broker, listings) in brokers {
         rows.extend(listings.into_iter().map(|listing| {
-            let (broker, producer) = (broker.to_string(), listing.producer_id.to_string());
+            let broker = broker.to_string();
+            let producer = listing.producer_id.to_string();
             [listing.transactional_id, broker, producer, listing.state]
         }));
     }
@@ -35,11 +36,11 @@ pub(super) async fn list(admin: &Admin, arguments: &Arguments) -> Result<(), Sto
 pub(super) async fn describe(admin: &Admin, arguments: &Arguments) -> Result<(), Stop> {
     let id = arguments.text("transactional-id").unwrap_or_default().to_owned();
     let what = format!("Failed to describe transaction state of transactional-id `{id}`");
-    let described = admin.describe_transactions(std::slice::from_ref(&id)).await;
-    let described = described.and_then(|results| {
-        let result = results.into_iter().next().map(|(_, result)| result);
-        Ok(result.unwrap_or_else(|| Err(ErrorCode::UnknownServerError.into()))?)
-    });
+    let described =
+        admin.describe_transactions(std::slice::from_ref(&id)).await.and_then(|results| {
+            let result = results.into_iter().next().map(|(_, result)| result);
+            Ok(result.unwrap_or_else(|| Err(ErrorCode::UnknownServerError.into()))?)
+        });
     let found = described.map_err(|error| match error.code() {
         Some(ErrorCode::TransactionalIdNotFound) => failed(
             &what,
@@ -93,10 +94,10 @@ pub(super) async fn describe_producers(admin: &Admin, arguments: &Arguments) -> 
     let broker: Option<i32> = arguments.number("broker-id");
     let asked = broker.map_or_else(|| "leader".to_owned(), |id| format!("broker {id}"));
     let what = format!("Failed to describe producers for partition {key} on {asked}");
-    let described = admin.describe_producers(std::slice::from_ref(&key), broker).await;
-    let described = described.and_then(|results| {
-        results.into_iter().map(|(_, result)| Ok(result?)).collect::<Result<Vec<_>, _>>()
-    });
+    let described =
+        admin.describe_producers(std::slice::from_ref(&key), broker).await.and_then(|results| {
+            results.into_iter().map(|(_, result)| Ok(result?)).collect::<Result<Vec<_>, _>>()
+        });
     let producers = described.map_err(because(what))?.into_iter().flatten();
     let rows: Vec<[String; 6]> = producers
         .map(|producer| {

@@ -96,10 +96,7 @@ impl<'a> Reader<'a> {
 
     /// Reads a string or null.
     pub fn nullable_string(&mut self, flexible: bool) -> Result<Option<String>, DecodeError> {
-        let length = match flexible {
-            true => self.compact_length()?,
-            false => self.string_length()?,
-        };
+        let length = if flexible { self.compact_length()? } else { self.string_length()? };
         let Some(length) = length else { return Ok(None) };
         let offset = self.offset();
         if length > STRING_BYTES_MAX {
@@ -293,12 +290,11 @@ impl<'a> Reader<'a> {
     }
 
     fn length(&mut self, flexible: bool) -> Result<Option<usize>, DecodeError> {
-        match flexible {
-            true => self.compact_length(),
-            false => {
-                // As in Java, any negative length means null.
-                Ok(usize::try_from(self.i32()?).ok())
-            }
+        if flexible {
+            self.compact_length()
+        } else {
+            // As in Java, any negative length means null.
+            Ok(usize::try_from(self.i32()?).ok())
         }
     }
 

@@ -110,9 +110,10 @@ impl Writer {
         unknown: &[RawTaggedField],
         version: i16,
     ) -> Result<(), EncodeError> {
-        match unknown.is_empty() {
-            true => Ok(()),
-            false => Err(EncodeError::TaggedFieldsNotSupported { version }),
+        if unknown.is_empty() {
+            Ok(())
+        } else {
+            Err(EncodeError::TaggedFieldsNotSupported { version })
         }
     }
 

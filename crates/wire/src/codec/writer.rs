@@ -187,9 +187,10 @@ impl Writer {
         if length > STRING_BYTES_MAX {
             return Err(EncodeError::StringTooLong { length });
         }
-        match flexible {
-            true => self.unsigned_varint(length as u32 + 1),
-            false => self.i16(length as i16),
+        if flexible {
+            self.unsigned_varint(length as u32 + 1)
+        } else {
+            self.i16(length as i16)
         }
         self.raw(value.as_bytes());
         Ok(())
@@ -361,18 +362,16 @@ impl Writer {
 
     fn length(&mut self, flexible: bool, length: usize) -> Result<(), EncodeError> {
         let signed = signed_length(length)?;
-        match flexible {
-            true => self.unsigned_varint(signed as u32 + 1),
-            false => self.i32(signed),
+        if flexible {
+            self.unsigned_varint(signed as u32 + 1)
+        } else {
+            self.i32(signed)
         }
         Ok(())
     }
 
     fn null_length(&mut self, flexible: bool) {
-        match flexible {
-            true => self.unsigned_varint(0),
-            false => self.i32(-1),
-        }
+        if flexible { self.unsigned_varint(0) } else { self.i32(-1) }
     }
 }
 

@@ -55,7 +55,8 @@ impl<'a> BatchView<'a> {
     /// # Errors
     /// Returns `Crc` on a mismatch.
     pub fn check_crc(&self) -> Result<(), BatchError> {
-        let (stored, computed) = (self.header.crc, self.compute_crc());
+        let stored = self.header.crc;
+        let computed = self.compute_crc();
         if stored == computed { Ok(()) } else { Err(BatchError::Crc { stored, computed }) }
     }
 
@@ -101,9 +102,10 @@ impl<'a> BatchView<'a> {
         let walked = walk_batch(self, record_bytes_max, |_, shape| {
             let offset = self.base_offset.wrapping_add(i64::from(shape.offset_delta));
             let timestamp = self.timestamp_of(shape.timestamp_delta);
-            match is_wanted(offset, timestamp) {
-                true => ControlFlow::Break((offset, timestamp)),
-                false => ControlFlow::Continue(()),
+            if is_wanted(offset, timestamp) {
+                ControlFlow::Break((offset, timestamp))
+            } else {
+                ControlFlow::Continue(())
             }
         })?;
         Ok(walked.break_value())

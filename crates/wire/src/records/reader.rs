@@ -189,8 +189,8 @@ impl RecordReader {
         let expected = self.header.size().saturating_mul(4).max(self.decompressed_bytes);
         let mut chunk = Vec::with_capacity(rest.len() + expected.min(CHUNK_BYTES));
         chunk.extend_from_slice(rest);
-        let read = codec.take(wanted as u64).read_to_end(&mut chunk);
-        let read = read.map_err(CompressionError::from_io)?;
+        let read =
+            codec.take(wanted as u64).read_to_end(&mut chunk).map_err(CompressionError::from_io)?;
         if read < wanted {
             self.codec = None;
         }
@@ -213,8 +213,8 @@ impl RecordReader {
     /// Decompresses up to `length` bytes after the chunk, drops them, and returns their number.
     fn drop_decompressed(&mut self, length: usize) -> Result<usize, BatchError> {
         let Some(codec) = &mut self.codec else { return Ok(0) };
-        let dropped = io::copy(&mut codec.take(length as u64), &mut io::sink());
-        let dropped = dropped.map_err(CompressionError::from_io)? as usize;
+        let dropped = io::copy(&mut codec.take(length as u64), &mut io::sink())
+            .map_err(CompressionError::from_io)? as usize;
         self.count_decompressed(dropped)?;
         Ok(dropped)
     }

@@ -269,7 +269,8 @@ impl<R: Read> StreamSource<R> {
     #[cold]
     fn fill(&mut self) -> Result<(), RecordError> {
         self.passed += self.end;
-        (self.start, self.end) = (0, 0);
+        self.start = 0;
+        self.end = 0;
         match self.reader.read(&mut self.buffer) {
             Ok(0) => Err(RecordError::PrematureEnd),
             Ok(count) => {

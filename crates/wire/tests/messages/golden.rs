@@ -13,7 +13,8 @@ fn kafka_reads_and_writes_the_same() {
     for line in MESSAGES.lines().filter(|line| !line.starts_with('#')) {
         let words: Vec<&str> = line.split(' ').collect();
         let [name, read, write, input, expected] = words[..] else { panic!("{line}") };
-        let (read, write): (i16, i16) = (read.parse().unwrap(), write.parse().unwrap());
+        let read: i16 = read.parse().unwrap();
+        let write: i16 = write.parse().unwrap();
         let probe = probe(name).unwrap_or_else(|| panic!("no message {name}"));
         let written = match input {
             "-" => (probe.encode_default)(write),

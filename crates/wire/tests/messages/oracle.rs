@@ -43,9 +43,10 @@ fn through_peer(
             response.encode(&mut written, version).map_err(text)?;
         }
     }
-    match source.is_empty() {
-        true => Ok(written.freeze()),
-        false => Err(format!("{} bytes left", source.len())),
+    if source.is_empty() {
+        Ok(written.freeze())
+    } else {
+        Err(format!("{} bytes left", source.len()))
     }
 }
 

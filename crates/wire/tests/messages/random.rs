@@ -39,11 +39,16 @@ pub fn message(schema: &Schema, version: i16, random: &mut Random) -> Value {
 }
 
 fn structure(schema: &Schema, fields: &[Field], version: i16, random: &mut Random) -> Value {
-    let values = fields.iter().map(|field| match field.versions.has(version) {
-        true => field_value(schema, field, version, random),
-        false => default(schema, field),
-    });
-    let values = values.collect();
+    let values = fields
+        .iter()
+        .map(|field| {
+            if field.versions.has(version) {
+                field_value(schema, field, version, random)
+            } else {
+                default(schema, field)
+            }
+        })
+        .collect();
     let mut unknown = Vec::new();
     if schema.flexible.has(version) && random.one_in(4) {
         for index in 0..random.below(3) {
@@ -84,7 +89,8 @@ fn plain(schema: &Schema, kind: &Kind, version: i16, random: &mut Random) -> Val
         }
         Kind::Float => Value::Float(random.next() as i32 as f64 / 8.0),
         Kind::Uuid => {
-            let (high, low) = (random.next().to_be_bytes(), random.next().to_be_bytes());
+            let high = random.next().to_be_bytes();
+            let low = random.next().to_be_bytes();
             Value::Uuid([high, low].concat().try_into().expect("sixteen bytes"))
         }
         Kind::Text => Value::Text(text(random)),

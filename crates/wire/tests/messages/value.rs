@@ -193,14 +193,17 @@ pub fn tree(schema: &Schema, value: &Value, version: i16) -> Tree {
 
 fn structure_tree(schema: &Schema, fields: &[Field], value: &Value, version: i16) -> Tree {
     let Value::Structure(Structure { values, .. }) = value else { panic!("no structure") };
-    let shown = fields.iter().zip(values).filter(|(field, value)| {
-        let set = field.tag.is_none() || **value != default(schema, field);
-        field.versions.has(version) && set
-    });
-    let shown = shown.map(|(field, value)| {
-        let name: &'static str = field.name.clone().leak();
-        (name, plain_tree(schema, &field.kind, value, version))
-    });
+    let shown = fields
+        .iter()
+        .zip(values)
+        .filter(|(field, value)| {
+            let set = field.tag.is_none() || **value != default(schema, field);
+            field.versions.has(version) && set
+        })
+        .map(|(field, value)| {
+            let name: &'static str = field.name.clone().leak();
+            (name, plain_tree(schema, &field.kind, value, version))
+        });
     Tree::Struct(shown.collect())
 }
 

@@ -167,7 +167,8 @@ fn pieces(
         let room = piece_bytes - position % piece_bytes;
         let (part, later) = rest.split_at(room.min(rest.len()));
         let start = position;
-        (rest, position) = (later, position + part.len());
+        rest = later;
+        position = position + part.len();
         Some((start, part))
     })
 }

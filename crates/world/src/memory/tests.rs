@@ -35,7 +35,9 @@ fn synced_bytes_and_names_survive() {
 
 #[test]
 fn unsynced_writes_are_kept_torn_or_lost() {
-    let (mut kept, mut lost, mut torn) = (0, 0, 0);
+    let mut kept = 0;
+    let mut lost = 0;
+    let mut torn = 0;
     let written = vec![7u8; 2048];
     for seed in 0..200 {
         let disk = MemoryDisk::new(seed);
@@ -117,7 +119,8 @@ fn killed_process_loses_only_its_handles() {
 
 #[test]
 fn machine_stops_within_an_operation() {
-    let (mut lengths, mut renamed) = (std::collections::BTreeSet::new(), 0);
+    let mut lengths = std::collections::BTreeSet::new();
+    let mut renamed = 0;
     for seed in 0..200 {
         let disk = MemoryDisk::new(seed);
         write(&disk, "/file", b"", true);
@@ -216,7 +219,9 @@ fn ordered_disk_loses_latest_names_first() {
 
 #[test]
 fn crash_keeps_sizes_and_pages_independently() {
-    let (mut ahead, mut behind, mut mixed) = (0, 0, 0);
+    let mut ahead = 0;
+    let mut behind = 0;
+    let mut mixed = 0;
     for seed in 0..400 {
         let disk = MemoryDisk::new(seed);
         write(&disk, "/file", &[1; 8192], true);

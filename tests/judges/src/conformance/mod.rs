@@ -135,6 +135,7 @@ fn judge(clients: &Clients, options: &Options, suite: Suite, choice: Choice<'_>)
     }
     server.stop()?;
     let Outcome { suite: name, passed, failed, skipped, .. } = outcome;
-    let (passed, failed) = (u64::from(passed), u64::from(failed));
+    let passed = u64::from(passed);
+    let failed = u64::from(failed);
     Ok(Entry { name, passed, failed, skipped, took: begun.elapsed() })
 }

@@ -211,7 +211,8 @@ struct Place {
 
 impl Place {
     fn new() -> Result<Place> {
-        let (port, controller_port) = (free_port()?, free_port()?);
+        let port = free_port()?;
+        let controller_port = free_port()?;
         let folder =
             std::env::temp_dir().join(format!("ottla-judged-{}-{port}", std::process::id()));
         fs::create_dir_all(&folder)?;

@@ -403,7 +403,8 @@ fn finish(
 /// pytest, `4 passed, 3 failed` for the Java runner, or `# pass 4` and `# fail 3` for Node.js. Go
 /// prints no summary, so its per-test lines are counted.
 fn counts(log: &str) -> (u32, u32) {
-    let (mut passed, mut failed) = (0, 0);
+    let mut passed = 0;
+    let mut failed = 0;
     for line in log.lines() {
         if let Some(count) = line.strip_prefix("# pass ") {
             passed = count.trim().parse().unwrap_or(0);

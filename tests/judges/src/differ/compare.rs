@@ -177,7 +177,8 @@ fn field_of<'t>(fields: &'t Fields, name: &str) -> Option<&'t Tree> {
 }
 
 fn lists(path: &str, name: &str, kafka: &[Tree], ottla: &[Tree], found: &mut Vec<Difference>) {
-    let (left, right) = (named(name, kafka), named(name, ottla));
+    let left = named(name, kafka);
+    let right = named(name, ottla);
     let by_name: BTreeMap<&str, &Tree> =
         right.iter().map(|(name, tree)| (name.as_str(), *tree)).collect();
     let mut shared = Vec::new();

@@ -22,7 +22,8 @@ impl Bell {
 
     /// Watches a process without reaping it, so its owner can still read the exit status.
     pub fn watch(&self, child: &Child) {
-        let (process, ringer) = (Pid::from_child(child), self.ringer.clone());
+        let process = Pid::from_child(child);
+        let ringer = self.ringer.clone();
         thread::spawn(move || {
             let ends = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
             // Any other error means that the process has already exited and been reaped.

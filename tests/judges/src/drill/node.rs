@@ -27,7 +27,8 @@ pub struct Node {
 impl Node {
     /// Formats a directory in `folder` with this level of transaction.version, and starts a node on it.
     pub fn start(ground: &Ground, transaction_version: u8) -> Result<Node> {
-        let (binary, folder) = (&ground.binary, &ground.folder);
+        let binary = &ground.binary;
+        let folder = &ground.folder;
         let address = address();
         let settings = format!(
             "process.roles=broker,controller\nnode.id=1\ncontroller.listener.names=CONTROLLER\n\

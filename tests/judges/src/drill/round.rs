@@ -54,7 +54,8 @@ pub struct Plan {
 
 impl fmt::Display for Plan {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (copier, version) = (self.copier, self.transaction_version);
+        let copier = self.copier;
+        let version = self.transaction_version;
         write!(formatter, "{copier:?}, transaction.version {version}")
     }
 }
@@ -69,7 +70,8 @@ impl Ground {
         keep: bool,
     ) -> Result<Ground> {
         clients.kcat()?;
-        let (jars, python) = (clients.jars()?, clients.python()?);
+        let jars = clients.jars()?;
+        let python = clients.python()?;
         let folder = std::env::temp_dir().join(format!("ottla-drill-{}", std::process::id()));
         fs::create_dir_all(&folder)?;
         let built = ottla_binary(&clients.root);

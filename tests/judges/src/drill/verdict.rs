@@ -158,7 +158,8 @@ fn parse(text: &str) -> Result<Topic> {
     for line in text.lines() {
         let fields: Vec<&str> = line.split('\t').collect();
         let [partition, offset, key, value] = fields[..] else { bail!("kcat printed {line}") };
-        let (key, value) = (key.to_owned(), value.to_owned());
+        let key = key.to_owned();
+        let value = value.to_owned();
         let record = Read { offset: offset.parse()?, key, value };
         topic.entry(partition.parse()?).or_default().push(record);
     }

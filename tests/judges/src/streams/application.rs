@@ -123,7 +123,8 @@ impl<'a> Application<'a> {
     /// Waits until the whole input is processed and no more output appears.
     pub fn settle(&mut self) -> Result<()> {
         let deadline = Instant::now() + PATIENCE;
-        let (mut ends, mut since) = (String::new(), Instant::now());
+        let mut ends = String::new();
+        let mut since = Instant::now();
         loop {
             self.check()?;
             let (committed, records) = self.stage.progress(self.id)?;
@@ -132,7 +133,8 @@ impl<'a> Application<'a> {
                 && self.instances.iter().all(Instance::is_running)
                 && !self.stage.has_open_transactions()?;
             if now != ends || !is_done {
-                (ends, since) = (now, Instant::now());
+                ends = now;
+                since = Instant::now();
             } else if since.elapsed() >= QUIET {
                 return Ok(());
             }

@@ -102,10 +102,12 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
 }
 
 fn describe(stage: &Stage, _: &Options) -> Result<String> {
-    let (of_jvm, ours) = (stage.description(Library::Jvm)?, stage.description(Library::Ottla)?);
+    let of_jvm = stage.description(Library::Jvm)?;
+    let ours = stage.description(Library::Ottla)?;
     let lines =
         |text: &str| text.lines().map(|line| line.trim_end().to_owned()).collect::<Vec<_>>();
-    let (of_jvm, ours) = (lines(of_jvm.trim_end()), lines(ours.trim_end()));
+    let of_jvm = lines(of_jvm.trim_end());
+    let ours = lines(ours.trim_end());
     let differing = of_jvm.iter().zip(&ours).find(|(one, other)| one != other);
     if let Some((one, other)) = differing {
         bail!("the JVM says\n{one}\nand ours\n{other}");
@@ -159,7 +161,8 @@ fn groups(stage: &Stage, options: &Options) -> Result<String> {
         application.stop()?;
         results::read(stage, protocol)
     };
-    let (by_members, by_brokers) = (run("classic")?, run("streams")?);
+    let by_members = run("classic")?;
+    let by_brokers = run("streams")?;
     results::same(&by_members, &by_brokers)?;
     Ok(results::sizes(&by_brokers))
 }

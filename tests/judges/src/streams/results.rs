@@ -70,7 +70,8 @@ pub fn same(expected: &Results, found: &Results) -> Result<()> {
     let mut told = Vec::new();
     for (output, expected) in expected {
         let found = found.get(output).map_or(&[][..], Vec::as_slice);
-        let (missing, surplus) = (without(expected, found), without(found, expected));
+        let missing = without(expected, found);
+        let surplus = without(found, expected);
         if !missing.is_empty() || !surplus.is_empty() {
             told.push(format!(
                 "{output}: {} missing of {}: {:?}; {} others: {:?}",

@@ -170,7 +170,8 @@ impl Drop for Stage {
 /// Runs a program to completion and returns its output.
 pub fn run(command: &mut Command) -> Result<String> {
     let done = command.output().with_context(|| format!("cannot run {command:?}"))?;
-    let (out, err) = (String::from_utf8_lossy(&done.stdout), String::from_utf8_lossy(&done.stderr));
+    let out = String::from_utf8_lossy(&done.stdout);
+    let err = String::from_utf8_lossy(&done.stderr);
     ensure!(done.status.success(), "{command:?}: {out}{err}");
     Ok(out.into_owned())
 }

@@ -86,8 +86,11 @@ pub fn check_log_directories(
             }
         }
     }
-    let hosted = layout.iter().filter(|(_, partition)| partition.replica_nodes.contains(&broker));
-    let hosted = hosted.map(|(name, _)| name.clone()).collect();
+    let hosted = layout
+        .iter()
+        .filter(|(_, partition)| partition.replica_nodes.contains(&broker))
+        .map(|(name, _)| name.clone())
+        .collect();
     let differences: Vec<_> = logs.symmetric_difference(&hosted).take(5).collect();
     eventually!(
         differences.is_empty(),

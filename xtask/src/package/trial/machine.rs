@@ -114,9 +114,13 @@ impl Machine {
     pub fn follow_readme(&self) -> Result<()> {
         let mut blocks = self.readme.split("```").skip(1).step_by(2);
         let block = blocks.find(|block| block.contains("greetings"));
-        let lines = block.context("the README has no commands for greetings")?.lines().skip(1);
-        let lines = lines.filter(|line| line.contains("greetings"));
-        let mut lines: Vec<String> = lines.map(|line| self.typed(line)).collect();
+        let mut lines: Vec<String> = block
+            .context("the README has no commands for greetings")?
+            .lines()
+            .skip(1)
+            .filter(|line| line.contains("greetings"))
+            .map(|line| self.typed(line))
+            .collect();
         let last = format!("exec {}", lines.pop().context("no commands")?);
         self.run(&lines.join("\n"))?;
         let mut reader = self.command("sh");

@@ -42,8 +42,11 @@ fn paths(root: &Path, arguments: &[&str]) -> Result<BTreeSet<PathBuf>> {
 }
 
 fn git(root: &Path, arguments: &[&str]) -> Result<String> {
-    let output = Command::new("git").args(arguments).current_dir(root).output();
-    let output = output.context("cannot run git\nhint: --changed needs git and a clone")?;
+    let output = Command::new("git")
+        .args(arguments)
+        .current_dir(root)
+        .output()
+        .context("cannot run git\nhint: --changed needs git and a clone")?;
     let errors = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "git {} failed: {}", arguments.join(" "), errors.trim());
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())

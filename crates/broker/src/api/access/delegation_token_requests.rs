@@ -48,7 +48,8 @@ pub(in crate::api) fn refused(
         }
         _ => return None,
     };
-    let (error_code, expiry_timestamp_ms) = (code.code(), NO_TIME);
+    let error_code = code.code();
+    let expiry_timestamp_ms = NO_TIME;
     Some(match request {
         RequestBody::CreateDelegationToken(request) => {
             let owner = owner(context, request);
@@ -68,7 +69,8 @@ pub(in crate::api) fn refused(
 
 /// Returns true if the client is `owner` or is authorized to create tokens for `owner` (KIP-373).
 fn may_create_for(broker: &Broker, context: &RequestContext, owner: &Principal) -> bool {
-    let (operation, resource) = (Operation::CreateTokens, ResourceType::User);
+    let operation = Operation::CreateTokens;
+    let resource = ResourceType::User;
     *owner == context.connection.principal
         || context.is_allowed(broker, operation, resource, owner.as_str())
 }

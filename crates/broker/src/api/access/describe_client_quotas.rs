@@ -33,12 +33,11 @@ pub(crate) fn describe_client_quotas(
     context: &RequestContext,
     request: &DescribeClientQuotasRequest,
 ) -> DescribeClientQuotasResponse {
-    let filter = match context.is_allowed_on_cluster(broker, Operation::DescribeConfigs) {
-        true => read_filter(&request.components),
-        false => {
-            let code = ErrorCode::ClusterAuthorizationFailed;
-            Err((code, code.message().to_owned()))
-        }
+    let filter = if context.is_allowed_on_cluster(broker, Operation::DescribeConfigs) {
+        read_filter(&request.components)
+    } else {
+        let code = ErrorCode::ClusterAuthorizationFailed;
+        Err((code, code.message().to_owned()))
     };
     let filter = match filter {
         Ok(filter) => filter,

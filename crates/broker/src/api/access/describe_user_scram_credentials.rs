@@ -58,7 +58,8 @@ pub(crate) fn describe_user_scram_credentials(
 fn described(image: &MetadataImage, user: &str) -> DescribeUserScramCredentialsResult {
     let info = |mechanism: ScramMechanism| {
         let record = image.security.scram.get(&(mechanism.code(), user.to_owned()))?;
-        let (mechanism, iterations) = (mechanism.code(), record.iterations);
+        let mechanism = mechanism.code();
+        let iterations = record.iterations;
         Some(CredentialInfo { mechanism, iterations, ..CredentialInfo::default() })
     };
     let credential_infos: Vec<_> = ScramMechanism::ALL.into_iter().filter_map(info).collect();

@@ -63,8 +63,11 @@ async fn users_are_described_without_their_keys() {
         let results =
             describe_user_scram_credentials(&fixture.broker, &context(0), &request).results;
         let described = results.into_iter().map(|result| {
-            let infos = result.credential_infos.iter();
-            let infos: Vec<_> = infos.map(|info| (info.mechanism, info.iterations)).collect();
+            let infos: Vec<_> = result
+                .credential_infos
+                .iter()
+                .map(|info| (info.mechanism, info.iterations))
+                .collect();
             (result.user, result.error_code, infos)
         });
         described.collect::<Vec<_>>()
@@ -182,7 +185,8 @@ async fn tokens_are_for_those_who_have_to_do_with_them() {
         let ids = response.tokens.into_iter().map(|token| token.token_id).collect::<String>();
         (response.error_code, ids)
     };
-    let (alice, bob) = (logged_in("alice", 3, false), logged_in("bob", 3, false));
+    let alice = logged_in("alice", 3, false);
+    let bob = logged_in("bob", 3, false);
     assert_eq!(describe(&fixture, &alice, None), (61, String::new()), "there is no secret key");
     let tokens = || {
         let first = token("1", "alice", &["bob"], START_MS + 5000);
@@ -258,7 +262,8 @@ async fn code(context: &RequestContext, request: impl Into<RequestBody>) -> i16 
 
 #[tokio::test]
 async fn tokens_need_a_login_of_another_kind() {
-    let (alice, delegated) = (logged_in("alice", 3, false), logged_in("alice", 3, true));
+    let alice = logged_in("alice", 3, false);
+    let delegated = logged_in("alice", 3, true);
     let forwarded = 41;
     for (context, expected) in [(&context(3), 64), (&delegated, 64), (&alice, forwarded)] {
         assert_eq!(code(context, CreateDelegationTokenRequest::default()).await, expected);

@@ -11,9 +11,10 @@ const UNKNOWN: i8 = 0;
 /// # Errors
 /// Returns the reason for closing the connection.
 pub(super) fn check_known(codes: [i8; 4]) -> Result<(), String> {
-    match codes.contains(&UNKNOWN) {
-        true => Err(format!("an ACL contains unknown elements: {codes:?}")),
-        false => Ok(()),
+    if codes.contains(&UNKNOWN) {
+        Err(format!("an ACL contains unknown elements: {codes:?}"))
+    } else {
+        Ok(())
     }
 }
 
@@ -24,11 +25,13 @@ pub(super) fn check_known(codes: [i8; 4]) -> Result<(), String> {
 pub(crate) fn check_acl_codes(request: &RequestBody) -> Result<(), String> {
     match request {
         RequestBody::CreateAcls(request) => request.creations.iter().try_for_each(|rule| {
-            let (resource, pattern) = (rule.resource_type, rule.resource_pattern_type);
+            let resource = rule.resource_type;
+            let pattern = rule.resource_pattern_type;
             check_known([resource, pattern, rule.operation, rule.permission_type])
         }),
         RequestBody::DeleteAcls(request) => request.filters.iter().try_for_each(|filter| {
-            let (resource, pattern) = (filter.resource_type_filter, filter.pattern_type_filter);
+            let resource = filter.resource_type_filter;
+            let pattern = filter.pattern_type_filter;
             check_known([resource, pattern, filter.operation, filter.permission_type])
         }),
         _ => Ok(()),

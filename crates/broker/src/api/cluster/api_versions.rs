@@ -35,7 +35,8 @@ pub(crate) fn api_versions(
         return refusal(ErrorCode::RebootstrapRequired);
     }
     if context.version >= 3 && broker.client_metrics.has_exporter() {
-        let (name, version) = (&request.client_software_name, &request.client_software_version);
+        let name = &request.client_software_name;
+        let version = &request.client_software_version;
         context.connection.software.get_or_init(|| ClientSoftware::new(name, version));
     }
     let apis: Vec<ApiKey> = SERVED.iter().copied().filter(|api| is_served(broker, *api)).collect();
@@ -83,8 +84,11 @@ fn described(
         min_version_level: level,
         ..FinalizedFeatureKey::default()
     };
-    let levels = image.features.iter().map(|(name, level)| (name.as_str(), *level));
-    let levels = levels.chain([(KRAFT_VERSION, image.kraft_version)]);
+    let levels = image
+        .features
+        .iter()
+        .map(|(name, level)| (name.as_str(), *level))
+        .chain([(KRAFT_VERSION, image.kraft_version)]);
     ApiVersionsResponse {
         api_keys,
         supported_features: supported(version),

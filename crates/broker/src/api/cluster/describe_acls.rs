@@ -19,7 +19,8 @@ pub(crate) fn describe_acls(
     context: &RequestContext,
     request: &DescribeAclsRequest,
 ) -> Result<DescribeAclsResponse, String> {
-    let (resource, pattern) = (request.resource_type_filter, request.pattern_type_filter);
+    let resource = request.resource_type_filter;
+    let pattern = request.pattern_type_filter;
     check_known([resource, pattern, request.operation, request.permission_type])?;
     if !context.is_allowed_on_cluster(broker, Operation::Describe) {
         let code = ErrorCode::ClusterAuthorizationFailed;

@@ -37,8 +37,12 @@ pub(crate) async fn describe_log_dirs(
             .collect()
     });
     let mut sizes: Vec<Sizes> = broker.replicas.directory_paths().map(|_| Sizes::new()).collect();
-    let absent = broker.replicas.absent_directories().iter();
-    let absent: Vec<_> = absent.map(|path| offline(path.display().to_string())).collect();
+    let absent: Vec<_> = broker
+        .replicas
+        .absent_directories()
+        .iter()
+        .map(|path| offline(path.display().to_string()))
+        .collect();
     for partition in broker.replicas.all() {
         let name = (partition.topic().to_string(), partition.index());
         if wanted.as_ref().is_some_and(|wanted| !wanted.contains(&name)) {

@@ -46,7 +46,8 @@ pub(crate) fn describe_topic_partitions(
     let mut response = DescribeTopicPartitionsResponse::default();
     let mut refused = Vec::new();
     let may_describe = |name: &String| {
-        let (operation, resource) = (Operation::Describe, ResourceType::Topic);
+        let operation = Operation::Describe;
+        let resource = ResourceType::Topic;
         if request.topics.is_empty() {
             return context.may(broker, operation, resource, name);
         }

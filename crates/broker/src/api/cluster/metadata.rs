@@ -56,9 +56,10 @@ pub(crate) async fn metadata(
             let (visible, hidden): (Vec<&str>, Vec<&str>) =
                 names.partition(|name| may_describe(broker, context, name));
             let hidden: BTreeSet<&str> = hidden.into_iter().collect();
-            let uncreatable: BTreeSet<&str> = match request.allow_auto_topic_creation {
-                true => create_missing(broker, context, &visible).await.into_iter().collect(),
-                false => BTreeSet::new(),
+            let uncreatable: BTreeSet<&str> = if request.allow_auto_topic_creation {
+                create_missing(broker, context, &visible).await.into_iter().collect()
+            } else {
+                BTreeSet::new()
             };
             let answer = |topic: &MetadataRequestTopic| match topic.name.as_deref() {
                 Some(name) if hidden.contains(name) => unauthorized(Some(name), Uuid::ZERO),

@@ -68,7 +68,8 @@ pub(crate) fn describe_configs(
         result
     };
     let mut results = Vec::with_capacity(request.resources.len());
-    let (mut seen, mut conjured) = (HashSet::new(), ResponseBudget::new());
+    let mut seen = HashSet::new();
+    let mut conjured = ResponseBudget::new();
     for resource in &request.resources {
         let result = result(resource);
         // Any string is a valid group name and a broker ID has many spellings, so these resources

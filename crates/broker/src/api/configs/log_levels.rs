@@ -36,12 +36,11 @@ pub(in crate::api) fn alter(
             others.push(resource);
             continue;
         }
-        let altered = match context.is_allowed_on_cluster(broker, Operation::AlterConfigs) {
-            true => alter_one(broker, &resource, request.validate_only),
-            false => {
-                let code = ErrorCode::ClusterAuthorizationFailed;
-                Err((code, code.message().to_owned()))
-            }
+        let altered = if context.is_allowed_on_cluster(broker, Operation::AlterConfigs) {
+            alter_one(broker, &resource, request.validate_only)
+        } else {
+            let code = ErrorCode::ClusterAuthorizationFailed;
+            Err((code, code.message().to_owned()))
         };
         let (code, message) = match altered {
             Ok(()) => (ErrorCode::None, None),

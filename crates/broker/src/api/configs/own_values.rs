@@ -41,12 +41,10 @@ pub(in crate::api) fn take_refused(
     {
         return Vec::new();
     }
-    let (mut answers, mut others) = (Vec::new(), Vec::new());
+    let mut answers = Vec::new();
+    let mut others = Vec::new();
     for (at, resource) in std::mem::take(&mut request.resources).into_iter().enumerate() {
-        let refusal = match concerns(&resource) {
-            true => refusal(broker, &resource),
-            false => None,
-        };
+        let refusal = if concerns(&resource) { refusal(broker, &resource) } else { None };
         let Some(reason) = refusal else {
             others.push(resource);
             continue;

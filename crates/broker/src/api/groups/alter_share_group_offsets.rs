@@ -96,10 +96,13 @@ fn add_failures(
     response: &mut AlterShareGroupOffsetsResponse,
     results: &InitializeShareGroupStateResponse,
 ) {
-    let results = results.results.iter().flat_map(|topic| {
-        topic.partitions.iter().map(|result| ((topic.topic_id, result.partition), result))
-    });
-    let results: HashMap<_, _> = results.collect();
+    let results: HashMap<_, _> = results
+        .results
+        .iter()
+        .flat_map(|topic| {
+            topic.partitions.iter().map(|result| ((topic.topic_id, result.partition), result))
+        })
+        .collect();
     for topic in &mut response.responses {
         for partition in &mut topic.partitions {
             if let Some(result) = results.get(&(topic.topic_id, partition.partition_index))

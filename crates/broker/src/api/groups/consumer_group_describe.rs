@@ -83,8 +83,10 @@ pub(crate) async fn consumer_group_describe(
 fn has_hidden_topic(broker: &Broker, context: &RequestContext, group: &DescribedGroup) -> bool {
     let assignments =
         group.members.iter().flat_map(|member| [&member.assignment, &member.target_assignment]);
-    let topics = assignments.flat_map(|assignment| &assignment.topic_partitions);
-    let topics: BTreeSet<&str> = topics.map(|topic| topic.topic_name.as_str()).collect();
+    let topics: BTreeSet<&str> = assignments
+        .flat_map(|assignment| &assignment.topic_partitions)
+        .map(|topic| topic.topic_name.as_str())
+        .collect();
     let is_hidden =
         |topic: &&str| !context.is_allowed(broker, Operation::Describe, ResourceType::Topic, topic);
     topics.iter().any(is_hidden)

@@ -46,7 +46,8 @@ impl Explanations {
         });
         for topic in &mut explanation.topics {
             for offset in &mut topic.offsets {
-                let (partition, committed) = (offset.partition, offset.offset);
+                let partition = offset.partition;
+                let committed = offset.offset;
                 let lag = lag_behind(&broker.replicas, &topic.name, partition, committed);
                 offset.lag = lag.unwrap_or(offset.lag);
             }

@@ -54,9 +54,10 @@ pub(in crate::api) fn take_unknown(
 ) -> Vec<OffsetDeleteResponseTopic> {
     let mut unknown = Vec::new();
     for topic in &mut request.topics {
-        let (known, code) = match may_read(&topic.name) {
-            true => (image.topics.by_name(&topic.name), ErrorCode::UnknownTopicOrPartition),
-            false => (None, ErrorCode::TopicAuthorizationFailed),
+        let (known, code) = if may_read(&topic.name) {
+            (image.topics.by_name(&topic.name), ErrorCode::UnknownTopicOrPartition)
+        } else {
+            (None, ErrorCode::TopicAuthorizationFailed)
         };
         let mut partitions = Vec::new();
         topic.partitions.retain(|asked| {

@@ -21,9 +21,10 @@ pub(crate) async fn share_group_describe(
     let mut response = ShareGroupDescribeResponse::default();
     let is_in_use = is_in_use(broker);
     for group_id in request.group_ids {
-        let group = match is_in_use {
-            true => describe(broker, context, group_id).await,
-            false => refused(group_id, ErrorCode::UnsupportedVersion),
+        let group = if is_in_use {
+            describe(broker, context, group_id).await
+        } else {
+            refused(group_id, ErrorCode::UnsupportedVersion)
         };
         response.groups.push(group);
     }
@@ -70,8 +71,12 @@ fn refused(group_id: String, code: ErrorCode) -> DescribedGroup {
 
 /// Returns true if any member is assigned a topic that the client may not describe.
 fn has_hidden_topic(broker: &Broker, context: &RequestContext, group: &DescribedGroup) -> bool {
-    let topics = group.members.iter().flat_map(|member| &member.assignment.topic_partitions);
-    let topics: BTreeSet<&str> = topics.map(|topic| topic.topic_name.as_str()).collect();
+    let topics: BTreeSet<&str> = group
+        .members
+        .iter()
+        .flat_map(|member| &member.assignment.topic_partitions)
+        .map(|topic| topic.topic_name.as_str())
+        .collect();
     let is_hidden =
         |topic: &&str| !context.is_allowed(broker, Operation::Describe, ResourceType::Topic, topic);
     topics.iter().any(is_hidden)

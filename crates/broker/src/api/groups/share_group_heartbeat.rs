@@ -49,8 +49,8 @@ pub(crate) async fn share_group_heartbeat(
             if let Some(state) = state {
                 // Only one attempt runs at a time per group and topic. The next attempt starts
                 // after `group.share.initialize.retry.interval.ms`.
-                let (persister, groups) =
-                    (Arc::clone(&broker.persister), Arc::clone(&broker.groups));
+                let persister = Arc::clone(&broker.persister);
+                let groups = Arc::clone(&broker.groups);
                 tokio::spawn(async move { initialize(&persister, &groups, state).await });
             }
             response

@@ -25,9 +25,10 @@ pub(crate) async fn streams_group_describe(
     let mut response = StreamsGroupDescribeResponse::default();
     let is_in_use = is_in_use(broker);
     for group_id in &request.group_ids {
-        let described = match is_in_use {
-            true => describe(broker, context, group_id, &request).await,
-            false => refused(group_id, ErrorCode::UnsupportedVersion),
+        let described = if is_in_use {
+            describe(broker, context, group_id, &request).await
+        } else {
+            refused(group_id, ErrorCode::UnsupportedVersion)
         };
         response.groups.push(described);
     }

@@ -137,9 +137,11 @@ fn create_topics(
         broker.streams_topics.failures(names.iter().map(String::as_str), broker.clock.now_ms());
     broker.streams_topics.create(broker, context, missing_topics, kept_ms);
     if !failures.is_empty() {
-        let named = failures.iter().take(NAMED_FAILURES_MAX);
-        let named: Vec<String> =
-            named.map(|(topic, reason)| format!("{topic} ({reason})")).collect();
+        let named: Vec<String> = failures
+            .iter()
+            .take(NAMED_FAILURES_MAX)
+            .map(|(topic, reason)| format!("{topic} ({reason})"))
+            .collect();
         let more = match failures.len().saturating_sub(NAMED_FAILURES_MAX) {
             0 => String::new(),
             more => format!(" and {more} more"),

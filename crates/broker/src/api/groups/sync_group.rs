@@ -26,7 +26,8 @@ pub(crate) async fn sync_group(
     if context.version >= FIRST_VERSION_WITH_PROTOCOL && !names_protocol {
         return refused(ErrorCode::InconsistentGroupProtocol);
     }
-    let (group_id, body) = (request.group_id.clone(), Body::SyncGroup(request));
+    let group_id = request.group_id.clone();
+    let body = Body::SyncGroup(request);
     match context.ask_group_if_allowed(broker, Operation::Read, &group_id, body).await {
         Ok(Response::SyncGroup(response)) => response,
         Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),

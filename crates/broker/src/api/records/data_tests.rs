@@ -170,7 +170,8 @@ async fn invalid_produce_requests_get_kafkas_error_codes() {
     let twice = Some(Bytes::from([&good[..], &good[..]].concat()));
     let zstd =
         BatchOptions { compression: Compression::of(CompressionType::Zstd), ..Default::default() };
-    let (short, long) = (Some(good.slice(..good.len() - 1)), "x".repeat(300));
+    let short = Some(good.slice(..good.len() - 1));
+    let long = "x".repeat(300);
     let transactional = BatchOptions {
         is_transactional: true,
         producer_id: 5,
@@ -314,7 +315,8 @@ async fn former_leader_waits_a_moment_for_the_next_one_to_commit() {
         let follows = async {
             tokio::task::yield_now().await;
             let fetch = next_fetch(&partition, 1).expect("it follows");
-            let (records, log_start_offset) = (Bytes::new(), 0);
+            let records = Bytes::new();
+            let log_start_offset = 0;
             let answer = LeaderAnswer::Records { records, high_watermark, log_start_offset };
             assert!(take_in(&partition, &fetch, answer, START_MS));
         };
@@ -521,7 +523,8 @@ async fn incremental_fetches_return_only_changes() {
     assert_eq!(parts(&answer).len(), 2);
     put(&fixture, "b", &["y"]).await;
     let mut next = fetch_request(&[("a", 1)]);
-    (next.session_id, next.session_epoch) = (session_id, 1);
+    next.session_id = session_id;
+    next.session_epoch = 1;
     let answer = fetch(&fixture.broker, &context(12), next).await;
     let partitions: Vec<_> =
         parts(&answer).into_iter().map(|(topic, _, records)| (topic, records.len())).collect();

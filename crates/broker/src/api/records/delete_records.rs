@@ -48,9 +48,10 @@ pub(crate) async fn delete_records(
                 low_watermark: -1,
                 ..DeleteRecordsPartitionResult::default()
             };
-            let deletion = match is_allowed {
-                true => delete(broker, &topic.name, index, asked.offset),
-                false => Err(ErrorCode::TopicAuthorizationFailed),
+            let deletion = if is_allowed {
+                delete(broker, &topic.name, index, asked.offset)
+            } else {
+                Err(ErrorCode::TopicAuthorizationFailed)
             };
             match deletion {
                 Ok((partition, requested, low_watermark)) => {

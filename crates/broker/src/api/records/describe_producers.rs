@@ -31,13 +31,17 @@ pub(crate) async fn describe_producers(
             None => Some(ErrorCode::UnknownTopicOrPartition),
         };
         let refusal = code.map(|code| (code, message(code, name)));
-        let partitions = topic.partition_indexes.iter().map(|index| match &refusal {
-            None => producers(broker, &topic.name, *index),
-            Some((code, message)) => {
-                PartitionResponse { error_message: Some(message.clone()), ..failed(*index, *code) }
-            }
-        });
-        let partitions = partitions.collect();
+        let partitions = topic
+            .partition_indexes
+            .iter()
+            .map(|index| match &refusal {
+                None => producers(broker, &topic.name, *index),
+                Some((code, message)) => PartitionResponse {
+                    error_message: Some(message.clone()),
+                    ..failed(*index, *code)
+                },
+            })
+            .collect();
         TopicResponse { name: topic.name, partitions, ..TopicResponse::default() }
     });
     DescribeProducersResponse { topics: topics.collect(), ..Default::default() }

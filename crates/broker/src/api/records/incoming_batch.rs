@@ -108,9 +108,10 @@ impl IncomingBatch {
                 Some(topic) => broker.replicas.find(&topic.name, index, image),
                 None => Err(ErrorCode::UnknownTopicOrPartition),
             },
-            verification: Ok(match is_transactional {
-                true => Verification::Required(None),
-                false => Verification::NotRequired,
+            verification: Ok(if is_transactional {
+                Verification::Required(None)
+            } else {
+                Verification::NotRequired
             }),
         }
     }

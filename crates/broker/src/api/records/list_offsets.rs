@@ -150,11 +150,11 @@ async fn look_up(
         isolation: params.isolation,
         only_from_leader: params.only_from_leader,
     };
-    let found = hosted.offset_in_any_tier(&query, params.time_max).await;
-    let found = found.map_err(|code| match code {
-        ErrorCode::OffsetNotAvailable if params.version < 5 => ErrorCode::LeaderNotAvailable,
-        code => code,
-    })?;
+    let found =
+        hosted.offset_in_any_tier(&query, params.time_max).await.map_err(|code| match code {
+            ErrorCode::OffsetNotAvailable if params.version < 5 => ErrorCode::LeaderNotAvailable,
+            code => code,
+        })?;
     let mut answer = ListOffsetsPartitionResponse {
         partition_index: index,
         timestamp: -1,

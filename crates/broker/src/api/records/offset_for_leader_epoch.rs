@@ -27,13 +27,16 @@ pub(crate) async fn offset_for_leader_epoch(
     };
     let topics = request.topics.into_iter().map(|topic| {
         let is_allowed = may_describe(&topic.topic);
-        let partitions = topic.partitions.iter().map(|partition| match is_allowed {
-            true => epoch_end(broker, &topic.topic, partition),
-            false => EpochEndOffset {
-                error_code: ErrorCode::TopicAuthorizationFailed.code(),
-                partition: partition.partition,
-                ..EpochEndOffset::default()
-            },
+        let partitions = topic.partitions.iter().map(|partition| {
+            if is_allowed {
+                epoch_end(broker, &topic.topic, partition)
+            } else {
+                EpochEndOffset {
+                    error_code: ErrorCode::TopicAuthorizationFailed.code(),
+                    partition: partition.partition,
+                    ..EpochEndOffset::default()
+                }
+            }
         });
         let partitions = partitions.collect();
         OffsetForLeaderTopicResult { topic: topic.topic, partitions, ..Default::default() }

@@ -44,7 +44,8 @@ pub(crate) async fn produce(
     let appended = PendingProduce::new(acks, context.version, timeout_ms);
     let mut topics = incoming(broker, context, topic_data);
     let mut checked = check_whole(&topics, || {
-        let (operation, resource) = (Operation::Write, ResourceType::TransactionalId);
+        let operation = Operation::Write;
+        let resource = ResourceType::TransactionalId;
         let id = transactional_id.as_ref();
         id.is_some_and(|id| context.is_allowed(broker, operation, resource, id))
     });
@@ -231,8 +232,11 @@ fn check_batch(version: i16, batch: &IncomingBatch) -> Result<(), ErrorCode> {
         return Err(ErrorCode::UnknownTopicOrPartition);
     }
     let records = batch.bytes.as_ref().ok_or(ErrorCode::UnknownServerError)?;
-    let header = batch.header.as_ref().map_err(|_| ErrorCode::CorruptMessage)?;
-    let header = header.ok_or(ErrorCode::InvalidRecord)?;
+    let header = batch
+        .header
+        .as_ref()
+        .map_err(|_| ErrorCode::CorruptMessage)?
+        .ok_or(ErrorCode::InvalidRecord)?;
     if header.magic != 2 {
         return Err(ErrorCode::InvalidRecord);
     }

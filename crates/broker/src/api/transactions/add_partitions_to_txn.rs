@@ -65,8 +65,9 @@ pub(crate) async fn add_partitions_to_txn(
         return AddPartitionsToTxnResponse { error_code, ..AddPartitionsToTxnResponse::default() };
     }
     let answers = request.transactions.iter().map(async |transaction| {
-        let answer = timeout(ANSWER_TIMEOUT, one(broker, Sender::Broker, transaction)).await;
-        let answer = answer.unwrap_or(Answer::All(late(transaction.verify_only)));
+        let answer = timeout(ANSWER_TIMEOUT, one(broker, Sender::Broker, transaction))
+            .await
+            .unwrap_or(Answer::All(late(transaction.verify_only)));
         AddPartitionsToTxnResult {
             transactional_id: transaction.transactional_id.clone(),
             topic_results: results(answer, &transaction.topics, |code| code),
@@ -80,9 +81,10 @@ pub(crate) async fn add_partitions_to_txn(
 /// Returns the error for a transaction that timed out. Older clients, whose partitions are only
 /// verified, do not expect `CONCURRENT_TRANSACTIONS`.
 fn late(verify_only: bool) -> ErrorCode {
-    match verify_only {
-        true => ErrorCode::CoordinatorLoadInProgress,
-        false => ErrorCode::ConcurrentTransactions,
+    if verify_only {
+        ErrorCode::CoordinatorLoadInProgress
+    } else {
+        ErrorCode::ConcurrentTransactions
     }
 }
 

@@ -57,7 +57,8 @@ async fn init(fixture: &Fixture) -> Client {
             api::transactions::init_producer_id(broker, &context(5), request.clone()).await;
         match ErrorCode::try_from_code(answer.error_code) {
             Some(ErrorCode::None) => {
-                let (producer_id, epoch) = (answer.producer_id, answer.producer_epoch);
+                let producer_id = answer.producer_id;
+                let epoch = answer.producer_epoch;
                 return Client { producer_id, epoch, sequences: [0; 2] };
             }
             Some(ErrorCode::CoordinatorLoadInProgress | ErrorCode::ConcurrentTransactions) => {
@@ -92,7 +93,8 @@ impl Client {
             }],
             ..ProduceRequest::default()
         };
-        let (broker, context) = (&fixture.broker, context(version));
+        let broker = &fixture.broker;
+        let context = context(version);
         let mut appended = api::records::produce(broker, &context, request).await;
         appended.settled().await;
         let listener = &context.connection.listener;
@@ -117,7 +119,8 @@ impl Client {
             }],
             ..AddPartitionsToTxnRequest::default()
         };
-        let (broker, context) = (&fixture.broker, context(version));
+        let broker = &fixture.broker;
+        let context = context(version);
         let answer = api::transactions::add_partitions_to_txn(broker, &context, request).await;
         let topic = &answer.results_by_topic_v3_and_below[0];
         code(topic.results_by_partition[0].partition_error_code)
@@ -141,7 +144,8 @@ impl Client {
             ..TxnOffsetCommitRequest::default()
         };
         loop {
-            let (broker, context) = (&fixture.broker, context(version));
+            let broker = &fixture.broker;
+            let context = context(version);
             let answer =
                 api::transactions::txn_offset_commit(broker, &context, request.clone()).await;
             match code(answer.topics[0].partitions[0].error_code) {
@@ -162,7 +166,8 @@ impl Client {
         };
         let answer = api::transactions::end_txn(&fixture.broker, &context(version), request).await;
         if answer.producer_epoch >= 0 {
-            (self.producer_id, self.epoch) = (answer.producer_id, answer.producer_epoch);
+            self.producer_id = answer.producer_id;
+            self.epoch = answer.producer_epoch;
             self.sequences = [0; 2];
         }
         code(answer.error_code)
@@ -330,7 +335,8 @@ async fn partitions_that_are_verified_late_have_a_coordinator_that_loads() {
         };
         let request =
             AddPartitionsToTxnRequest { transactions: vec![transaction], ..Default::default() };
-        let (broker, context) = (&fixture.broker, context(4));
+        let broker = &fixture.broker;
+        let context = context(4);
         let answer = api::transactions::add_partitions_to_txn(broker, &context, request).await;
         let topic = &answer.results_by_transaction[0].topic_results[0];
         code(topic.results_by_partition[0].partition_error_code)

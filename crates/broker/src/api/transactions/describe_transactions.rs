@@ -35,9 +35,10 @@ async fn describe(
     transactional_id: String,
 ) -> TransactionState {
     let body = Body::Describe { transactional_id: transactional_id.clone() };
-    let described = match is_allowed(broker, context, Operation::Describe, &transactional_id) {
-        true => ask(broker, &transactional_id, body).await,
-        false => Err(ErrorCode::TransactionalIdAuthorizationFailed),
+    let described = if is_allowed(broker, context, Operation::Describe, &transactional_id) {
+        ask(broker, &transactional_id, body).await
+    } else {
+        Err(ErrorCode::TransactionalIdAuthorizationFailed)
     };
     match described {
         Ok(Response::Described(mut state)) => {

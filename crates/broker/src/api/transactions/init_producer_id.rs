@@ -85,7 +85,8 @@ async fn producer(
     broker: &Broker,
     request: InitProducerIdRequest,
 ) -> Result<Initialized, ErrorCode> {
-    let (producer_id, producer_epoch) = (request.producer_id, request.producer_epoch);
+    let producer_id = request.producer_id;
+    let producer_epoch = request.producer_epoch;
     let expected = match (producer_id, producer_epoch) {
         (-1, -1) => None,
         (-1, _) | (_, -1) => return Err(ErrorCode::InvalidRequest),

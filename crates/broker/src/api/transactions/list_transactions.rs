@@ -33,7 +33,8 @@ pub(crate) async fn list_transactions(
         }
     }
     response.transaction_states.retain(|state| {
-        let (resource, id) = (ResourceType::TransactionalId, &state.transactional_id);
+        let resource = ResourceType::TransactionalId;
+        let id = &state.transactional_id;
         context.may(broker, Operation::Describe, resource, id)
     });
     response

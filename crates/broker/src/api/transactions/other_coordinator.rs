@@ -129,8 +129,10 @@ fn answer(response: &AddPartitionsToTxnResponse, transactional_id: &str) -> Coor
         code => return CoordinatorAnswer::All(code),
     }
     let mut codes = BTreeMap::<String, BTreeMap<i32, ErrorCode>>::new();
-    let results = response.results_by_transaction.iter();
-    let results = results.filter(|result| result.transactional_id == transactional_id);
+    let results = response
+        .results_by_transaction
+        .iter()
+        .filter(|result| result.transactional_id == transactional_id);
     for topic in results.flat_map(|result| &result.topic_results) {
         let known = codes.entry(topic.name.clone()).or_default();
         let results = topic.results_by_partition.iter();

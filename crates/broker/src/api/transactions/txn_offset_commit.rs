@@ -76,10 +76,8 @@ fn sort(
 ) {
     let by_id = context.version >= FIRST_VERSION_WITH_IDS;
     let image = broker.image();
-    let found = match by_id {
-        true => image.topics.by_id(topic.topic_id),
-        false => image.topics.by_name(&topic.name),
-    };
+    let found =
+        if by_id { image.topics.by_id(topic.topic_id) } else { image.topics.by_name(&topic.name) };
     let name = found.map_or(topic.name.as_str(), |found| &*found.name);
     // An unknown topic ID has no name to authorize.
     if (!by_id || found.is_some())
@@ -117,8 +115,8 @@ async fn commit(
     if request.group_id.is_empty() {
         return Err(ErrorCode::InvalidGroupId);
     }
-    let index = broker.groups.partition_of(&request.group_id);
-    let index = index.ok_or(ErrorCode::CoordinatorNotAvailable)?;
+    let index =
+        broker.groups.partition_of(&request.group_id).ok_or(ErrorCode::CoordinatorNotAvailable)?;
     let found = broker.replicas.find(OFFSETS_TOPIC, index, &broker.image());
     let partition = found.map_err(|_| ErrorCode::NotCoordinator)?;
     let producer = Producer {
@@ -133,8 +131,11 @@ async fn commit(
     };
     let wanted = [Wanted { partition: &partition, base_sequence: 0 }];
     let verified = verify(broker, &producer, &wanted, support).await;
-    let verification = verified.into_iter().next().unwrap_or(Err(ErrorCode::UnknownServerError));
-    let verification = verification.map_err(|code| of_coordinator(code, context.version))?;
+    let verification = verified
+        .into_iter()
+        .next()
+        .unwrap_or(Err(ErrorCode::UnknownServerError))
+        .map_err(|code| of_coordinator(code, context.version))?;
     let group_id = request.group_id.clone();
     let asked = context.group_request(broker, Body::TxnOffsetCommit(request));
     match broker.groups.ask_in_transaction(&group_id, asked, verification).await? {

@@ -90,7 +90,8 @@ pub(crate) async fn verify(
             topic.insert(each.partition.index());
         }
     }
-    let (begun, asks) = (broker.clock.monotonic(), !asked.is_empty());
+    let begun = broker.clock.monotonic();
+    let asks = !asked.is_empty();
     let is_missing = broker.image().topics.by_name(TRANSACTIONS_TOPIC).is_none();
     let answer = match (asked.is_empty(), adds) {
         (true, _) => CoordinatorAnswer::All(ErrorCode::None),

@@ -41,10 +41,7 @@ pub(crate) async fn write_txn_markers(
     let mut codes = Codes::new();
     let mut wanted = Vec::new();
     for marker in request.markers {
-        match is_allowed {
-            true => wanted.extend(markers(marker)),
-            false => refuse(marker, &mut codes),
-        }
+        if is_allowed { wanted.extend(markers(marker)) } else { refuse(marker, &mut codes) }
     }
     let (wanted, impossible): (Vec<_>, Vec<_>) = wanted.into_iter().partition(is_possible);
     for marker in impossible {
@@ -68,15 +65,18 @@ pub(crate) async fn write_txn_markers(
 fn refuse(marker: WritableTxnMarker, codes: &mut Codes) {
     let topics = codes.entry(marker.producer_id).or_default();
     for topic in marker.topics {
-        let refused = topic.partition_indexes.into_iter();
-        let refused = refused.map(|index| (index, ErrorCode::ClusterAuthorizationFailed));
+        let refused = topic
+            .partition_indexes
+            .into_iter()
+            .map(|index| (index, ErrorCode::ClusterAuthorizationFailed));
         topics.entry(topic.name).or_default().extend(refused);
     }
 }
 
 /// Expands a transaction's entry into one marker per partition.
 fn markers(marker: WritableTxnMarker) -> impl Iterator<Item = TransactionMarker> {
-    let (producer_id, producer_epoch) = (marker.producer_id, marker.producer_epoch);
+    let producer_id = marker.producer_id;
+    let producer_epoch = marker.producer_epoch;
     let ended = EndedTransaction {
         producer: ProducerEpoch { producer_id, producer_epoch },
         is_commit: marker.transaction_result,

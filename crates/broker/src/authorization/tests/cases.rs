@@ -120,9 +120,10 @@ fn records(id: Uuid) -> Vec<Case> {
     let fetch = |by_id, replica_id| {
         let partitions = vec![with!(fetch_request::FetchPartition { partition_max_bytes: 1000 })];
         let mut topic = with!(fetch_request::FetchTopic { partitions });
-        match by_id {
-            true => topic.topic_id = id,
-            false => topic.topic = text("t"),
+        if by_id {
+            topic.topic_id = id;
+        } else {
+            topic.topic = text("t");
         }
         with!(FetchRequest { replica_id, max_bytes: 1000, session_epoch: -1, topics: vec![topic] })
     };
@@ -190,9 +191,10 @@ fn groups(id: Uuid) -> Vec<Case> {
     let committed = |by_id| {
         let partitions = vec![Default::default()];
         let mut topic = with!(offset_commit_request::OffsetCommitRequestTopic { partitions });
-        match by_id {
-            true => topic.topic_id = id,
-            false => topic.name = text("t"),
+        if by_id {
+            topic.topic_id = id;
+        } else {
+            topic.name = text("t");
         }
         with!(OffsetCommitRequest {
             group_id: text("g"),
@@ -207,9 +209,10 @@ fn groups(id: Uuid) -> Vec<Case> {
     let fetched_of_group = |by_id| {
         let partition_indexes = vec![0];
         let mut topic = with!(offset_fetch_request::OffsetFetchRequestTopics { partition_indexes });
-        match by_id {
-            true => topic.topic_id = id,
-            false => topic.name = text("t"),
+        if by_id {
+            topic.topic_id = id;
+        } else {
+            topic.name = text("t");
         }
         let group = with!(offset_fetch_request::OffsetFetchRequestGroup {
             group_id: text("g"),

@@ -156,10 +156,9 @@ fn codes(response: &ResponseBody, version: i16) -> BTreeSet<i16> {
 
 /// Returns ACLs that grant `user` every permission that a case needs except `missing`.
 fn all_but(missing: Option<usize>, case: &Case, user: &str) -> Vec<MetadataRecord> {
-    let given = case.needs.iter().enumerate().filter(|(at, _)| Some(*at) != missing);
-    let given = given.map(|(_, Need { operation, resource, name, .. })| {
-        allow(user, *operation, *resource, name)
-    });
+    let given = case.needs.iter().enumerate().filter(|(at, _)| Some(*at) != missing).map(
+        |(_, Need { operation, resource, name, .. })| allow(user, *operation, *resource, name),
+    );
     given.collect()
 }
 

@@ -87,7 +87,8 @@ impl Instances {
     ) -> Result<Arc<RequestedMetrics>, ErrorCode> {
         let Instance { requested, pace, .. } = self.instance(client, now);
         if has_passed(pace.subscribed_at.max(pace.pushed_at), requested, now) {
-            (pace.subscribed_at, pace.is_first_push) = (Some(now), true);
+            pace.subscribed_at = Some(now);
+            pace.is_first_push = true;
         } else if !pace.may_subscribe {
             return Err(ErrorCode::ThrottlingQuotaExceeded);
         }
@@ -219,15 +220,16 @@ impl Instance {
             return Err(ErrorCode::InvalidRequest);
         }
         if pace.is_first_push || has_passed(pace.pushed_at, &self.requested, now) {
-            (pace.pushed_at, pace.is_first_push) = (Some(now), false);
+            pace.pushed_at = Some(now);
+            pace.is_first_push = false;
         } else if !request.terminating {
             return Err(ErrorCode::ThrottlingQuotaExceeded);
         }
         if request.subscription_id != self.requested.subscription_id(self.client.instance_id) {
             return Err(ErrorCode::UnknownSubscriptionId);
         }
-        let codec = CompressionType::from_id(request.compression_type.cast_unsigned());
-        let codec = codec.ok_or(ErrorCode::UnsupportedCompressionType)?;
+        let codec = CompressionType::from_id(request.compression_type.cast_unsigned())
+            .ok_or(ErrorCode::UnsupportedCompressionType)?;
         if request.metrics.len() > bytes_max {
             return Err(ErrorCode::TelemetryTooLarge);
         }

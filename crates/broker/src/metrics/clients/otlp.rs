@@ -74,7 +74,8 @@ pub(super) fn read_points(data: &[u8], visit: &mut dyn FnMut(&Point<'_>)) -> Res
 
 fn read_metric(metric: &[u8], visit: &mut dyn FnMut(&Point<'_>)) -> Result<(), Malformed> {
     let name = text(single(metric, METRIC_NAME)?)?;
-    let (gauge, sum) = (single(metric, METRIC_GAUGE)?, single(metric, METRIC_SUM)?);
+    let gauge = single(metric, METRIC_GAUGE)?;
+    let sum = single(metric, METRIC_SUM)?;
     let mut of_sum = Kind::default();
     for field in fields(sum) {
         match field? {
@@ -151,7 +152,8 @@ pub(super) fn with_attributes(
 
 /// Encodes a string attribute.
 pub(super) fn attribute(key: &str, value: &str) -> Vec<u8> {
-    let (mut pair, mut any) = (Vec::new(), Vec::new());
+    let mut pair = Vec::new();
+    let mut any = Vec::new();
     write(&mut any, VALUE_TEXT, value.as_bytes());
     write(&mut pair, ATTRIBUTE_KEY, key.as_bytes());
     write(&mut pair, ATTRIBUTE_VALUE, &any);

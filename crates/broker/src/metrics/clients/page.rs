@@ -31,7 +31,8 @@ pub(super) fn write(metrics: &mut Families<'_>, clients: &[Arc<ClientSeries>]) -
     let described = attributes.iter().map(|labels| (labels.as_slice(), 1_i64));
     metrics.gauges("ottla_client_info", "Clients that push their metrics", described)?;
 
-    let (mut counters, mut gauges) = (ByName::new(), ByName::new());
+    let mut counters = ByName::new();
+    let mut gauges = ByName::new();
     for (series, labels) in clients.iter().zip(&attributes) {
         for (key, sample) in &series.samples {
             let families = if sample.kind.is_counter { &mut counters } else { &mut gauges };

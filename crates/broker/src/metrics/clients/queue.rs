@@ -83,7 +83,8 @@ impl ExportQueue {
 
 impl Waiting {
     fn take(&mut self, bytes_max: usize) -> Vec<Bytes> {
-        let (mut taken, mut bytes) = (Vec::new(), 0);
+        let mut taken = Vec::new();
+        let mut bytes = 0;
         while let Some(next) = self.pushes.front()
             && (taken.is_empty() || bytes + next.len() <= bytes_max)
         {

@@ -104,7 +104,8 @@ impl Harness {
     }
 
     fn page(&self) -> String {
-        let (metrics, now) = (Arc::clone(&self.metrics), self.now);
+        let metrics = Arc::clone(&self.metrics);
+        let now = self.now;
         page(move |families| metrics.write(families, now))
     }
 
@@ -299,9 +300,9 @@ fn names_and_labels_of_a_client_cannot_spoil_the_page() {
 fn series_are_bounded_for_each_client_and_for_all() {
     let mut harness = Harness::new("*");
     let wide = "x".repeat(900);
-    let points =
-        (0..700).flat_map(|index| point(&format!("m{index}"), DELTA, &[("k", &wide)], 1.0));
-    let points: Vec<u8> = points.collect();
+    let points: Vec<u8> = (0..700)
+        .flat_map(|index| point(&format!("m{index}"), DELTA, &[("k", &wide)], 1.0))
+        .collect();
     let room = |harness: &Harness| -> Vec<usize> {
         let (_, clients) = harness.metrics.instances.lock().snapshot(0);
         clients.iter().map(|series| series.bytes).collect()

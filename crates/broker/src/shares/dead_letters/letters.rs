@@ -50,7 +50,8 @@ impl<'a> Letters<'a> {
             Cause::Rejected => "Offset rejected by client.",
             Cause::DeliveryLimit => "Offset delivery count exceeded the threshold.",
         };
-        let (partition, offset) = (self.origin.partition.to_string(), offset.to_string());
+        let partition = self.origin.partition.to_string();
+        let offset = offset.to_string();
         let delivery_count = range.delivery_count.to_string();
         let headers = [
             ("__dlq.errors.topic", self.origin.topic),

@@ -66,7 +66,8 @@ pub(super) fn destination(
     }
     let partition = source_partition % i32::try_from(topic.partitions.len().max(1)).unwrap_or(1);
     let leader = topic.partition(partition).map_or(-1, |partition| partition.leader);
-    let batch_bytes_max = own("max.message.bytes").and_then(|bytes| bytes.parse().ok());
-    let batch_bytes_max = batch_bytes_max.unwrap_or_else(|| broker.size("message.max.bytes"));
+    let batch_bytes_max = own("max.message.bytes")
+        .and_then(|bytes| bytes.parse().ok())
+        .unwrap_or_else(|| broker.size("message.max.bytes"));
     Ok(Some(Destination { partition, leader, batch_bytes_max }))
 }

@@ -187,7 +187,8 @@ impl DeadLetterWriter {
         failure: &Failure,
     ) {
         let error = format!("cannot write to topic {}: {failure}", config.topic);
-        let (topic, partition) = (leader.partition().topic(), leader.id().1);
+        let topic = leader.partition().topic();
+        let partition = leader.id().1;
         tracing::error!(
             group = %leader.group_id(), %topic, partition, offsets = %offsets(given_up),
             "records are archived without dead-letter records: {error}"
@@ -206,7 +207,8 @@ impl DeadLetterWriter {
     ) -> Result<Vec<GivenUp>, Failure> {
         let Destination { partition, leader: broker, batch_bytes_max } =
             self.destination(&config.topic, leader.id().1).await?;
-        let (group_id, topic) = (leader.group_id(), leader.partition().topic());
+        let group_id = leader.group_id();
+        let topic = leader.partition().topic();
         let origin = Origin { group_id, topic, partition: leader.id().1 };
         let now_ms = self.clock.now_ms();
         let mut letters = Letters::new(origin, now_ms, batch_bytes_max);
@@ -220,7 +222,8 @@ impl DeadLetterWriter {
     /// Finds the destination partition, creating the topic if auto-creation is enabled.
     async fn destination(&self, topic: &str, source: i32) -> Result<Destination, Failure> {
         let find = || {
-            let (image, settings) = (self.topics.image.load(), self.topics.settings.load());
+            let image = self.topics.image.load();
+            let settings = self.topics.settings.load();
             destination(topic, source, &image, &settings.values).map_err(Failure::Unfit)
         };
         if let Some(found) = find()? {

@@ -34,10 +34,14 @@ fn comparable(name: &str, json: Json) -> Json {
     match json {
         Json::Integer(_) if name == "last_modified" => "a time".into(),
         Json::Object(members) => {
-            let members = members.into_iter().filter(|(name, _)| {
-                !matches!(name.as_str(), "documentation" | "commit" | "kafka_cluster_id" | "trace")
-            });
             let mut members: Vec<(String, Json)> = members
+                .into_iter()
+                .filter(|(name, _)| {
+                    !matches!(
+                        name.as_str(),
+                        "documentation" | "commit" | "kafka_cluster_id" | "trace"
+                    )
+                })
                 .map(|(name, value)| {
                     let value = comparable(&name, value);
                     (name, value)
@@ -53,8 +57,8 @@ fn comparable(name: &str, json: Json) -> Json {
                 let class = item.get("class").and_then(Json::as_str).unwrap_or_default();
                 !others.iter().any(|package| class.starts_with(package))
             };
-            let items = items.into_iter().filter(is_known).map(|item| comparable("item", item));
-            let mut items: Vec<Json> = items.collect();
+            let mut items: Vec<Json> =
+                items.into_iter().filter(is_known).map(|item| comparable("item", item)).collect();
             if UNORDERED.contains(&name) && items.iter().all(|item| item.get("class").is_none()) {
                 items.sort_by_key(Json::to_string);
             }
@@ -71,7 +75,8 @@ fn check(worker: &Worker, folder: &Path, cases: &[u8]) {
     let mut differences = Vec::new();
     for case in &cases {
         let text = |name: &str| case.get(name).and_then(Json::as_str);
-        let (method, path) = (text("method").expect("text"), text("path").expect("text"));
+        let method = text("method").expect("text");
+        let path = text("path").expect("text");
         let body = text("body").map(|body| body.replace("@DIR@", &directory));
         let headers = match case.get("headers") {
             Some(Json::Object(headers)) => {
@@ -88,9 +93,10 @@ fn check(worker: &Worker, folder: &Path, cases: &[u8]) {
             Some(wanted) => wait(|| {
                 let answer = send();
                 // The condition is either a list of states or a substring of the response.
-                let is_met = match path.ends_with("/status") {
-                    true => states_in(&answer.body) == wanted,
-                    false => answer.body.contains(wanted),
+                let is_met = if path.ends_with("/status") {
+                    states_in(&answer.body) == wanted
+                } else {
+                    answer.body.contains(wanted)
                 };
                 is_met.then_some(answer)
             }),
@@ -136,7 +142,8 @@ fn check(worker: &Worker, folder: &Path, cases: &[u8]) {
             ));
         }
     }
-    let (count, shown) = (differences.len(), differences.join("\n"));
+    let count = differences.len();
+    let shown = differences.join("\n");
     assert!(differences.is_empty(), "{count} differences\n{shown}");
 }
 
@@ -148,7 +155,8 @@ fn folder() -> TempDir {
 
 #[test]
 fn standalone_workers_answer_as_apaches() {
-    let (node, folder) = (Node::start(), folder());
+    let node = Node::start();
+    let folder = folder();
     let worker = Worker::start(&node, folder.path(), &[], &[]);
     let cases = include_bytes!("../../../../../tests/golden/connect/standalone.json");
     check(&worker, folder.path(), cases);
@@ -157,7 +165,8 @@ fn standalone_workers_answer_as_apaches() {
 
 #[test]
 fn workers_of_a_group_answer_as_apaches() {
-    let (node, folder) = (Node::start(), folder());
+    let node = Node::start();
+    let folder = folder();
     let once = ["exactly.once.source.support=enabled"];
     let worker = Worker::join(&node, folder.path(), "worker", &once);
     check(&worker, folder.path(), include_bytes!("../../../../../tests/golden/connect/group.json"));
@@ -166,7 +175,8 @@ fn workers_of_a_group_answer_as_apaches() {
 
 #[test]
 fn mistakes_are_answered_as_by_apaches_worker() {
-    let (node, folder) = (Node::start(), folder());
+    let node = Node::start();
+    let folder = folder();
     let once = ["exactly.once.source.support=enabled"];
     // The Apache worker was also started with this log level.
     let worker =
@@ -178,7 +188,8 @@ fn mistakes_are_answered_as_by_apaches_worker() {
 
 #[test]
 fn plugins_are_described_and_configured_as_apaches() {
-    let (node, folder) = (Node::start(), folder());
+    let node = Node::start();
+    let folder = folder();
     let worker = Worker::start(&node, folder.path(), &[], &[]);
     let cases = include_bytes!("../../../../../tests/golden/connect/plugins.json");
     check(&worker, folder.path(), cases);

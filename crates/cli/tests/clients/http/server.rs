@@ -46,7 +46,8 @@ impl HttpServer {
     pub fn start(
         script: impl Fn(&Seen, &[Seen]) -> (u16, String) + Send + Sync + 'static,
     ) -> HttpServer {
-        let (address, script) = (format!("{HOST}:0"), Arc::new(script));
+        let address = format!("{HOST}:0");
+        let script = Arc::new(script);
         let mut server = HttpServer { address, script, seen: Arc::default(), running: None };
         server.start_again();
         server
@@ -56,7 +57,8 @@ impl HttpServer {
     pub fn start_again(&mut self) {
         let listener = wait(|| TcpListener::bind(&self.address).ok());
         self.address = listener.local_addr().expect("bound").to_string();
-        let (script, seen) = (Arc::clone(&self.script), Arc::clone(&self.seen));
+        let script = Arc::clone(&self.script);
+        let seen = Arc::clone(&self.seen);
         let stops = Arc::new(AtomicBool::new(false));
         let has_stopped = Arc::clone(&stops);
         let thread = std::thread::spawn(move || {
@@ -107,13 +109,18 @@ fn answer(mut stream: TcpStream, script: &Script, seen: &Mutex<Vec<Seen>>) -> Op
     let lines = reader.by_ref().lines().map_while(Result::ok);
     let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
     let mut words = head.first()?.split(' ').map(str::to_owned);
-    let headers = head.iter().skip(1).filter_map(|line| line.split_once(": "));
-    let headers: BTreeMap<String, String> =
-        headers.map(|(name, value)| (name.to_lowercase(), value.to_owned())).collect();
+    let headers: BTreeMap<String, String> = head
+        .iter()
+        .skip(1)
+        .filter_map(|line| line.split_once(": "))
+        .map(|(name, value)| (name.to_lowercase(), value.to_owned()))
+        .collect();
     let length = headers.get("content-length").map_or(Ok(0), |length| length.parse()).ok()?;
     let mut body = vec![0; length];
     reader.read_exact(&mut body).ok()?;
-    let (method, target, body) = (words.next()?, words.next()?, String::from_utf8(body).ok()?);
+    let method = words.next()?;
+    let target = words.next()?;
+    let body = String::from_utf8(body).ok()?;
     let request = Seen { method, target, headers, body, status: 0, at: Instant::now() };
     let mut seen = seen.lock().expect("no panic");
     let (status, body) = script(&request, &seen);

@@ -33,15 +33,16 @@ impl Table {
     pub fn create(&self) -> String {
         let keys = self.key.iter().map(|key| format!("{key} int NOT NULL"));
         let others = self.kinds().map(|(name, kind)| format!("{name} {}", kind.definition));
-        let (columns, key) =
-            (keys.chain(others).collect::<Vec<_>>().join(", "), self.key.join(", "));
+        let columns = keys.chain(others).collect::<Vec<_>>().join(", ");
+        let key = self.key.join(", ");
         format!("CREATE TABLE {} ({columns}, PRIMARY KEY ({key}))", self.name)
     }
 
     /// Returns a statement that writes all columns of a row.
     pub fn write<S: Subject>(&self, dice: &Dice, id: u64) -> String {
         let region = dice.below(REGIONS).to_string();
-        let (mut names, mut values) = (self.key.join(", "), id.to_string());
+        let mut names = self.key.join(", ");
+        let mut values = id.to_string();
         if self.key.len() > 1 {
             let _ = write!(values, ", {region}");
         }
@@ -107,9 +108,10 @@ impl Writer {
         let name = table.name;
         let id = self.dice.below(IDS);
         // One row, or several at once.
-        let rows = match self.dice.one_in(4) {
-            true => format!("id % 9 = {}", self.dice.below(9)),
-            false => format!("id = {id}"),
+        let rows = if self.dice.one_in(4) {
+            format!("id % 9 = {}", self.dice.below(9))
+        } else {
+            format!("id = {id}")
         };
         match self.dice.below(if deletes { 12 } else { 9 }) {
             0..=2 => table.write::<S>(&self.dice, id),

@@ -73,7 +73,8 @@ pub fn every_kind_is_copied<S: Subject>(database: &S) {
     let node = Node::start();
     let folder = TempDir::new().expect("a temporary directory");
     let nulls = "value.converter=JsonConverter\nvalue.converter.replace.null.with.default=false\n";
-    let (mut sql, mut connectors) = (String::new(), vec![database.source(&node) + nulls]);
+    let mut sql = String::new();
+    let mut connectors = vec![database.source(&node) + nulls];
     for Kind { name, definition, values, .. } in S::KINDS {
         sql += &format!("CREATE TABLE of_{name} (id int PRIMARY KEY, v {definition});");
         for (id, value) in values.iter().enumerate() {
@@ -95,7 +96,8 @@ pub fn every_kind_is_copied<S: Subject>(database: &S) {
 
 /// Waits until a query returns the same result in both databases.
 fn equal(database: &impl Subject, sql: &str, worker: &Worker, sink: &str, title: &str) {
-    let (original, begun) = (database.rows(sql), Instant::now());
+    let original = database.rows(sql);
+    let begun = Instant::now();
     loop {
         let copy = database.try_rows(Side::Copy, sql).unwrap_or_else(|refusal| refusal);
         if copy == original {

@@ -56,13 +56,15 @@ fn login(database: &Database, name: &str) -> String {
 /// Builds a record and its schema from field names, types and values. A type that ends in `?` is
 /// optional.
 fn record(fields: &[(&str, &str, &str)]) -> (String, String) {
-    let (mut schemas, mut values) = (Vec::new(), Vec::new());
+    let mut schemas = Vec::new();
+    let mut values = Vec::new();
     for (name, kind, value) in fields {
         let (kind, optional) = (kind.trim_end_matches('?'), kind.ends_with('?'));
         schemas.push(format!(r#"{{"field":"{name}","type":"{kind}","optional":{optional}}}"#));
         values.push(format!(r#""{name}":{value}"#));
     }
-    let (schemas, values) = (schemas.join(","), values.join(","));
+    let schemas = schemas.join(",");
+    let values = values.join(",");
     let value =
         format!(r#"{{"schema":{{"type":"struct","fields":[{schemas}]}},"payload":{{{values}}}}}"#);
     (r#"{"schema":null,"payload":null}"#.to_owned(), value)
@@ -91,7 +93,8 @@ fn quick_starts_go_on_after_crashes(database: &mut Database, platform: &mut Plat
     platform.configure("source", &format!("{SOURCE}\n{}", login(database, "inventory")));
     platform.configure("sink", &format!("{SINK}\n{}", login(database, "shop")));
     let order = |id: &str| {
-        let (product, quantity) = (("product", "string", "\"foo\""), ("quantity", "int32", "100"));
+        let product = ("product", "string", "\"foo\"");
+        let quantity = ("quantity", "int32", "100");
         [record(&[("id", "int32", id), product, quantity, ("price", "float", "50")])]
     };
     let orders = "SELECT DISTINCT * FROM shop.orders ORDER BY id DESC";

@@ -230,7 +230,9 @@ fn end(database: &Database) -> Start {
 
 /// Reads events up to the end of the log, where the server sends a heartbeat.
 async fn events(database: &Database, start: Start) -> Vec<Body> {
-    let (end, mut stream, mut bodies) = (end(database), stream(database, start).await, Vec::new());
+    let end = end(database);
+    let mut stream = stream(database, start).await;
+    let mut bodies = Vec::new();
     let reading = async {
         loop {
             match stream.next().await.expect("an event").body {
@@ -253,7 +255,8 @@ async fn events(database: &Database, start: Start) -> Vec<Body> {
 fn images(events: &[Body]) -> Vec<Vec<String>> {
     let mut all = Vec::new();
     let mut add = |rows: &Rows| {
-        let (mut images, mut values) = (rows.images(), Vec::new());
+        let mut images = rows.images();
+        let mut values = Vec::new();
         while images.read(&mut values).expect("an image") {
             all.push(values.iter().zip(&rows.table.columns).map(shown).collect());
         }
@@ -287,8 +290,12 @@ fn shown((value, column): (&Value<'_>, &TableColumn)) -> String {
 
 async fn types(database: &Database, cases: &[Case]) {
     let start = end(database);
-    let columns = cases.iter().enumerate().map(|(index, case)| format!("c{index} {}", case.0));
-    let columns = columns.collect::<Vec<_>>().join(", ");
+    let columns = cases
+        .iter()
+        .enumerate()
+        .map(|(index, case)| format!("c{index} {}", case.0))
+        .collect::<Vec<_>>()
+        .join(", ");
     let literals = cases.iter().map(|case| case.1).collect::<Vec<_>>().join(", ");
     database.sql(&format!(
         "SET sql_mode = '', time_zone = '+00:00';

@@ -68,8 +68,10 @@ fn config(database: &Database, node: &Node, name: &str, more: &[(&str, &str)]) -
         ("schema.history.internal.kafka.bootstrap.servers", node.address.clone()),
         ("schema.history.internal.kafka.topic", format!("history-{name}")),
     ];
-    let base = base.into_iter().filter(|(key, _)| more.iter().all(|(other, _)| other != key));
-    let base = base.map(|(key, value)| (key, Json::from(value)));
+    let base = base
+        .into_iter()
+        .filter(|(key, _)| more.iter().all(|(other, _)| other != key))
+        .map(|(key, value)| (key, Json::from(value)));
     Json::object(base.chain(more.iter().map(|(key, value)| (*key, Json::from(*value)))))
 }
 

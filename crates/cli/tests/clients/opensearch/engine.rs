@@ -49,7 +49,8 @@ impl Engine {
             arguments.push(format!("OPENSEARCH_JAVA_HOME={}", java.display()));
         }
         if is_root {
-            let (user, group) = (format!("--reuid={NOBODY}"), format!("--regid={NOBODY}"));
+            let user = format!("--reuid={NOBODY}");
+            let group = format!("--regid={NOBODY}");
             arguments.extend(["setpriv".to_owned(), user, group, "--clear-groups".to_owned()]);
         }
         // Each program replaces itself with the next, so the process that is killed is the JVM.
@@ -102,7 +103,8 @@ fn furnish(home: &Path, installed: &Path, port: u16) {
     }
     let logging = "config/log4j2.properties";
     fs::copy(installed.join(logging), home.join(logging)).expect("copied");
-    let (at, installed) = (home.display(), installed.display());
+    let at = home.display();
+    let installed = installed.display();
     let options = format!(
         "-Xms512m\n-Xmx512m\n-XX:+UseSerialGC\n-XX:TieredStopAtLevel=1\n-XX:-UsePerfData\n\
          -Djava.io.tmpdir={at}/tmp\n-javaagent:{installed}/agent/opensearch-agent.jar\n"

@@ -93,7 +93,8 @@ async fn gaps_and_tables_that_were_added_are_noticed() {
         );
         database.source("postgres", &more)
     };
-    let (mut consumer, mut records) = (events(&node), Vec::new());
+    let mut consumer = events(&node);
+    let mut records = Vec::new();
     // Rows of a partitioned table use the parent table's name, both in the snapshot and afterward.
     let worker = Worker::start(&node, folder.path(), &[], &[&source("public.a,public.o")]);
     read(&mut consumer, &mut records, 2).await;
@@ -146,7 +147,8 @@ async fn copies_that_begin_anew_tell_of_deletions_since() {
     let more = "snapshot.mode=always\nvalue.converter=JsonConverter\nvalue.converter.schemas.enable=false\n\
                 key.converter=JsonConverter\nkey.converter.schemas.enable=false\n";
     let source = database.source("postgres", more);
-    let (mut consumer, mut records) = (events(&node), Vec::new());
+    let mut consumer = events(&node);
+    let mut records = Vec::new();
     let worker = Worker::start(&node, folder.path(), &[], &[&source]);
     read(&mut consumer, &mut records, 4).await;
     worker.stop();
@@ -161,13 +163,16 @@ async fn copies_that_begin_anew_tell_of_deletions_since() {
     read(&mut consumer, &mut records, 7).await;
     database.query("postgres", "INSERT INTO a VALUES (6, 0)");
     read(&mut consumer, &mut records, 8).await;
-    let shown = records.iter().map(|record| {
-        let value = record.value.as_ref().map(|value| Json::parse(value).expect("JSON"));
-        let operation = value.as_ref().and_then(|value| value.get("op")?.as_str()).unwrap_or("-");
-        let key = record.key_str().unwrap_or_default();
-        format!("{operation}{}", key.chars().filter(char::is_ascii_digit).collect::<String>())
-    });
-    let mut shown: Vec<String> = shown.collect();
+    let mut shown: Vec<String> = records
+        .iter()
+        .map(|record| {
+            let value = record.value.as_ref().map(|value| Json::parse(value).expect("JSON"));
+            let operation =
+                value.as_ref().and_then(|value| value.get("op")?.as_str()).unwrap_or("-");
+            let key = record.key_str().unwrap_or_default();
+            format!("{operation}{}", key.chars().filter(char::is_ascii_digit).collect::<String>())
+        })
+        .collect();
     shown[..3].sort_unstable();
     assert_eq!(shown.join(" "), "r1 r4 r5 d2 -2 d3 -3 c6");
     worker.stop();
@@ -186,7 +191,8 @@ async fn partitions_and_keys_may_change_while_they_are_read() {
     );
     let more = "publication.autocreate.mode=filtered\ntable.include.list=public.*\n";
     let source = database.source("postgres", more);
-    let (mut consumer, mut records) = (events(&node), Vec::new());
+    let mut consumer = events(&node);
+    let mut records = Vec::new();
     let worker = Worker::start(&node, folder.path(), &[], &[&source]);
     read(&mut consumer, &mut records, 2).await;
     database.query(
@@ -252,7 +258,8 @@ async fn columns_are_masked_and_settings_that_would_protect_are_refused() {
         database.folder.path().display()
     );
     let worker = Worker::start(&node, folder.path(), &[], &[&source, &query]);
-    let (mut consumer, mut records) = (events(&node), Vec::new());
+    let mut consumer = events(&node);
+    let mut records = Vec::new();
     read(&mut consumer, &mut records, 2).await;
     let mut seen = String::new();
     for record in &records {
@@ -311,9 +318,10 @@ async fn rows_that_the_database_refuses_become_dead_letters() {
         key.get("payload").and_then(|key| key.get("id")).and_then(Json::as_i64)
     });
     assert_eq!(ids.collect::<Vec<_>>(), [Some(1), Some(2), Some(3), Some(9)]);
-    let reason =
-        letters[0].headers.iter().find(|header| header.key.ends_with(b"exception.message"));
-    let reason = reason
+    let reason = letters[0]
+        .headers
+        .iter()
+        .find(|header| header.key.ends_with(b"exception.message"))
         .and_then(|header| header.value.as_ref())
         .map(|value| String::from_utf8_lossy(value).into_owned());
     assert!(
@@ -361,20 +369,22 @@ fn a_first_copy_ends_no_transaction_that_changes_tables() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_key_has_its_large_values_though_queries_see_the_commit_late() {
     let Some(database) = Database::start() else { return };
-    let (node, folder) = (Node::start(), TempDir::new().expect("a temporary directory"));
+    let node = Node::start();
+    let folder = TempDir::new().expect("a temporary directory");
     let sql = |statements: &str| database.query("postgres", statements);
     sql(
         "CREATE TABLE t (id int PRIMARY KEY, note text); ALTER TABLE t ALTER note SET STORAGE EXTERNAL; \
          INSERT INTO t VALUES (1, repeat('x', 5000))",
     );
     let worker = Worker::start(&node, folder.path(), &[], &[&database.source("postgres", "")]);
-    let (mut consumer, mut records) = (events(&node), Vec::new());
+    let mut consumer = events(&node);
+    let mut records = Vec::new();
     read(&mut consumer, &mut records, 1).await;
     sql("ALTER SYSTEM SET synchronous_standby_names = 'absent'");
     sql("SELECT pg_reload_conf()");
     let sessions = |condition: &str| format!("FROM pg_stat_activity WHERE {condition}");
-    let (waiting, asking) =
-        (sessions("wait_event = 'SyncRep'"), sessions("query = 'SELECT txid_current_snapshot()'"));
+    let waiting = sessions("wait_event = 'SyncRep'");
+    let asking = sessions("query = 'SELECT txid_current_snapshot()'");
     let is_there = |sessions: &str| sql(&format!("SELECT count(*) {sessions}")) != "0";
     let commit = |statement: &str| {
         let mut psql = database.psql("postgres");

@@ -81,7 +81,8 @@ async fn settings_narrow_what_is_copied() {
         database.folder.path().display()
     );
     let worker = Worker::start(&node, folder.path(), &[], &[&source]);
-    let (mut consumer, mut records) = (events(&node), Vec::new());
+    let mut consumer = events(&node);
+    let mut records = Vec::new();
     read(&mut consumer, &mut records, 1).await;
     let first = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'first;statement'";
     assert_eq!(database.query("postgres", first), "1");
@@ -93,13 +94,22 @@ async fn settings_narrow_what_is_copied() {
     let (status, answer) = worker.send("PUT", "/connectors/query/config", Some(&json(&query)));
     assert_eq!(status, 201, "{answer}");
     read(&mut consumer, &mut records, 4).await;
-    let shown = records.iter().map(|record| {
-        let value = Json::parse(record.value.as_ref().expect("a value")).expect("JSON");
-        let payload = value.get("payload").expect("a payload");
-        let part = |name: &str| payload.get(name).map(Json::to_string).unwrap_or_default();
-        format!("{} {}{}{}{}", record.topic, part("op"), part("before"), part("after"), part("id"))
-    });
-    let mut shown: Vec<String> = shown.collect();
+    let mut shown: Vec<String> = records
+        .iter()
+        .map(|record| {
+            let value = Json::parse(record.value.as_ref().expect("a value")).expect("JSON");
+            let payload = value.get("payload").expect("a payload");
+            let part = |name: &str| payload.get(name).map(Json::to_string).unwrap_or_default();
+            format!(
+                "{} {}{}{}{}",
+                record.topic,
+                part("op"),
+                part("before"),
+                part("after"),
+                part("id")
+            )
+        })
+        .collect();
     shown.sort_unstable();
     assert_eq!(
         shown,

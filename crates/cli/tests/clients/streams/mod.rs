@@ -161,7 +161,8 @@ async fn started(topology: &Topology, config: StreamsConfig) -> KafkaStreams {
 
 #[tokio::test]
 async fn words_are_counted_on_across_restarts() {
-    let (node, state) = (node().await, TempDir::new().expect("a folder"));
+    let node = node().await;
+    let state = TempDir::new().expect("a folder");
     let mut counts = Counts::of(&node).await;
     write(&node, ["a b a", "c a"]).await;
     let streams = running(&node, &state, &[]).await;
@@ -217,7 +218,8 @@ async fn instance() {
 
 #[tokio::test]
 async fn killed_instances_count_exactly_once() {
-    let (node, state) = (node().await, TempDir::new().expect("a folder"));
+    let node = node().await;
+    let state = TempDir::new().expect("a folder");
     let config = config(&node, &state, &[("processing.guarantee", "exactly_once_v2")]);
     let mut counts = Counts::of(&node).await;
     let mut total = 0;
@@ -249,7 +251,8 @@ fn tasks(streams: &KafkaStreams) -> BTreeSet<TaskId> {
 
 #[tokio::test]
 async fn instances_share_tasks_and_take_over() {
-    let (node, folders) = (node().await, [(); 2].map(|()| TempDir::new().expect("a folder")));
+    let node = node().await;
+    let folders = [(); 2].map(|()| TempDir::new().expect("a folder"));
     let mut counts = Counts::of(&node).await;
     let first = running(&node, &folders[0], &[]).await;
     write(&node, ["a b c d"]).await;
@@ -275,7 +278,8 @@ async fn instances_share_tasks_and_take_over() {
 
 #[tokio::test]
 async fn standbys_have_the_rows_of_active_tasks() {
-    let (node, folders) = (node().await, [(); 2].map(|()| TempDir::new().expect("a folder")));
+    let node = node().await;
+    let folders = [(); 2].map(|()| TempDir::new().expect("a folder"));
     let settings = |server| [("num.standby.replicas", "1"), ("application.server", server)];
     let first = running(&node, &folders[0], &settings("first:1")).await;
     let second = running(&node, &folders[1], &settings("second:2")).await;
@@ -315,7 +319,8 @@ fn refuse_bad(line: &str) -> Result<String, String> {
 
 #[tokio::test]
 async fn refused_records_become_dead_letters() {
-    let (node, state) = (node().await, TempDir::new().expect("a folder"));
+    let node = node().await;
+    let state = TempDir::new().expect("a folder");
     node.create("dead", 1).await;
     let handler = "org.apache.kafka.streams.errors.LogAndContinueProcessingExceptionHandler";
     let config = config(
@@ -345,7 +350,8 @@ async fn refused_records_become_dead_letters() {
 
 #[tokio::test]
 async fn threads_that_panic_are_replaced_and_others_come_and_go() {
-    let (node, state) = (node().await, TempDir::new().expect("a folder"));
+    let node = node().await;
+    let state = TempDir::new().expect("a folder");
     let config = config(&node, &state, &[]);
     let has_panicked = AtomicBool::new(false);
     let topology = checked_word_count(&config, move |line| {
@@ -369,7 +375,8 @@ async fn threads_that_panic_are_replaced_and_others_come_and_go() {
 
 #[tokio::test]
 async fn instances_end_together_if_a_handler_asks_for_it() {
-    let (node, folders) = (node().await, [(); 2].map(|()| TempDir::new().expect("a folder")));
+    let node = node().await;
+    let folders = [(); 2].map(|()| TempDir::new().expect("a folder"));
     let mut instances = Vec::new();
     for state in &folders {
         let config = config(&node, state, &[]);
@@ -390,7 +397,8 @@ async fn instances_end_together_if_a_handler_asks_for_it() {
 
 #[tokio::test]
 async fn global_tables_are_read_by_all_tasks() {
-    let (node, state) = (node().await, TempDir::new().expect("a folder"));
+    let node = node().await;
+    let state = TempDir::new().expect("a folder");
     node.create("names", 2).await;
     let producer = Producer::new(ProducerConfig::new(&node.address)).expect("valid");
     for (key, name) in [("a", "Ada"), ("b", "Bob")] {

@@ -45,7 +45,8 @@ async fn outlast(node: &mut Node, streams: &KafkaStreams, counts: &mut Counts) -
 
 #[tokio::test]
 async fn outages_end_no_application() {
-    let (mut node, state) = (node().await, TempDir::new().expect("a folder"));
+    let mut node = node().await;
+    let state = TempDir::new().expect("a folder");
     let streams = running(&node, &state, &IMPATIENT).await;
     let mut counts = Counts::of(&node).await;
     let total = outlast(&mut node, &streams, &mut counts).await;
@@ -61,10 +62,13 @@ async fn outages_end_no_application() {
 
 #[tokio::test]
 async fn transactions_go_on_after_an_outage() {
-    let (mut node, state) = (node().await, TempDir::new().expect("a folder"));
-    let settings = [&IMPATIENT[..], &[("processing.guarantee", "exactly_once_v2")]].concat();
-    let settings: Vec<_> =
-        settings.into_iter().filter(|(key, _)| *key != "delivery.timeout.ms").collect();
+    let mut node = node().await;
+    let state = TempDir::new().expect("a folder");
+    let settings: Vec<_> = [&IMPATIENT[..], &[("processing.guarantee", "exactly_once_v2")]]
+        .concat()
+        .into_iter()
+        .filter(|(key, _)| *key != "delivery.timeout.ms")
+        .collect();
     let streams = running(&node, &state, &settings).await;
     let mut counts = Counts::of(&node).await;
     let total = outlast(&mut node, &streams, &mut counts).await;
@@ -78,7 +82,8 @@ async fn transactions_go_on_after_an_outage() {
 #[tokio::test]
 async fn applications_can_start_before_the_cluster() {
     for guarantee in ["at_least_once", "exactly_once_v2"] {
-        let (mut node, state) = (node().await, TempDir::new().expect("a folder"));
+        let mut node = node().await;
+        let state = TempDir::new().expect("a folder");
         node.create("names", 1).await;
         let name = ProducerRecord::new("names", "Ada").with_key("a");
         let producer = Producer::new(ProducerConfig::new(&node.address)).expect("valid");
@@ -86,8 +91,8 @@ async fn applications_can_start_before_the_cluster() {
         write(&node, ["a"]).await;
         node.stop();
 
-        let settings = [&IMPATIENT[..], &[("processing.guarantee", guarantee)]].concat();
-        let settings: Vec<_> = settings
+        let settings: Vec<_> = [&IMPATIENT[..], &[("processing.guarantee", guarantee)]]
+            .concat()
             .into_iter()
             .filter(|(key, _)| guarantee == "at_least_once" || *key != "delivery.timeout.ms")
             .collect();

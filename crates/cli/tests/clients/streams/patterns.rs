@@ -6,7 +6,8 @@ use super::*;
 
 #[tokio::test]
 async fn running_tasks_follow_the_topics_of_their_pattern() {
-    let (node, state) = (node().await, TempDir::new().expect("a folder"));
+    let node = node().await;
+    let state = TempDir::new().expect("a folder");
     let config =
         config(&node, &state, &[("metadata.max.age.ms", "200"), ("commit.interval.ms", "1000")]);
     let builder = StreamsBuilder::new(&config);

@@ -23,7 +23,8 @@ fn value(metrics: &[Metric], group: &str, name: &str) -> f64 {
 
 #[tokio::test]
 async fn stores_and_metrics_can_be_read_while_the_instance_runs() {
-    let (node, state) = (node().await, TempDir::new().expect("a folder"));
+    let node = node().await;
+    let state = TempDir::new().expect("a folder");
     let streams = running(&node, &state, &[("metrics.recording.level", "DEBUG")]).await;
     write(&node, ["a b a", "c a"]).await;
     Counts::of(&node).await.read_to(&[("a", 3), ("b", 1), ("c", 1)]).await;
@@ -77,7 +78,8 @@ async fn stores_and_metrics_can_be_read_while_the_instance_runs() {
 
 #[tokio::test]
 async fn thread_goes_on_while_rows_are_read_one_after_another() {
-    let (node, state) = (node().await, TempDir::new().expect("a folder"));
+    let node = node().await;
+    let state = TempDir::new().expect("a folder");
     let streams = running(&node, &state, &[]).await;
     let words: Vec<_> = (0..3000).map(|number| format!("word{number}")).collect();
     write(
@@ -132,7 +134,8 @@ impl StandbyUpdateListener for Seen {
 
 #[tokio::test]
 async fn copies_of_stores_can_be_read_and_followed() {
-    let (node, folders) = (node().await, [(); 2].map(|()| TempDir::new().expect("a folder")));
+    let node = node().await;
+    let folders = [(); 2].map(|()| TempDir::new().expect("a folder"));
     let first = running(&node, &folders[0], &[("num.standby.replicas", "1")]).await;
     write(&node, ["a b c d"; 5]).await;
     let mut counts = Counts::of(&node).await;

@@ -18,7 +18,8 @@ const STEADY: (&str, &str) = ("commit.interval.ms", "600000");
 
 #[tokio::test]
 async fn offsets_of_tasks_that_stay_outlast_a_rebalance() {
-    let (node, folders) = (node().await, [(); 2].map(|()| TempDir::new().expect("a folder")));
+    let node = node().await;
+    let folders = [(); 2].map(|()| TempDir::new().expect("a folder"));
     let mut counts = Counts::of(&node).await;
     // Commits happen only during the rebalance and at shutdown.
     let first = running(&node, &folders[0], &[STEADY]).await;
@@ -57,7 +58,8 @@ fn windowed(
 
 #[tokio::test]
 async fn suppressed_results_come_after_a_restart() {
-    let (node, state) = (node().await, TempDir::new().expect("a folder"));
+    let node = node().await;
+    let state = TempDir::new().expect("a folder");
     let config = config(&node, &state, &[]);
     let topology = windowed(&config, EmitStrategy::OnWindowUpdate, |counts| {
         counts.suppress(Suppressed::until_window_closes(BufferConfig::unbounded()).expect("valid"))
@@ -81,15 +83,21 @@ async fn suppressed_results_come_after_a_restart() {
 
 /// Returns the number of records in the repartition topic whose offsets are committed.
 async fn committed(node: &Node) -> i64 {
-    let offsets = node.admin().list_group_offsets("word-count", None).await.expect("answered");
-    let offsets = offsets.into_iter().filter(|(key, _)| key.topic.ends_with("-repartition"));
-    let offsets = offsets.filter_map(|(_, committed)| committed.expect("known"));
+    let offsets = node
+        .admin()
+        .list_group_offsets("word-count", None)
+        .await
+        .expect("answered")
+        .into_iter()
+        .filter(|(key, _)| key.topic.ends_with("-repartition"))
+        .filter_map(|(_, committed)| committed.expect("known"));
     offsets.map(|committed| committed.offset).sum()
 }
 
 #[tokio::test]
 async fn final_results_come_once_across_restarts() {
-    let (node, state) = (node().await, TempDir::new().expect("a folder"));
+    let node = node().await;
+    let state = TempDir::new().expect("a folder");
     let interval = ("__emit.interval.ms.kstreams.windowed.aggregation__", "0");
     let config = config(&node, &state, &[interval]);
     let topology = windowed(&config, EmitStrategy::OnWindowClose, |counts| counts);
@@ -106,7 +114,8 @@ async fn final_results_come_once_across_restarts() {
 
 #[tokio::test]
 async fn global_stores_in_memory_are_read_anew() {
-    let (node, state) = (node().await, TempDir::new().expect("a folder"));
+    let node = node().await;
+    let state = TempDir::new().expect("a folder");
     let config = config(&node, &state, &[]);
     let builder = StreamsBuilder::new(&config);
     let producer = Producer::new(ProducerConfig::new(&node.address)).expect("valid");
@@ -142,7 +151,8 @@ async fn global_stores_in_memory_are_read_anew() {
 async fn global_stores_begin_anew_with_their_topic() {
     const TOPICS: [(&str, StoreType); 2] =
         [("disk", StoreType::Persistent), ("memory", StoreType::InMemory)];
-    let (node, state) = (node().await, TempDir::new().expect("a folder"));
+    let node = node().await;
+    let state = TempDir::new().expect("a folder");
     let config = config(&node, &state, &[("metadata.max.age.ms", "200")]);
     let builder = StreamsBuilder::new(&config);
     let lines: KStream<Option<String>, String> = builder.stream("lines");
@@ -221,7 +231,8 @@ async fn open_transaction(node: &Node, count: i64) -> Producer {
 
 #[tokio::test]
 async fn stores_have_the_last_transaction_of_an_earlier_owner() {
-    let (node, state) = (node().await, TempDir::new().expect("a folder"));
+    let node = node().await;
+    let state = TempDir::new().expect("a folder");
     let settings = [("processing.guarantee", "exactly_once_v2")];
     let mut counts = Counts::of(&node).await;
     let streams = running(&node, &state, &settings).await;
@@ -247,7 +258,8 @@ async fn stores_have_the_last_transaction_of_an_earlier_owner() {
 
 #[tokio::test]
 async fn promoted_standbys_have_the_last_transaction_of_the_active_task() {
-    let (node, folders) = (node().await, [(); 2].map(|()| TempDir::new().expect("a folder")));
+    let node = node().await;
+    let folders = [(); 2].map(|()| TempDir::new().expect("a folder"));
     let settings = |server| {
         [
             ("processing.guarantee", "exactly_once_v2"),
@@ -302,7 +314,8 @@ impl Processor<Option<String>, String, String, i64> for Clock {
 
 #[tokio::test]
 async fn promoted_standbys_go_on_with_the_stream_time() {
-    let (node, folders) = (node().await, [(); 2].map(|()| TempDir::new().expect("a folder")));
+    let node = node().await;
+    let folders = [(); 2].map(|()| TempDir::new().expect("a folder"));
     let mut instances = Vec::new();
     for state in &folders {
         let config = config(&node, state, &[("num.standby.replicas", "1")]);
@@ -316,7 +329,8 @@ async fn promoted_standbys_go_on_with_the_stream_time() {
     let mut counts = Counts::of(&node).await;
     node.write("lines", 0, 49..50).await;
     counts.read_to(&[("49", 50_000)]).await;
-    let (task, begun) = (TaskId::new(0, 0), Instant::now());
+    let task = TaskId::new(0, 0);
+    let begun = Instant::now();
     let active = loop {
         assert!(begun.elapsed() < PATIENCE);
         counts.read_on().await;
@@ -335,7 +349,8 @@ async fn promoted_standbys_go_on_with_the_stream_time() {
 
 #[tokio::test]
 async fn threads_that_miss_a_rebalance_count_exactly_once() {
-    let (node, folders) = (node().await, [(); 2].map(|()| TempDir::new().expect("a folder")));
+    let node = node().await;
+    let folders = [(); 2].map(|()| TempDir::new().expect("a folder"));
     let exactly_once = ("processing.guarantee", "exactly_once_v2");
     let settings = [
         exactly_once,
@@ -344,8 +359,10 @@ async fn threads_that_miss_a_rebalance_count_exactly_once() {
         ("max.poll.interval.ms", "1000"),
     ];
     let slow_config = config(&node, &folders[0], &settings);
-    let (lines, goes_on) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicBool::new(false)));
-    let (read, may_go_on) = (Arc::clone(&lines), Arc::clone(&goes_on));
+    let lines = Arc::new(AtomicUsize::new(0));
+    let goes_on = Arc::new(AtomicBool::new(false));
+    let read = Arc::clone(&lines);
+    let may_go_on = Arc::clone(&goes_on);
     let topology = checked_word_count(&slow_config, move |line| {
         read.fetch_add(1, Ordering::Relaxed);
         while line == "slow" && !may_go_on.load(Ordering::Relaxed) {
@@ -387,7 +404,8 @@ async fn threads_that_miss_a_rebalance_count_exactly_once() {
 
 #[tokio::test]
 async fn latest_is_decided_once() {
-    let (node, state) = (node().await, TempDir::new().expect("a folder"));
+    let node = node().await;
+    let state = TempDir::new().expect("a folder");
     let settings = [("auto.offset.reset", "latest"), STEADY];
     let mut counts = Counts::of(&node).await;
     assert!(running(&node, &state, &settings).await.close(PATIENCE).await);
@@ -411,7 +429,8 @@ fn passed_on(config: &StreamsConfig) -> Topology {
 
 #[tokio::test]
 async fn first_offsets_are_waited_for_while_their_transaction_is_open() {
-    let (node, state) = (node().await, TempDir::new().expect("a folder"));
+    let node = node().await;
+    let state = TempDir::new().expect("a folder");
     node.write("lines", 0, 0..3).await;
     let owner = ProducerConfig {
         transactional_id: Some("earlier-owner".to_owned()),
@@ -441,7 +460,8 @@ async fn first_offsets_are_waited_for_while_their_transaction_is_open() {
 
 #[tokio::test]
 async fn instances_work_on_while_the_group_waits_for_a_dead_one() {
-    let (node, folders) = (node().await, [(); 3].map(|()| TempDir::new().expect("a folder")));
+    let node = node().await;
+    let folders = [(); 3].map(|()| TempDir::new().expect("a folder"));
     let settings = [
         ("processing.guarantee", "exactly_once_v2"),
         ("producer.transaction.timeout.ms", "1500"),

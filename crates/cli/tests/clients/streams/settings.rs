@@ -27,7 +27,8 @@ async fn refusal(node: &Node, state: &TempDir) -> ottla_streams::Error {
 
 #[tokio::test]
 async fn a_state_directory_serves_one_instance() {
-    let (node, state) = (node().await, TempDir::new().expect("a folder"));
+    let node = node().await;
+    let state = TempDir::new().expect("a folder");
     let streams = running(&node, &state, &[]).await;
     let config = config(&node, &state, &[]);
     let refused = KafkaStreams::new(&word_count(&config), config).err().expect("in use");
@@ -37,7 +38,8 @@ async fn a_state_directory_serves_one_instance() {
 
 #[tokio::test]
 async fn internal_topics_with_wrong_partitions_are_named() {
-    let (node, state) = (node().await, TempDir::new().expect("a folder"));
+    let node = node().await;
+    let state = TempDir::new().expect("a folder");
     node.create("word-count-counts-changelog", 5).await;
     let error = refusal(&node, &state).await;
     let expected = "word-count-counts-changelog has invalid partitions: expected: 2; actual: 5";
@@ -46,7 +48,8 @@ async fn internal_topics_with_wrong_partitions_are_named() {
 
 #[tokio::test]
 async fn missing_source_topics_are_named() {
-    let (node, state) = (node().await, TempDir::new().expect("a folder"));
+    let node = node().await;
+    let state = TempDir::new().expect("a folder");
     node.delete("lines").await;
     let error = refusal(&node, &state).await;
     assert_eq!(error.kind(), ErrorKind::MissingSourceTopic);
@@ -101,7 +104,8 @@ async fn jvm(node: &Node) -> Consumer {
 
 #[tokio::test]
 async fn instances_wait_for_the_sessions_of_stopped_ones_of_the_jvm() {
-    let (node, state) = (node().await, TempDir::new().expect("a folder"));
+    let node = node().await;
+    let state = TempDir::new().expect("a folder");
     jvm(&node).await.close_and_remain_in_group(PATIENCE).await.expect("closed");
     write(&node, ["b"]).await;
     let streams = running(&node, &state, &[]).await;
@@ -113,7 +117,8 @@ async fn instances_wait_for_the_sessions_of_stopped_ones_of_the_jvm() {
 
 #[tokio::test]
 async fn instances_of_the_jvm_keep_their_group() {
-    let (node, state) = (node().await, TempDir::new().expect("a folder"));
+    let node = node().await;
+    let state = TempDir::new().expect("a folder");
     let mut jvm = jvm(&node).await;
 
     let error = refusal(&node, &state).await;
@@ -125,7 +130,8 @@ async fn instances_of_the_jvm_keep_their_group() {
 
 #[tokio::test]
 async fn idle_tasks_wait_for_the_records_of_all_topics() {
-    let (node, state) = (node().await, TempDir::new().expect("a folder"));
+    let node = node().await;
+    let state = TempDir::new().expect("a folder");
     node.create("other", 1).await;
     node.create("merged", 1).await;
     let config = config(&node, &state, &[("max.task.idle.ms", "60000")]);
@@ -150,7 +156,8 @@ async fn idle_tasks_wait_for_the_records_of_all_topics() {
 
 #[tokio::test]
 async fn offsets_are_committed_in_their_interval_and_when_the_instance_closes() {
-    let (node, state) = (node().await, TempDir::new().expect("a folder"));
+    let node = node().await;
+    let state = TempDir::new().expect("a folder");
     let settings = [("commit.interval.ms", "600000"), ("statestore.cache.max.bytes", "1000000")];
     let streams = running(&node, &state, &settings).await;
     write(&node, ["a a a"]).await;
@@ -172,7 +179,8 @@ async fn offsets_are_committed_in_their_interval_and_when_the_instance_closes() 
 
 #[tokio::test]
 async fn paused_instances_stay_in_the_group_and_process_nothing() {
-    let (node, state) = (node().await, TempDir::new().expect("a folder"));
+    let node = node().await;
+    let state = TempDir::new().expect("a folder");
     let streams = running(&node, &state, &[]).await;
     streams.pause();
     write(&node, ["a"]).await;
@@ -191,7 +199,8 @@ async fn paused_instances_stay_in_the_group_and_process_nothing() {
 
 #[tokio::test]
 async fn partitioners_choose_among_the_partitions_of_the_topic() {
-    let (node, state) = (node().await, TempDir::new().expect("a folder"));
+    let node = node().await;
+    let state = TempDir::new().expect("a folder");
     node.create("spread", 3).await;
     let config = config(&node, &state, &[]);
     let builder = StreamsBuilder::new(&config);
@@ -211,8 +220,10 @@ async fn partitioners_choose_among_the_partitions_of_the_topic() {
     reader.seek_to_beginning(&partitions).expect("assigned");
     let mut found = BTreeSet::new();
     while found.len() < 4 {
-        let record = tokio::time::timeout(PATIENCE, reader.recv()).await.expect("in time");
-        let record = record.expect("readable");
+        let record = tokio::time::timeout(PATIENCE, reader.recv())
+            .await
+            .expect("in time")
+            .expect("readable");
         found.insert((record.value_str().expect("text").to_owned(), record.partition));
     }
     let expected = [("all", 0), ("all", 1), ("all", 2), ("one", 2)];
@@ -222,7 +233,8 @@ async fn partitioners_choose_among_the_partitions_of_the_topic() {
 
 #[tokio::test]
 async fn topics_can_be_read_from_an_age_on() {
-    let (node, state) = (node().await, TempDir::new().expect("a folder"));
+    let node = node().await;
+    let state = TempDir::new().expect("a folder");
     let hour = Duration::from_secs(3600);
     let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970");
     let old = i64::try_from((now - 2 * hour).as_millis()).expect("a time");
@@ -256,7 +268,8 @@ impl ErrorHandler for LeaveOut {
 
 #[tokio::test]
 async fn handlers_decide_about_records_that_are_too_large() {
-    let (node, state) = (node().await, TempDir::new().expect("a folder"));
+    let node = node().await;
+    let state = TempDir::new().expect("a folder");
     let settings = [("production.exception.handler", "LeaveOut"), ("max.request.size", "1000")];
     let mut config = config(&node, &state, &settings);
     config.register_handler("LeaveOut", Arc::new(LeaveOut));
@@ -283,7 +296,8 @@ impl ErrorHandler for KeepAsLetter {
 
 #[tokio::test]
 async fn dead_letters_of_the_last_records_are_written() {
-    let (node, state) = (node().await, TempDir::new().expect("a folder"));
+    let node = node().await;
+    let state = TempDir::new().expect("a folder");
     let short = NewTopic {
         name: "short".to_owned(),
         partitions: Some(1),
@@ -314,7 +328,8 @@ async fn dead_letters_of_the_last_records_are_written() {
     counted.to("short");
     let streams = started(&builder.build().expect("a topology"), config).await;
     // The dead-letter record for the second line is also too large, so it is dropped.
-    let (long, longer) = ("long".repeat(100), "long".repeat(2000));
+    let long = "long".repeat(100);
+    let longer = "long".repeat(2000);
     write(&node, [&long[..], &longer]).await;
     let begun = Instant::now();
     while read.load(Ordering::Relaxed) < 2 {

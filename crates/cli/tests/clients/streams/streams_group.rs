@@ -62,7 +62,8 @@ fn assert_counted_once(counts: &Counts, total: i64) {
 
 #[tokio::test]
 async fn tasks_are_committed_before_they_move() {
-    let (node, [one, two]) = (node(&LONG_SESSIONS).await, folders());
+    let node = node(&LONG_SESSIONS).await;
+    let [one, two] = folders();
     let mut counts = Counts::of(&node).await;
     let first = running(&node, &one, &[STREAMS, RARE_COMMITS]).await;
     let mut total = 0;
@@ -92,7 +93,8 @@ async fn tasks_are_committed_before_they_move() {
 #[tokio::test]
 async fn standbys_are_found_by_queries_and_take_over() {
     let settings = [&LONG_SESSIONS[..], &["group.streams.num.standby.replicas=1"]].concat();
-    let (node, [one, two]) = (node(&settings).await, folders());
+    let node = node(&settings).await;
+    let [one, two] = folders();
     let settings = |server| [STREAMS, ("application.server", server), ("client.tag.zone", server)];
     let mut counts = Counts::of(&node).await;
     let first = running(&node, &one, &settings("first:1")).await;
@@ -101,7 +103,8 @@ async fn standbys_are_found_by_queries_and_take_over() {
     let second = running(&node, &two, &settings("second:2")).await;
     settle(&mut counts, &[(&first, 2), (&second, 2)]).await;
 
-    let (key, begun) = (Value::new("a".to_owned()), Instant::now());
+    let key = Value::new("a".to_owned());
+    let begun = Instant::now();
     let rows = |streams: &KafkaStreams| {
         let stale = ottla_streams::StoreQueryParameters::from_name("counts").enable_stale_stores();
         let row = streams.store_with(stale).ok()?.get(&key).ok()??;
@@ -144,12 +147,14 @@ async fn count_half(node: &Node, counts: &mut Counts, total: &mut i64) {
 
 #[tokio::test]
 async fn kills_of_instances_and_of_the_node_count_exactly_once() {
-    let (mut node, [one, two]) = (node(&SHORT_SESSIONS).await, folders());
+    let mut node = node(&SHORT_SESSIONS).await;
+    let [one, two] = folders();
     let settings = [STREAMS, EXACTLY_ONCE, ("transaction.timeout.ms", "3000")];
     // The successor of a killed static member has to wait until the instance ID is released.
     let own = [("group.instance.id", "counter"), ("session.timeout.ms", "60000")];
     let of_static = config(&node, &one, &[&settings[..], &own].concat());
-    let (mut counts, mut total) = (Counts::of(&node).await, 0);
+    let mut counts = Counts::of(&node).await;
+    let mut total = 0;
     let dynamic = Instance::start(&config(&node, &two, &settings));
     let mut instance = Instance::start(&of_static);
     count_half(&node, &mut counts, &mut total).await;
@@ -174,7 +179,8 @@ async fn kills_of_instances_and_of_the_node_count_exactly_once() {
 
 #[tokio::test]
 async fn instances_that_were_fenced_join_again() {
-    let (node, [state]) = (node(&SHORT_SESSIONS).await, folders());
+    let node = node(&SHORT_SESSIONS).await;
+    let [state] = folders();
     let instance = Instance::start(&config(&node, &state, &[STREAMS]));
     let signal = |name: &str| {
         let sent = Command::new("kill").args([name, &instance.0.id().to_string()]).status();
@@ -205,7 +211,8 @@ async fn await_no_members(node: &Node, counts: &mut Counts) {
 
 #[tokio::test]
 async fn threads_that_lose_their_tasks_join_again() {
-    let (node, [one, two]) = (node(&LONG_SESSIONS).await, folders());
+    let node = node(&LONG_SESSIONS).await;
+    let [one, two] = folders();
     let settings = [STREAMS, EXACTLY_ONCE, ("max.poll.interval.ms", "1000")];
     let slow_config = config(&node, &one, &settings);
     let goes_on = Arc::new(AtomicBool::new(false));
@@ -234,13 +241,15 @@ async fn threads_that_lose_their_tasks_join_again() {
 
 #[tokio::test]
 async fn static_members_get_their_tasks_back_without_a_rebalance() {
-    let (node, [one, two]) = (node(&LONG_SESSIONS).await, folders());
+    let node = node(&LONG_SESSIONS).await;
+    let [one, two] = folders();
     let mut counts = Counts::of(&node).await;
     let settings = [STREAMS, ("group.instance.id", "counter")];
-    let (first, other) =
-        (running(&node, &one, &settings).await, running(&node, &two, &[STREAMS]).await);
+    let first = running(&node, &one, &settings).await;
+    let other = running(&node, &two, &[STREAMS]).await;
     settle(&mut counts, &[(&first, 2), (&other, 2)]).await;
-    let (own, epoch) = (tasks(&first), described(&node).await.group_epoch);
+    let own = tasks(&first);
+    let epoch = described(&node).await.group_epoch;
     assert!(first.close(PATIENCE).await);
     let again = running(&node, &one, &settings).await;
     assert_eq!((tasks(&again), described(&node).await.group_epoch), (own, epoch));
@@ -249,7 +258,8 @@ async fn static_members_get_their_tasks_back_without_a_rebalance() {
 
 #[tokio::test]
 async fn applications_change_their_protocol_with_offsets_and_state() {
-    let (node, [state, other]) = (node(&LONG_SESSIONS).await, folders());
+    let node = node(&LONG_SESSIONS).await;
+    let [state, other] = folders();
     let mut counts = Counts::of(&node).await;
     for (total, protocol) in (1..).zip(["classic", "streams", "classic"]) {
         write(&node, ["a b"]).await;
@@ -267,7 +277,8 @@ async fn applications_change_their_protocol_with_offsets_and_state() {
 
 #[tokio::test]
 async fn tasks_follow_topics_with_fewer_partitions_as_they_grow() {
-    let (node, [state]) = (node(&LONG_SESSIONS).await, folders());
+    let node = node(&LONG_SESSIONS).await;
+    let [state] = folders();
     node.create("more", 1).await;
     let config = config(&node, &state, &[STREAMS]);
     let builder = StreamsBuilder::new(&config);
@@ -288,7 +299,8 @@ async fn tasks_follow_topics_with_fewer_partitions_as_they_grow() {
 
 #[tokio::test]
 async fn problems_of_topics_and_topologies_end_the_instance() {
-    let (node, [state]) = (node(&LONG_SESSIONS).await, folders());
+    let node = node(&LONG_SESSIONS).await;
+    let [state] = folders();
     let refused = async |settings: &[(&str, &str)]| {
         let config = config(&node, &state, &[&[STREAMS], settings].concat());
         refusal(&word_count(&config), config).await
@@ -310,7 +322,8 @@ async fn problems_of_topics_and_topologies_end_the_instance() {
 #[tokio::test]
 async fn brokers_without_the_protocol_are_named() {
     let without = ["group.coordinator.rebalance.protocols=classic,consumer"];
-    let (node, [state]) = (node(&without).await, folders());
+    let node = node(&without).await;
+    let [state] = folders();
     let config = config(&node, &state, &[STREAMS]);
     let streams = KafkaStreams::new(&word_count(&config), config).expect("valid");
     // The thread that should notify the group is also rejected.
@@ -324,7 +337,8 @@ async fn brokers_without_the_protocol_are_named() {
 
 #[tokio::test]
 async fn a_handler_ends_all_instances_of_the_group() {
-    let (node, [one, two]) = (node(&LONG_SESSIONS).await, folders());
+    let node = node(&LONG_SESSIONS).await;
+    let [one, two] = folders();
     let config = config(&node, &one, &[STREAMS]);
     let failing =
         KafkaStreams::new(&checked_word_count(&config, refuse_bad), config).expect("valid");

@@ -59,7 +59,9 @@ impl Pusher {
     pub(super) fn new(telemetry: Arc<Telemetry>, owner: Arc<Owner>) -> Option<Self> {
         let began_ms = owner.cluster.upgrade()?.clock.now_ms();
         let pushed = Pushed { totals: Totals::new(), at: Instant::now(), at_ms: began_ms };
-        let (address, interval, subscription) = (None, INTERVAL_DEFAULT, None);
+        let address = None;
+        let interval = INTERVAL_DEFAULT;
+        let subscription = None;
         Some(Self { telemetry, owner, address, interval, subscription, began_ms, pushed })
     }
 
@@ -187,8 +189,9 @@ impl Pusher {
     /// Reads the metrics that the subscription requests and marks the counts as pushed.
     fn read(&mut self, subscription: &GetTelemetrySubscriptionsResponse) -> Result<Bytes, Error> {
         let cluster = self.cluster()?;
-        let (image, end_ms, is_delta) =
-            (cluster.metadata(), cluster.now_ms(), subscription.delta_temporality);
+        let image = cluster.metadata();
+        let end_ms = cluster.now_ms();
+        let is_delta = subscription.delta_temporality;
         let start_ms = if is_delta { self.pushed.at_ms } else { self.began_ms };
         let node_at = |address: &str| {
             image.nodes.values().find(|node| node.address() == address).map(|node| node.id)

@@ -61,7 +61,8 @@ impl Broker {
             let frame = Bytes::from(frame);
             let mut reader = Reader::new(&frame);
             let start = decode_request_header(&mut reader).expect("a header");
-            let (api, version) = (start.api_key, start.header.request_api_version);
+            let api = start.api_key;
+            let version = start.header.request_api_version;
             let head = (api, version, start.header.correlation_id);
             let response = if api == ApiKey::ApiVersions {
                 framed(head, &self.versions())
@@ -115,9 +116,10 @@ impl Scene {
         };
         let (sender, asked) = mpsc::unbounded_channel();
         let network = Arc::new(Broker { takes_metrics, asked: sender });
-        let (clock, random) = (Arc::new(SystemClock::new()), Arc::new(OsRandom));
-        let cluster = Cluster::in_world(config.expect("valid"), clock, random, network);
-        let cluster = cluster.expect("valid");
+        let clock = Arc::new(SystemClock::new());
+        let random = Arc::new(OsRandom);
+        let cluster =
+            Cluster::in_world(config.expect("valid"), clock, random, network).expect("valid");
         cluster.push_metrics(kind, cluster.config(), &[]);
         cluster.connection(&Target::Any).await.expect("a connection");
         Self { cluster, asked }

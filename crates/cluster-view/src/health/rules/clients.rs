@@ -19,7 +19,8 @@ const REFUSAL_AGE_MS_MAX: i64 = 10 * MINUTE_MS;
 
 pub(super) fn stuck_transactions(facts: &Facts) -> Vec<Finding> {
     let finding = |open: &QuietTransaction| {
-        let (partition, offset) = (&open.part.partition, open.part.start_offset);
+        let partition = &open.part.partition;
+        let offset = open.part.start_offset;
         let (name, cause, next_step) = match &open.coordinated {
             Some(whole) if !whole.is_overdue(facts.now_ms - ABORT_GRACE_MS) => return None,
             Some(whole) if whole.is_ongoing() => (

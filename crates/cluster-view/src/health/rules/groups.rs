@@ -48,9 +48,10 @@ pub(super) fn falling_back(facts: &Facts) -> Vec<Finding> {
                 rate(read)
             ),
             stake: waiting(group),
-            next_step: match read > 0.0 {
-                true => "add members, or make them faster",
-                false => "check the application's log: it is not committing offsets",
+            next_step: if read > 0.0 {
+                "add members, or make them faster"
+            } else {
+                "check the application's log: it is not committing offsets"
             }
             .to_owned(),
             record: None,
@@ -74,19 +75,22 @@ pub(super) fn unstable(facts: &Facts) -> Vec<Finding> {
         let rebalances = group.history.as_ref().filter(|_| group.is_active())?.rebalances.iter();
         let recent = rebalances
             .filter(|rebalance| facts.now_ms - rebalance.began_at_ms < UNSTABLE_WINDOW_MS);
-        let (mut removals, mut departures) = (Vec::new(), BTreeMap::<_, Vec<&Cause>>::new());
+        let mut removals = Vec::new();
+        let mut departures = BTreeMap::<_, Vec<&Cause>>::new();
         // Members that leave in the same rebalance count as one departure.
         for cause in
             recent.filter_map(|rebalance| rebalance.causes.iter().find(|cause| is_departure(cause)))
         {
-            match cause.kind == "member-left" && !cause.reason.contains("poll") {
-                true => departures.entry((&cause.client_id, &cause.host)).or_default().push(cause),
-                false => removals.push(cause),
+            if cause.kind == "member-left" && !cause.reason.contains("poll") {
+                departures.entry((&cause.client_id, &cause.host)).or_default().push(cause)
+            } else {
+                removals.push(cause)
             }
         }
-        let causes = match removals.len() >= REMOVALS_MIN {
-            true => removals,
-            false => departures.into_values().find(|causes| causes.len() >= DEPARTURES_MIN)?,
+        let causes = if removals.len() >= REMOVALS_MIN {
+            removals
+        } else {
+            departures.into_values().find(|causes| causes.len() >= DEPARTURES_MIN)?
         };
         let last = causes.last()?;
         let reason = if last.reason.is_empty() { &last.kind } else { &last.reason };
@@ -258,7 +262,8 @@ mod tests {
         let left_ms = NOW_MS - (days * DAY_MS as f64) as i64;
         group.members.clear();
         let position = &mut group.positions[0];
-        (position.member, position.committed_at_ms) = (None, Some(left_ms));
+        position.member = None;
+        position.committed_at_ms = Some(left_ms);
         position.expires_at_ms = Some(left_ms + 7 * DAY_MS);
         facts
     }

@@ -258,7 +258,8 @@ mod tests {
     fn disks_are_named_when_offline_full_or_filling() {
         let with_room = |free: i64, grown_a_day: i64| {
             let mut facts = cluster(1);
-            let (total_bytes, usable_bytes) = (Some(1_000_000_000_000), Some(free));
+            let total_bytes = Some(1_000_000_000_000);
+            let usable_bytes = Some(free);
             let directory = LogDirDescription {
                 path: "/a".into(),
                 total_bytes,
@@ -314,8 +315,8 @@ mod tests {
             listener: "SSL".to_owned(),
             expires_at_ms: NOW_MS + days * DAY_MS,
         };
-        let (certificates, idle_keys) =
-            ([15, 3, -1].map(certificate).into(), vec!["num.io.threads".to_owned()]);
+        let certificates = [15, 3, -1].map(certificate).into();
+        let idle_keys = vec!["num.io.threads".to_owned()];
         node(&mut facts, 1).report =
             Some(NodeReport { certificates, idle_keys, ..NodeReport::default() });
         let expected = [

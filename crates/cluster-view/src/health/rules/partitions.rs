@@ -15,17 +15,18 @@ pub(super) fn without_leader(facts: &Facts) -> Vec<Finding> {
             partitions.iter().flat_map(|one| one.replicas.iter().copied()).collect();
         let is_down = |id: &i32| facts.nodes.get(id).is_none_or(|node| node.is_down());
         let down: Vec<i32> = holders.into_iter().filter(is_down).collect();
-        let (cause, next_step) = match down.is_empty() {
-            true => (
+        let (cause, next_step) = if down.is_empty() {
+            (
                 "no replica that was in sync is online".to_owned(),
                 "restore the disk of the last in-sync replica; an unclean election loses the \
                  records that only that replica has"
                     .to_owned(),
-            ),
-            false => (
+            )
+        } else {
+            (
                 format!("broker {} is unavailable", listed(&down)),
                 format!("start broker {}", listed(&down)),
-            ),
+            )
         };
         Finding {
             urgency: Urgency::Now,

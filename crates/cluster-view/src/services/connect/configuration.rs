@@ -100,9 +100,10 @@ pub fn parse(typed: &str) -> Result<Properties, String> {
             _ => return Err(format!("Only name is allowed alongside config, but found {key}.")),
         }
     }
-    match config.get(CLASS).is_some_and(|class| !class.trim().is_empty()) {
-        true => Ok(config),
-        false => Err(format!("The configuration needs {CLASS}.")),
+    if config.get(CLASS).is_some_and(|class| !class.trim().is_empty()) {
+        Ok(config)
+    } else {
+        Err(format!("The configuration needs {CLASS}."))
     }
 }
 

@@ -175,7 +175,8 @@ pub(super) fn without_secrets(text: &str) -> String {
 }
 
 fn without_parameters(line: &str) -> String {
-    let (mut shown, mut rest) = (String::new(), line);
+    let mut shown = String::new();
+    let mut rest = line;
     while let Some((before, after)) = rest.split_once('=') {
         shown.extend([before, "="]);
         rest = after;

@@ -77,11 +77,13 @@ impl FailedRecords {
 /// `orders 1, offset 5`, or `orders 1, offsets 5 to 9`.
 impl fmt::Display for FailedRecords {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (first, last) = (self.offsets.start(), self.offsets.end());
+        let first = self.offsets.start();
+        let last = self.offsets.end();
         write!(formatter, "{} {}, ", self.topic, self.partition)?;
-        match first == last {
-            true => write!(formatter, "offset {first}"),
-            false => write!(formatter, "offsets {first} to {last}"),
+        if first == last {
+            write!(formatter, "offset {first}")
+        } else {
+            write!(formatter, "offsets {first} to {last}")
         }
     }
 }

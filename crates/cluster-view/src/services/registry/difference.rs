@@ -20,14 +20,16 @@ pub enum Line<'a> {
 /// identical.
 #[must_use]
 pub fn between<'a>(old: &'a str, new: &'a str) -> Vec<Line<'a>> {
-    let (old, new): (Vec<_>, Vec<_>) = (old.lines().collect(), new.lines().collect());
+    let old: Vec<_> = old.lines().collect();
+    let new: Vec<_> = new.lines().collect();
     if old == new {
         return Vec::new();
     }
     let head = old.iter().zip(&new).take_while(|(old, new)| old == new).count();
     let from_end = old[head..].iter().rev().zip(new[head..].iter().rev());
     let tail = from_end.take_while(|(old, new)| old == new).count();
-    let (removed, added) = (&old[head..old.len() - tail], &new[head..new.len() - tail]);
+    let removed = &old[head..old.len() - tail];
+    let added = &new[head..new.len() - tail];
     let mut lines: Vec<_> = old[..head].iter().copied().map(Line::Same).collect();
     match shortest(removed, added) {
         Some(shortest) => lines.extend(shortest),
@@ -50,7 +52,8 @@ fn shortest<'a>(old: &[&'a str], new: &[&'a str]) -> Option<Vec<Line<'a>>> {
             let mut in_old = reached.last().map_or(0, |before| last_edit(before, removals).0);
             let mut in_new = in_old + edits - 2 * removals;
             while old.get(in_old).is_some_and(|line| new.get(in_new) == Some(line)) {
-                (in_old, in_new) = (in_old + 1, in_new + 1);
+                in_old = in_old + 1;
+                in_new = in_new + 1;
             }
             if (in_old, in_new) == (old.len(), new.len()) {
                 return Some(way_back(old, new, &reached, removals));
@@ -76,13 +79,16 @@ fn way_back<'a>(
     reached: &[Vec<usize>],
     mut removals: usize,
 ) -> Vec<Line<'a>> {
-    let (mut lines, mut in_old, mut in_new) = (Vec::new(), old.len(), new.len());
+    let mut lines = Vec::new();
+    let mut in_old = old.len();
+    let mut in_new = new.len();
     for before in reached.iter().rev() {
         let (after_edit, is_removal) = last_edit(before, removals);
         lines.extend(old[after_edit..in_old].iter().rev().copied().map(Line::Same));
         (in_old, in_new) = (after_edit, in_new - (in_old - after_edit));
         if is_removal {
-            (in_old, removals) = (in_old - 1, removals - 1);
+            in_old = in_old - 1;
+            removals = removals - 1;
             lines.push(Line::Removed(old[in_old]));
         } else {
             in_new -= 1;

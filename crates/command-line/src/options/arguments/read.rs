@@ -160,8 +160,11 @@ impl Command {
         let message = match unambiguous(names.clone(), word) {
             Ok(Some(name)) => {
                 parsed.subcommand = Some(name);
-                let command = self.subcommands.iter().find(|command| command.name == name);
-                let command = command.expect("the name was found among them");
+                let command = self
+                    .subcommands
+                    .iter()
+                    .find(|command| command.name == name)
+                    .expect("the name was found among them");
                 return command.read(&[above, &[self]].concat(), &arguments[1..], parsed);
             }
             Ok(None) => {

@@ -68,7 +68,8 @@ mod tests {
             "payload":{"é":"€\u007f","a\"b":"\\\n","n":-1,"d":null,"s":"😀","inner":{"x":1e30}}}"#;
         let converter = JsonConverter::with_schemas();
         let read = converter.to_value("", Some(&Bytes::from(given))).expect("a value");
-        let (schema, mut text) = (read.schema.as_deref(), String::new());
+        let schema = read.schema.as_deref();
+        let mut text = String::new();
         converter.write(&mut text, schema, &read.value).expect("written");
         assert_eq!(text, converter.to_json(schema, &read.value).expect("a tree").to_string());
     }

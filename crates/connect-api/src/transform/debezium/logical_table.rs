@@ -83,9 +83,10 @@ fn create_with(
         regex: whole_match(&settings.string("topic.regex"))?,
         replacement: settings.string("topic.replacement"),
         field: is_kept_apart.then(|| settings.string("key.field.name")),
-        field_value: match field_regex.is_empty() {
-            true => None,
-            false => Some((whole_match(&field_regex)?, settings.string("key.field.replacement"))),
+        field_value: if field_regex.is_empty() {
+            None
+        } else {
+            Some((whole_match(&field_regex)?, settings.string("key.field.replacement")))
         },
     }))
 }

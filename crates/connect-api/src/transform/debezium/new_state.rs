@@ -198,7 +198,8 @@ impl Transform for NewState {
             return Ok(Some(record));
         }
         let Some(event) = event(&record) else { return Ok(Some(record)) };
-        let (before, after) = (row(event, "before"), row(event, "after"));
+        let before = row(event, "before");
+        let after = row(event, "after");
         let value = match (after, before) {
             (Some(after), _) => self.extended(after, event, false),
             (None, Some(before)) if operation(event) == "d" => match self.deletion {
@@ -258,8 +259,10 @@ mod tests {
         assert_eq!(plain.apply(beat.clone()), Ok(Some(beat)));
         let more = [("add.fields", "op,table,source.ts_ms,ts_ms:at"), ("add.headers", "op")];
         let more = create(CLASS, &more).expect("valid");
-        let changed = more.apply(record("u", Some(["1", "a"]), Some(["1", "b"])));
-        let changed = changed.expect("transformed").expect("a record");
+        let changed = more
+            .apply(record("u", Some(["1", "a"]), Some(["1", "b"])))
+            .expect("transformed")
+            .expect("a record");
         let expected = "Struct{id=1,note=b,__op=u,__table=t,__source_ts_ms=5,__at=7}";
         assert_eq!(changed.value.value.to_string(), expected);
         assert_eq!(changed.headers[0].key, "__op");
@@ -277,10 +280,14 @@ mod tests {
         let note = Schema::optional(SchemaType::String);
         let default = Some(Value::String("new".to_owned()));
         schema.fields[1] = Field::new("note", Schema { default, ..note });
-        (after.schema, after.values[1]) = (Arc::new(schema), Value::Null);
+        after.schema = Arc::new(schema);
+        after.values[1] = Value::Null;
         let more = [("add.fields", "op,before.note,nothing"), ("add.headers", "nothing,table")];
-        let row = create(CLASS, &more).expect("valid").apply(changed.clone());
-        let row = row.expect("transformed").expect("a record");
+        let row = create(CLASS, &more)
+            .expect("valid")
+            .apply(changed.clone())
+            .expect("transformed")
+            .expect("a record");
         assert_eq!(row.value.value.to_string(), "Struct{id=1,__op=u,__before_note=old}");
         assert_eq!(row.headers.len(), 1);
         // In rewrite mode, the setting decides whether nulls are preserved.

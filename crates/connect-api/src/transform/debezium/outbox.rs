@@ -352,7 +352,8 @@ mod tests {
         let time = Schema::optional(SchemaType::Int64).named("io.debezium.time.MicroTimestamp");
         schema.fields[3] = Field::new("type", time);
         row.schema = Arc::new(schema);
-        (row.values[2], row.values[3]) = (Value::Null, Value::Int64(1_709_210_096_123_456));
+        row.values[2] = Value::Null;
+        row.values[3] = Value::Int64(1_709_210_096_123_456);
         let at = [
             ("table.field.event.timestamp", "type"),
             ("table.fields.additional.placement", "aggregateid:partition,id:envelope"),

@@ -48,8 +48,8 @@ impl PayloadReader {
                     .map(|item| self.inferred(name, item).filter(|(_, value)| !value.is_null()))
                     .collect();
                 let mut schemas = items.iter().flatten().map(|(schema, _)| schema);
-                let first = schemas.next().cloned();
-                let first = first.unwrap_or_else(|| Schema::optional(SchemaType::String));
+                let first =
+                    schemas.next().cloned().unwrap_or_else(|| Schema::optional(SchemaType::String));
                 let Some(element) = schemas.try_fold(first, |known, next| merged(&known, next))
                 else {
                     // Connect has no schema for mixed elements.
@@ -63,7 +63,8 @@ impl PayloadReader {
                 Some((schema, Value::Array(values)))
             }
             Json::Object(members) => {
-                let (mut fields, mut values) = (Vec::new(), Vec::new());
+                let mut fields = Vec::new();
+                let mut values = Vec::new();
                 for (member, json) in members {
                     let inferred = self.inferred(&format!("{name}.{member}"), json);
                     if let Some((schema, value)) = inferred {

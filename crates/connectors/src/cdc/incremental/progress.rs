@@ -140,7 +140,8 @@ mod tests {
             (LARGEST_KEY, serialized()),
         ]);
         let progress = Progress::from_offset(&offset);
-        let (table, filter) = ("public.a".to_owned(), Some("n>1".to_owned()));
+        let table = "public.a".to_owned();
+        let filter = Some("n>1".to_owned());
         assert_eq!(progress.tables, [Request { table, filter, ..Request::default() }]);
         assert_eq!(progress.range, None);
     }

@@ -120,13 +120,20 @@ impl World {
         let texts = |(a, b): &(u64, u64)| vec![a.to_string(), b.to_string()];
         let names = Vec::from(NAMES.map(str::to_owned));
         let columns = names[..2].to_vec();
-        let begun = self.table.keys().next_back().map(texts);
-        let begun = begun.map(|largest| Range { columns: columns.clone(), last: None, largest });
+        let begun = self.table.keys().next_back().map(texts).map(|largest| Range {
+            columns: columns.clone(),
+            last: None,
+            largest,
+        });
         let Some(range) = range.cloned().or(begun) else { return self.snapshots.end_table(None) };
-        let rows = self.table.iter().map(|(key, cells)| (texts(key), cells.clone()));
-        let rows = rows.filter(|(key, _)| Some(key) > range.last.as_ref() && *key <= range.largest);
+        let rows = self
+            .table
+            .iter()
+            .map(|(key, cells)| (texts(key), cells.clone()))
+            .filter(|(key, _)| Some(key) > range.last.as_ref() && *key <= range.largest);
         let rows = rows.take(CHUNK_SIZE + 1).collect();
-        let (from, key) = (String::new(), columns);
+        let from = String::new();
+        let key = columns;
         let layout =
             Layout { from, names, columns: Vec::new(), key, compares_rows: true, events: () };
         let chunk = Chunk::new(layout, range, rows, CHUNK_SIZE).expect("keys are unique");

@@ -53,7 +53,8 @@ impl<C: Cell, E> Snapshots<C, E> {
             Action::Resume => self.pause(false),
             Action::Log(message) => Ok(message),
         });
-        let (connector, signal) = (self.connector.as_str(), id.as_str());
+        let connector = self.connector.as_str();
+        let signal = id.as_str();
         match outcome {
             Ok(message) => tracing::info!(connector, signal, "{message}"),
             Err(reason) => tracing::warn!(connector, signal, "signal skipped: {reason}"),
@@ -78,7 +79,8 @@ impl<C: Cell, E> Snapshots<C, E> {
     pub fn end_table(&mut self, failure: Option<&str>) {
         let Some(request) = self.progress.tables.pop_front() else { return };
         self.begin_first_table();
-        let (connector, table) = (self.connector.as_str(), request.table.as_str());
+        let connector = self.connector.as_str();
+        let table = request.table.as_str();
         let signal = request.signal.as_deref().unwrap_or_default();
         match failure {
             None => tracing::info!(connector, signal, table, "incremental snapshot is complete"),
@@ -133,9 +135,10 @@ impl<C: Cell, E> Snapshots<C, E> {
                 return row;
             }
         }
-        match chunk.is_last {
-            true => self.end_table(None),
-            false => self.window = None,
+        if chunk.is_last {
+            self.end_table(None)
+        } else {
+            self.window = None;
         }
         None
     }
@@ -210,7 +213,9 @@ impl<C: Cell, E> Snapshots<C, E> {
 
     /// Resets the per-table state after the first table has been removed.
     fn begin_first_table(&mut self) {
-        (self.list, self.window, self.progress.range) = (None, None, None);
+        self.list = None;
+        self.window = None;
+        self.progress.range = None;
         self.progress.is_paused &= !self.progress.tables.is_empty();
     }
 }

@@ -55,12 +55,15 @@ impl<'a, E> Statements<'a, E> {
     /// Returns the reason why the rows cannot be ordered.
     pub fn new(layout: &'a Layout<E>, request: &'a Request) -> Result<Self, String> {
         let filter = request.filter.as_deref();
-        let (columns, orders, optional) = (Vec::new(), Vec::new(), Vec::new());
+        let columns = Vec::new();
+        let orders = Vec::new();
+        let optional = Vec::new();
         let mut statements = Statements { layout, filter, columns, orders, optional };
         for wanted in request.surrogate_key.iter().chain(&layout.key) {
             let all = || layout.names.iter().zip(&layout.columns);
-            let found = all().find(|(name, _)| *name == wanted);
-            let found = found.or_else(|| all().find(|(name, _)| name.eq_ignore_ascii_case(wanted)));
+            let found = all()
+                .find(|(name, _)| *name == wanted)
+                .or_else(|| all().find(|(name, _)| name.eq_ignore_ascii_case(wanted)));
             let (name, column) = found.ok_or_else(|| format!("it has no column {wanted}"))?;
             let order = column.order.as_ref().ok_or_else(|| {
                 format!("the type of its column {name} cannot be used for chunk boundaries")
@@ -116,16 +119,19 @@ impl<'a, E> Statements<'a, E> {
     /// Builds a lexicographic comparison with `key`, using the operator `last` for the last column
     /// and `before` for the preceding columns.
     fn bound(&self, key: &Key, before: &str, last: &str) -> String {
-        let parts = self.orders.iter().zip(key);
-        let parts = parts.map(|(order, text)| (&order.name, (order.literal)(text)));
+        let parts =
+            self.orders.iter().zip(key).map(|(order, text)| (&order.name, (order.literal)(text)));
         if self.layout.compares_rows {
             let values: Vec<String> = parts.map(|(_, value)| value).collect();
             let names = self.each(|order| order.name.clone());
             return format!("({names}) {last} ({})", values.join(", "));
         }
-        parts.rev().fold(String::new(), |rest, (name, value)| match rest.is_empty() {
-            true => format!("{name} {last} {value}"),
-            false => format!("({name} {before} {value} OR {name} = {value} AND {rest})"),
+        parts.rev().fold(String::new(), |rest, (name, value)| {
+            if rest.is_empty() {
+                format!("{name} {last} {value}")
+            } else {
+                format!("({name} {before} {value} OR {name} = {value} AND {rest})")
+            }
         })
     }
 
@@ -145,7 +151,8 @@ mod tests {
             is_required: name != "c",
             order: Some(Order { name: name.clone(), text: name.clone(), literal: str::to_owned }),
         };
-        let (from, columns) = ("t".to_owned(), names.iter().map(column).collect());
+        let from = "t".to_owned();
+        let columns = names.iter().map(column).collect();
         let key = key.iter().map(|name| (*name).to_owned()).collect();
         Layout { from, names: names.into(), columns, key, compares_rows, events: () }
     }
@@ -179,8 +186,8 @@ mod tests {
     fn surrogate_keys_come_before_the_key_of_the_table() {
         let order = |key: &[&str], surrogate: Option<&str>| {
             let surrogate_key = surrogate.map(str::to_owned);
-            let (layout, request) =
-                (layout(key, true), Request { surrogate_key, ..Request::default() });
+            let layout = layout(key, true);
+            let request = Request { surrogate_key, ..Request::default() };
             let statements = Statements::new(&layout, &request).ok();
             statements
                 .map(|statements| (statements.columns.concat(), statements.null_key().is_some()))

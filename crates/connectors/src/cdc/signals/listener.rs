@@ -52,7 +52,8 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
     /// # Errors
     /// The settings of the signal consumer are invalid.
     pub fn start(config: &CdcConfig, offset: Option<&Json>) -> Result<Self, ConnectError> {
-        let (connector, config) = (config.name.clone(), config.signals.clone());
+        let connector = config.name.clone();
+        let config = config.signals.clone();
         config.unused.iter().for_each(|warning| tracing::warn!(connector, "{warning}"));
         let mut progress = offset.map(Progress::from_offset).unwrap_or_default();
         let topic = offset.and_then(|offset| offset.get(TOPIC)?.as_str());
@@ -200,7 +201,8 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
             );
             return Ok(());
         };
-        let (request, range) = (request.clone(), range.cloned());
+        let request = request.clone();
+        let range = range.cloned();
         match reading::in_window(database, &self.config, (&request, range.as_ref())).await {
             Ok(Some((chunk, closing))) => {
                 self.give_up_at = Instant::now() + WINDOW_PATIENCE * 2_u32.pow(self.failures);
@@ -218,7 +220,8 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
     /// stream continues.
     pub fn next_row(&mut self) -> Option<Row<C, E>> {
         if self.snapshots.is_closed() {
-            (self.is_unsaved, self.failures) = (true, 0);
+            self.is_unsaved = true;
+            self.failures = 0;
         }
         self.snapshots.next_row()
     }
@@ -269,15 +272,17 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
     }
 
     fn next_time(&self) -> Option<Instant> {
-        match self.snapshots.is_waiting() {
-            true => Some(self.give_up_at),
-            false => self.snapshots.wanted().map(|_| self.retry_at),
+        if self.snapshots.is_waiting() {
+            Some(self.give_up_at)
+        } else {
+            self.snapshots.wanted().map(|_| self.retry_at)
         }
     }
 
     fn end_table(&mut self, failure: Option<&str>) {
         self.snapshots.end_table(failure);
-        (self.is_unsaved, self.failures) = (true, 0);
+        self.is_unsaved = true;
+        self.failures = 0;
     }
 
     fn retry_later(&mut self, reason: &str) {

@@ -54,7 +54,8 @@ mod tests {
     #[test]
     fn lists_are_kept_until_a_later_one_is_acknowledged() {
         let lists = Lists::default();
-        let (first, second): (Arc<str>, Arc<str>) = ("[1]".into(), "[2]".into());
+        let first: Arc<str> = "[1]".into();
+        let second: Arc<str> = "[2]".into();
         let offsets = [&first, &first, &second]
             .map(|list| Json::object([(TABLES, Json::Integer(lists.number(list)))]));
         lists.acknowledged(&offsets[0]);

@@ -62,8 +62,10 @@ pub async fn in_window<C: Cell, E: Send + Sync>(
     config: &SignalConfig,
     (request, range): (&Request, Option<&Range>),
 ) -> Result<Option<(Chunk<C, E>, Closing)>, Failure> {
-    let marked = config.table.as_ref().filter(|_| !config.is_read_only);
-    let marked = marked
+    let marked = config
+        .table
+        .as_ref()
+        .filter(|_| !config.is_read_only)
         .map(|(schema, name)| format!("{}.{}", database.quoted(schema), database.quoted(name)));
     // With the `-close` suffix, the ID still fits in Debezium's `varchar(42)`.
     let id = format!("{:016x}-{:016x}", now_ns(), RandomState::new().hash_one(0));
@@ -78,9 +80,10 @@ pub async fn in_window<C: Cell, E: Send + Sync>(
     database.query("ROLLBACK").await?;
     let closing = match &marked {
         Some(table) => {
-            let sql = match config.deletes_marks {
-                true => format!("DELETE FROM {table} WHERE id = '{id}-open'"),
-                false => format!("INSERT INTO {table} VALUES ('{id}-close', '{CLOSE}', '{{}}')"),
+            let sql = if config.deletes_marks {
+                format!("DELETE FROM {table} WHERE id = '{id}-open'")
+            } else {
+                format!("INSERT INTO {table} VALUES ('{id}-close', '{CLOSE}', '{{}}')")
             };
             mark(database, sql).await?;
             Closing::Mark(id)

@@ -55,8 +55,11 @@ impl Signal {
     /// Parses the value of a record from the signal topic.
     pub fn of_record(value: &[u8], offset: i64) -> Signal {
         let json = parse(value);
-        let id = json.as_ref().ok().and_then(|json| json.get("id")?.as_str());
-        let id = id.map_or_else(|| format!("offset {offset}"), str::to_owned);
+        let id = json
+            .as_ref()
+            .ok()
+            .and_then(|json| json.get("id")?.as_str())
+            .map_or_else(|| format!("offset {offset}"), str::to_owned);
         let action = json.and_then(|json| {
             let kind = text(&json, "type")?.ok_or("it has no type")?;
             Action::new(kind, json.get("data").unwrap_or(&Json::Null))
@@ -97,7 +100,8 @@ impl Execute {
         }
         let mut conditions = Vec::new();
         for condition in list(data, "additional-conditions")? {
-            let (table, filter) = (text(condition, "data-collection")?, text(condition, "filter")?);
+            let table = text(condition, "data-collection")?;
+            let filter = text(condition, "filter")?;
             let (table, filter) =
                 table.zip(filter).ok_or("a condition lacks its data-collection or its filter")?;
             conditions.push((Pattern::new(table)?, checked(filter)?));
@@ -147,9 +151,8 @@ impl Execute {
 
 impl Pattern {
     fn new(text: &str) -> Result<Pattern, String> {
-        let regex = Regex::new(&format!("(?i)\\A(?:{text})\\z"));
-        let regex =
-            regex.map_err(|error| format!("{text} is not a valid regular expression: {error}"))?;
+        let regex = Regex::new(&format!("(?i)\\A(?:{text})\\z"))
+            .map_err(|error| format!("{text} is not a valid regular expression: {error}"))?;
         Ok(Pattern { text: text.to_owned(), regex })
     }
 

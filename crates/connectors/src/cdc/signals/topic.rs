@@ -33,17 +33,19 @@ impl Topic {
         last: Option<i64>,
     ) -> Result<Topic, ConnectError> {
         let unfit = |error: String| ConnectError::config(format!("signal consumer: {error}"));
-        let config = ConsumerConfig::from_properties(settings);
-        let config = config.map_err(|error| unfit(error.to_string()))?;
-        let consumer = Consumer::new(config.with_logged_warnings());
-        let consumer = consumer.map_err(|error| unfit(error.to_string()))?;
+        let config =
+            ConsumerConfig::from_properties(settings).map_err(|error| unfit(error.to_string()))?;
+        let consumer = Consumer::new(config.with_logged_warnings())
+            .map_err(|error| unfit(error.to_string()))?;
         let (out, signals) = mpsc::channel(SIGNALS_MAX);
-        let (topic, key) = (topic.to_owned(), key.to_owned());
+        let topic = topic.to_owned();
+        let key = key.to_owned();
         let mut reader = Reader { consumer, topic, key, last, out };
         let mut background = JoinSet::new();
         background.spawn(async move {
             while let Err(error) = reader.read().await {
-                let (connector, topic) = (reader.key.as_str(), reader.topic.as_str());
+                let connector = reader.key.as_str();
+                let topic = reader.topic.as_str();
                 tracing::warn!(connector, topic, %error, "cannot read signals, will retry");
                 sleep(PAUSE).await;
             }

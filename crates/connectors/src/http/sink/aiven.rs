@@ -137,9 +137,10 @@ fn api(settings: &Settings) -> Result<Api, ConnectError> {
     }
     let has_tokens = is(settings, "http.authorization.type", "oauth2");
     let of_tls = |key: &str| given(settings, &format!("http.{key}")).map(str::to_owned);
-    let tls = match settings.flag("http.ssl.trust.all.certs") {
-        true => client_tls(TLS.0, &of_tls, false)?,
-        false => TLS.load(settings)?,
+    let tls = if settings.flag("http.ssl.trust.all.certs") {
+        client_tls(TLS.0, &of_tls, false)?
+    } else {
+        TLS.load(settings)?
     };
     Ok(Api {
         client: HttpClient::new(Some(tls)),
@@ -174,9 +175,10 @@ fn format(settings: &Settings, properties: &Properties) -> Format {
         separator: untrimmed("batch.separator", "\n"),
         suffix: untrimmed("batch.suffix", "\n"),
     };
-    let (batch_max, frame) = match settings.flag("batching.enabled") {
-        true => (settings.number("batch.max.size").unwrap_or(1) as usize, frame),
-        false => (1, Frame::default()),
+    let (batch_max, frame) = if settings.flag("batching.enabled") {
+        (settings.number("batch.max.size").unwrap_or(1) as usize, frame)
+    } else {
+        (1, Frame::default())
     };
     Format {
         method: Method::POST,

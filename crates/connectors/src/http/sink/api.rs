@@ -95,7 +95,8 @@ impl Tokens {
     pub fn new(settings: &Settings, grant: Grant<'_>) -> Result<Tokens, ConnectError> {
         let id = needed(settings, "oauth2.client.id")?;
         let secret = needed(settings, "oauth2.client.secret")?;
-        let (mut headers, mut form) = (grant.headers, vec![grant.grant_type]);
+        let mut headers = grant.headers;
+        let mut form = vec![grant.grant_type];
         form.extend(given(settings, "oauth2.client.scope").map(|scope| ("scope", scope)));
         match grant.login_names {
             Some((id_name, secret_name)) => form.extend([(id_name, id), (secret_name, secret)]),
@@ -142,8 +143,8 @@ impl Tokens {
         };
         // Issuers may return the type in lowercase, but many servers accept only "Bearer".
         let kind = member("token_type").filter(|kind| !kind.eq_ignore_ascii_case("bearer"));
-        let token = header_value(&format!("{} {token}", kind.unwrap_or("Bearer")));
-        let token = token.map_err(ConnectError::connect)?;
+        let token = header_value(&format!("{} {token}", kind.unwrap_or("Bearer")))
+            .map_err(ConnectError::connect)?;
         let seconds = member("expires_in").and_then(|seconds| seconds.parse::<u32>().ok());
         let lifetime = seconds.map(|seconds| Duration::from_secs(seconds.into()));
         let end = lifetime.map(|lifetime| Instant::now() + lifetime.mul_f64(TOKEN_USE));

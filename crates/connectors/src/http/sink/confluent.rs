@@ -179,8 +179,10 @@ fn login_keys() -> Vec<ConfigKey> {
 }
 
 fn sink_config(settings: &Settings, properties: &Properties) -> Result<SinkConfig, ConnectError> {
-    let retry_on = given(settings, RETRY_ON).map(StatusCodes::parse).transpose();
-    let retry_on = retry_on.map_err(|reason| mistake(RETRY_ON, &reason))?;
+    let retry_on = given(settings, RETRY_ON)
+        .map(StatusCodes::parse)
+        .transpose()
+        .map_err(|reason| mistake(RETRY_ON, &reason))?;
     let retries_max = settings.number("max.retries").map(i64::unsigned_abs);
     Ok(SinkConfig {
         api: api(settings)?,
@@ -198,7 +200,8 @@ fn sink_config(settings: &Settings, properties: &Properties) -> Result<SinkConfi
 }
 
 fn headers_of(settings: &Settings, name: &str, separator: &str) -> Result<HeaderMap, ConnectError> {
-    let (list, separator) = (settings.string(name), settings.string(separator));
+    let list = settings.string(name);
+    let separator = settings.string(separator);
     headers(list.split(separator.as_str())).map_err(|reason| mistake(name, &reason))
 }
 
@@ -238,15 +241,16 @@ fn tokens(settings: &Settings) -> Result<Tokens, ConnectError> {
 fn format(settings: &Settings, properties: &Properties) -> Format {
     // Parsed settings are trimmed, but these values may consist entirely of whitespace.
     let untrimmed = |name: &str| properties.get(name).cloned().unwrap_or_default();
-    let (prefix, suffix) = (untrimmed("batch.prefix"), untrimmed("batch.suffix"));
+    let prefix = untrimmed("batch.prefix");
+    let suffix = untrimmed("batch.suffix");
     let separator = properties.get("batch.separator").map_or(",", String::as_str).to_owned();
     let is_json = is(settings, "request.body.format", "json");
-    let frame = match is_json && settings.flag("batch.json.as.array") {
-        true => {
-            let (prefix, suffix) = (format!("{prefix}["), format!("]{suffix}"));
-            Frame { prefix, separator: ",".to_owned(), suffix }
-        }
-        false => Frame { prefix, separator, suffix },
+    let frame = if is_json && settings.flag("batch.json.as.array") {
+        let prefix = format!("{prefix}[");
+        let suffix = format!("]{suffix}");
+        Frame { prefix, separator: ",".to_owned(), suffix }
+    } else {
+        Frame { prefix, separator, suffix }
     };
     Format {
         method: match settings.string("request.method").to_ascii_uppercase().as_str() {

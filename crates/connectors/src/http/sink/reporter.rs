@@ -125,11 +125,12 @@ impl Reporter {
     ) -> Result<Option<Reporter>, ConnectError> {
         let Some(servers) = given(settings, SERVERS) else {
             let is_named = |key: &str| properties.get(key).is_some_and(|name| !name.is_empty());
-            return match is_named("reporter.result.topic.name")
+            return if is_named("reporter.result.topic.name")
                 || is_named("reporter.error.topic.name")
             {
-                true => Err(ConnectError::missing(SERVERS)),
-                false => Ok(None),
+                Err(ConnectError::missing(SERVERS))
+            } else {
+                Ok(None)
             };
         };
         let results = ReportTopic::new("reporter.result.topic", settings, properties)?;
@@ -147,8 +148,9 @@ impl Reporter {
         let admin = ClientConfig::from_properties(&client("reporter.admin.")).map_err(failed)?;
         let admin = Admin::new(Cluster::new(admin.with_logged_warnings()).map_err(failed)?);
         internal_topics::create(&admin, topics).await.map_err(failed)?;
-        let producer = ProducerConfig::from_properties(&client("reporter.producer."));
-        let producer = producer.map_err(failed)?.with_logged_warnings();
+        let producer = ProducerConfig::from_properties(&client("reporter.producer."))
+            .map_err(failed)?
+            .with_logged_warnings();
         Ok(Some(Reporter {
             producer: Producer::new(producer).map_err(failed)?,
             results,
@@ -208,9 +210,10 @@ impl Reporter {
         }
         let report = ProducerRecord {
             topic: topic.name.clone(),
-            key: match record.key.value.is_null() {
-                true => None,
-                false => key.to_bytes(&topic.name, &record.key)?,
+            key: if record.key.value.is_null() {
+                None
+            } else {
+                key.to_bytes(&topic.name, &record.key)?
             },
             value: value.to_bytes(&topic.name, &SchemaAndValue::string(text))?,
             ..ProducerRecord::default()

@@ -198,9 +198,10 @@ impl HttpTask {
         }
         let Failure { error, retry_after } = Failure::of_answer(server(url), &answer);
         let retry_on = self.config.retry_on.as_ref();
-        let error = match retry_on.map_or(passes(status), |codes| codes.has(status)) {
-            true => ConnectError::retriable(error.message),
-            false => ConnectError::connect(error.message),
+        let error = if retry_on.map_or(passes(status), |codes| codes.has(status)) {
+            ConnectError::retriable(error.message)
+        } else {
+            ConnectError::connect(error.message)
         };
         let error = self.backoff.failed(Failure { error, retry_after });
         if error.is_retriable() || is_about_all_records(status) {

@@ -230,7 +230,8 @@ impl SourceConfig {
             StatusCodes::parse(&settings.string(name)).map_err(|reason| mistake(name, &reason))
         };
         let pause = |end: &str| {
-            let (name, older) = (format!("http.timer.{end}"), format!("http.throttler.{end}"));
+            let name = format!("http.timer.{end}");
+            let older = format!("http.throttler.{end}");
             let is_older = properties.contains_key(&older) && !properties.contains_key(&name);
             duration(&settings, if is_older { &older } else { &name })
         };
@@ -267,15 +268,18 @@ impl SourceConfig {
 }
 
 fn request_format(settings: &Settings) -> Result<RequestFormat, ConnectError> {
-    let template = |name: &str| match has_class(settings, TEMPLATES, "NoTemplateFactory") {
-        true => Ok(Template::fixed(&settings.string(name))),
-        false => Template::parse(&settings.string(name)).map_err(|reason| mistake(name, &reason)),
+    let template = |name: &str| {
+        if has_class(settings, TEMPLATES, "NoTemplateFactory") {
+            Ok(Template::fixed(&settings.string(name)))
+        } else {
+            Template::parse(&settings.string(name)).map_err(|reason| mistake(name, &reason))
+        }
     };
     let has_login = has_class(settings, "http.auth", "BasicHttpAuthenticator")
         || (is(settings, "http.auth.type", "Basic")
             && !has_class(settings, "http.auth", "NoneHttpAuthenticator"));
-    let (user, password) =
-        (settings.string("http.auth.user"), settings.secret("http.auth.password"));
+    let user = settings.string("http.auth.user");
+    let password = settings.secret("http.auth.password");
     let method = Method::from_bytes(settings.string("http.request.method").as_bytes());
     Ok(RequestFormat {
         method: method.map_err(|error| ConnectError::config(error.to_string()))?,

@@ -145,7 +145,8 @@ impl PageFormat {
         if self.order == Order::Descending || (self.order == Order::Implicit && falls) {
             elements.reverse();
         }
-        let (last_time, mut is_behind) = (offset.timestamp(), false);
+        let last_time = offset.timestamp();
+        let mut is_behind = false;
         elements.retain(|element| {
             let is_later = element.timestamp.is_none() || element.timestamp > last_time;
             let is_new = self.filter == Filter::All || is_later || is_behind;

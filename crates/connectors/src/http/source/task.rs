@@ -41,8 +41,9 @@ impl SourceTask for HttpTask {
             }
             let answer = self.exchange.as_mut().expect("it has begun").await;
             self.exchange = None;
-            let records = answer.and_then(|answer| self.take(answer));
-            let records = records.map_err(|failure| self.backoff.failed(failure))?;
+            let records = answer
+                .and_then(|answer| self.take(answer))
+                .map_err(|failure| self.backoff.failed(failure))?;
             self.backoff.succeeded();
             Ok(records)
         })
@@ -58,7 +59,8 @@ impl HttpTask {
 
     fn begin(&self) -> Result<Exchange, ConnectError> {
         let request = self.config.request.request(&self.offset).map_err(ConnectError::connect)?;
-        let (client, server) = (self.config.client.clone(), self.config.server.clone());
+        let client = self.config.client.clone();
+        let server = self.config.server.clone();
         let read_timeout = self.config.read_timeout;
         let head_timeout = self.config.connect_timeout.saturating_add(read_timeout);
         Ok(Box::pin(async move {
@@ -111,7 +113,8 @@ impl HttpTask {
 
     /// Returns the body of a response, or an empty body if the response is skipped.
     fn body(&self, answer: Response<Bytes>) -> Result<Bytes, Failure> {
-        let (status, server) = (answer.status(), &self.config.server);
+        let status = answer.status();
+        let server = &self.config.server;
         if self.config.processed.has(status) {
             return Ok(answer.into_body());
         }

@@ -288,9 +288,10 @@ impl SinkConfig {
             return table.clone();
         }
         let name = self.table_format.replace("${topic}", topic);
-        match self.normalizes {
-            true => name.replace(|character: char| !character.is_ascii_alphanumeric(), "_"),
-            false => name,
+        if self.normalizes {
+            name.replace(|character: char| !character.is_ascii_alphanumeric(), "_")
+        } else {
+            name
         }
     }
 

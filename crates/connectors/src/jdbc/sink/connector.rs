@@ -132,7 +132,8 @@ impl<D: SinkDialect> SinkTask for JdbcTask<D> {
             }
             let error = match self.writer.write(records).await {
                 Ok(refused) => {
-                    (self.refused, self.failures) = (refused, 0);
+                    self.refused = refused;
+                    self.failures = 0;
                     return Ok(());
                 }
                 Err(error) => error,

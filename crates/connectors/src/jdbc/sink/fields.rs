@@ -143,7 +143,8 @@ pub fn columns(
             for (index, field) in schema.fields.iter().enumerate() {
                 let is_wanted = config.fields.is_empty() || config.fields.contains(&field.name);
                 if is_wanted && is_free(&columns, &field.name) {
-                    let (schema, origin) = (Arc::clone(&field.schema), Origin::ValueField(index));
+                    let schema = Arc::clone(&field.schema);
+                    let origin = Origin::ValueField(index);
                     columns.push(SinkColumn::new(&field.name, schema, false, origin));
                 }
             }
@@ -219,14 +220,13 @@ fn keys(
                 return Ok(vec![column(name, schema, Origin::Key)]);
             }
             if schema.kind != SchemaType::Struct {
-                return Err(refused(match is_key {
-                    true => format!(
+                return Err(refused(if is_key {
+                    format!(
                         "Key schema must be primitive type or Struct, but is of type: {}",
                         schema.kind.name()
-                    ),
-                    false => {
-                        "pk.mode record_value is not supported with String value schemas".to_owned()
-                    }
+                    )
+                } else {
+                    "pk.mode record_value is not supported with String value schemas".to_owned()
                 }));
             }
             let all = schema.fields.iter().map(|field| field.name.clone()).collect();
@@ -297,7 +297,8 @@ mod tests {
         };
         let mut record = ConnectRecord::new("t", part(&["id", "a", "b"]));
         record.key = part(&["id"]);
-        (record.partition, record.offset) = (Some(4), Some(5));
+        record.partition = Some(4);
+        record.offset = Some(5);
         record
     }
 
@@ -334,8 +335,8 @@ mod tests {
         assert!(check(&insert, &record()).is_ok());
         let refusal = check(&insert, &deletion).expect_err("no value");
         assert!(refusal.message.ends_with("with a null value and null value schema."), "{refusal}");
-        let delete = config(&[("pk.mode", "record_key"), ("delete.enabled", "true")]);
-        let delete = delete.expect("valid");
+        let delete =
+            config(&[("pk.mode", "record_key"), ("delete.enabled", "true")]).expect("valid");
         assert!(check(&delete, &deletion).is_ok());
         deletion.key = SchemaAndValue::NULL;
         assert!(check(&delete, &deletion).is_err());

@@ -69,8 +69,10 @@ pub fn condition(quotes: Quotes, run: &Run, values: &[&str]) -> String {
 }
 
 fn pairs(quotes: Quotes, columns: &[SinkColumn], values: &[&str], separator: &str) -> String {
-    let pairs = columns.iter().zip(values);
-    let pairs = pairs.map(|(column, value)| format!("{} = {value}", quotes.name(&column.name)));
+    let pairs = columns
+        .iter()
+        .zip(values)
+        .map(|(column, value)| format!("{} = {value}", quotes.name(&column.name)));
     pairs.collect::<Vec<_>>().join(separator)
 }
 

@@ -143,7 +143,8 @@ impl<D: SinkDialect> Definer<'_, D> {
             return Err(ConnectError::connect(message).into());
         }
         let (specifications, made) = self.specify(all, all)?;
-        let (quotes, keys) = (self.config.quotes::<D>(), fields::keys_and_others(all).0);
+        let quotes = self.config.quotes::<D>();
+        let keys = fields::keys_and_others(all).0;
         let sql = statements::create(quotes, &self.name, specifications, keys);
         self.define(&sql).await?;
         *existing = made;
@@ -193,8 +194,11 @@ impl<D: SinkDialect> Definer<'_, D> {
         let quotes = self.config.quotes::<D>();
         for (name, column) in existing {
             if column.is_required && !all.iter().any(|one| one.name.eq_ignore_ascii_case(name)) {
-                let sql = self.connection.relaxation(quotes, &self.name, name).await;
-                let sql = sql.map_err(|error| unread(error, &self.name))?;
+                let sql = self
+                    .connection
+                    .relaxation(quotes, &self.name, name)
+                    .await
+                    .map_err(|error| unread(error, &self.name))?;
                 self.define(&sql).await?;
                 column.is_required = false;
             }
@@ -217,7 +221,8 @@ impl<D: SinkDialect> Definer<'_, D> {
         new: &[SinkColumn],
         all: &[SinkColumn],
     ) -> Result<(Vec<String>, Columns), ConnectError> {
-        let (mut specifications, mut made) = (Vec::new(), Columns::new());
+        let mut specifications = Vec::new();
+        let mut made = Columns::new();
         for column in new {
             let kind = self.connection.type_of(column, all).ok_or_else(|| {
                 ConnectError::connect(format!(

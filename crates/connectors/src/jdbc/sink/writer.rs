@@ -235,9 +235,10 @@ impl<D: SinkDialect> Writer<D> {
             column.is_key || !(is_deletion || is_mark())
         };
         let is_partial = !all.iter().all(|column| is_written(&column));
-        let columns = match is_partial {
-            true => Arc::new(all.iter().filter(is_written).cloned().collect::<SinkColumns>()),
-            false => all,
+        let columns = if is_partial {
+            Arc::new(all.iter().filter(is_written).cloned().collect::<SinkColumns>())
+        } else {
+            all
         };
         let action = if is_deletion {
             Action::Delete
@@ -249,8 +250,8 @@ impl<D: SinkDialect> Writer<D> {
         };
         let parameter = |column: &SinkColumn| {
             let value = fields::value(column, record);
-            let default = column.schema.default.as_ref();
-            let default = default.filter(|_| config.fills_defaults && value.is_null());
+            let default =
+                column.schema.default.as_ref().filter(|_| config.fills_defaults && value.is_null());
             let value = default.unwrap_or(&value);
             let converted = config.zone.as_ref().and_then(|zone| {
                 zone.convert(&column.name, value, &column.schema, D::times_of(&column.kind))

@@ -188,8 +188,9 @@ impl ModeColumns {
         // Without fractional seconds, future rows can still be stamped with the current second.
         let limit_us = limit_us.max(0);
         let limit = literal(limit_us - limit_us % resolution_us);
-        let indexed = D::index_condition(sql, since_us);
-        let indexed = indexed.map(|condition| format!("{condition} AND ")).unwrap_or_default();
+        let indexed = D::index_condition(sql, since_us)
+            .map(|condition| format!("{condition} AND "))
+            .unwrap_or_default();
         let RowTime { value: at, order, .. } = sql;
         match &self.incrementing {
             None => format!(" WHERE {indexed}{at} > {since} AND {at} < {limit} ORDER BY {order}"),

@@ -78,8 +78,10 @@ impl Reader {
         let origins: Vec<Origin> = match &self.config.query {
             Some(query) => vec![Origin::Query(query.clone())],
             None => {
-                let all = connection.tables(&self.config.tables.types).await;
-                let all = all.map_err(|error| error.of_task("cannot read the list of tables"))?;
+                let all = connection
+                    .tables(&self.config.tables.types)
+                    .await
+                    .map_err(|error| error.of_task("cannot read the list of tables"))?;
                 let wanted = all.into_iter().filter(|table| self.config.tables.has(table));
                 wanted.map(Origin::Table).collect()
             }

@@ -72,8 +72,12 @@ impl<Form> Rows<Form> {
 
     /// Builds the query for the rows after `position` and before `limit_us`.
     pub fn select<D: SourceDialect>(&self, position: Place, limit_us: i64, suffix: &str) -> String {
-        let selected = self.columns.iter().map(|column| column.selected.as_str());
-        let selected: Vec<&str> = selected.chain(self.mode.selected()).collect();
+        let selected: Vec<&str> = self
+            .columns
+            .iter()
+            .map(|column| column.selected.as_str())
+            .chain(self.mode.selected())
+            .collect();
         self.query::<D>(&selected, position, limit_us, suffix)
     }
 
@@ -123,10 +127,12 @@ impl<Form> Rows<Form> {
     ) -> Result<ConnectRecord, ConnectError> {
         let mut values = Vec::with_capacity(self.columns.len());
         for (column, sent) in self.columns.iter().zip(row) {
-            let value = sent.as_ref().map_or(Ok(Value::Null), |sent| D::value(column, sent));
-            let value = value.map_err(|reason| {
-                ConnectError::data(format!("column {}.{}: {reason}", self.name, column.name))
-            })?;
+            let value = sent
+                .as_ref()
+                .map_or(Ok(Value::Null), |sent| D::value(column, sent))
+                .map_err(|reason| {
+                    ConnectError::data(format!("column {}.{}: {reason}", self.name, column.name))
+                })?;
             values.push(match (&self.zone, column.role) {
                 (None, _) | (_, ColumnRole::Time { kind: TimeKind::Instant, .. }) => value,
                 (Some(zone), _) => in_utc(value, &column.schema, zone),

@@ -72,8 +72,9 @@ impl Tables {
         }
         let pattern = |key: &str| settings.text(key).filter(|pattern| !pattern.is_empty());
         let keys = ["schema.pattern", "catalog.pattern"].into_iter();
-        let schemas = keys.filter_map(|key| Some(like(key, pattern(key)?)));
-        let schemas = schemas.collect::<Result<Vec<Regex>, ConnectError>>()?;
+        let schemas = keys
+            .filter_map(|key| Some(like(key, pattern(key)?)))
+            .collect::<Result<Vec<Regex>, ConnectError>>()?;
         let home = match database {
             Database::Postgres(_) if pattern("catalog.pattern").is_some() => {
                 return Err(ConnectError::config(
@@ -106,9 +107,10 @@ impl Tables {
     pub fn has(&self, table: &TableName) -> bool {
         let full = table.full_name();
         let is_in = |list: &[String]| list.iter().any(|item| *item == table.name || *item == full);
-        let is_included = match self.include.is_empty() {
-            true => self.whitelist.is_empty() || is_in(&self.whitelist),
-            false => self.include.has(&full),
+        let is_included = if self.include.is_empty() {
+            self.whitelist.is_empty() || is_in(&self.whitelist)
+        } else {
+            self.include.has(&full)
         };
         let schema = table.schema.as_deref().unwrap_or_default();
         is_included
@@ -143,8 +145,9 @@ mod tests {
         let config = pairs.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
         let settings = definition(Maker::Confluent).parse(&config)?;
         let narrowed = Tables::new(&settings, &Database::new(&settings, &config)?)?;
-        let names = ["public.orders", "public.users", "hr.users"].into_iter();
-        let names = names.filter(|name| narrowed.has(&TableName::parse(name, '"').0));
+        let names = ["public.orders", "public.users", "hr.users"]
+            .into_iter()
+            .filter(|name| narrowed.has(&TableName::parse(name, '"').0));
         Ok(names.collect::<Vec<_>>().join(" "))
     }
 

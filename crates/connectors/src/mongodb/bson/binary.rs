@@ -77,7 +77,8 @@ impl<'a> Input<'a> {
             0x01 => Bson::Double(f64::from_le_bytes(self.fixed()?)),
             0x02 => Bson::String(self.string()?),
             0x05 => {
-                let (length, [subtype]) = (self.length()?, self.fixed()?);
+                let length = self.length()?;
+                let [subtype] = self.fixed()?;
                 let skipped = if subtype == OLD_BINARY { 4 } else { 0 };
                 Bson::Binary(subtype, self.0.split_off(..length)?.get(skipped..)?.to_vec())
             }

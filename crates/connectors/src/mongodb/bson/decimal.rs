@@ -21,7 +21,8 @@ pub struct Decimal128(pub u128);
 impl Decimal128 {
     /// Converts a decimal. Returns `None` if it would have to be rounded.
     pub fn new(decimal: Decimal) -> Option<Decimal128> {
-        let (mut coefficient, mut scale) = (decimal.unscaled.unsigned_abs(), decimal.scale);
+        let mut coefficient = decimal.unscaled.unsigned_abs();
+        let mut scale = decimal.scale;
         while coefficient > COEFFICIENT_MAX && coefficient.is_multiple_of(10) {
             (coefficient, scale) = (coefficient / 10, scale.checked_sub(1)?);
         }

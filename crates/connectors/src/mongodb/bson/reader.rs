@@ -54,7 +54,8 @@ impl<'a> Reader<'a> {
     }
 
     fn fields(&mut self, depth: usize) -> Option<Document> {
-        let (mut fields, mut places) = (Vec::<(String, Bson)>::new(), BTreeMap::new());
+        let mut fields = Vec::<(String, Bson)>::new();
+        let mut places = BTreeMap::new();
         while !self.takes('}') {
             let name = self.name().filter(|_| self.takes(':'))?;
             let value = self.value(depth + 1)?;
@@ -118,7 +119,8 @@ impl<'a> Reader<'a> {
     }
 
     fn string(&mut self) -> Option<String> {
-        let (quote, mut text) = (self.character()?, String::new());
+        let quote = self.character()?;
+        let mut text = String::new();
         loop {
             let plain;
             (plain, self.0) = self.0.split_at(self.0.find([quote, '\\'])?);

@@ -143,7 +143,8 @@ fn hexadecimal(id: &[u8; 12]) -> String {
 /// Formats a date as ISO 8601 in UTC, without trailing zeros in the fraction.
 fn date_text(ms: i64) -> String {
     let moment = DateTime::from_ms(ms);
-    let (seconds, fraction) = (moment.ms_of_day / 1000, format!(".{:03}", moment.ms_of_day % 1000));
+    let seconds = moment.ms_of_day / 1000;
+    let fraction = format!(".{:03}", moment.ms_of_day % 1000);
     let time = format!("{:02}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60);
     format!("{}T{time}{}Z", moment.local_date_text(), fraction.trim_end_matches(['0', '.']))
 }

@@ -69,12 +69,13 @@ impl Connection {
     ) -> Result<Document, MongoError> {
         command.set("$db", database);
         command.0.extend(self.common.0.iter().cloned());
-        let body = command.encode();
-        let body =
-            body.ok_or_else(|| ConnectError::config("a name in a command has a zero byte"))?;
+        let body = command
+            .encode()
+            .ok_or_else(|| ConnectError::config("a name in a command has a zero byte"))?;
         let request = message(&body, field, documents);
-        let reply = within(&self.name, self.patience, exchange(&mut self.socket, &request)).await?;
-        let reply = reply.ok_or_else(|| self.malformed())?;
+        let reply = within(&self.name, self.patience, exchange(&mut self.socket, &request))
+            .await?
+            .ok_or_else(|| self.malformed())?;
         match reply.number("ok") {
             Some(1) => Ok(reply),
             _ => Err(MongoError::of(&self.name, &reply)),

@@ -131,9 +131,10 @@ impl Deployment {
             }
         }
         let messages: Vec<&str> = failures.iter().map(|error| error.message.as_str()).collect();
-        Err(match failures.iter().any(ConnectError::is_retriable) {
-            true => ConnectError::retriable(messages.join("; ")).into(),
-            false => ConnectError::connect(messages.join("; ")).into(),
+        Err(if failures.iter().any(ConnectError::is_retriable) {
+            ConnectError::retriable(messages.join("; ")).into()
+        } else {
+            ConnectError::connect(messages.join("; ")).into()
         })
     }
 

@@ -49,10 +49,10 @@ fn apply(uri: &Uri, srv: &Srv, mut seeds: Vec<Address>, texts: &[String]) -> Res
     let mut uri = uri.clone();
     for option in texts.iter().flat_map(|text| text.split('&')).filter(|option| !option.is_empty())
     {
-        let known = option.split_once('=').map(|(name, value)| (name.to_ascii_lowercase(), value));
-        let known = known.filter(|(name, _)| {
-            ["authsource", "replicaset", "loadbalanced"].contains(&name.as_str())
-        });
+        let known =
+            option.split_once('=').map(|(name, value)| (name.to_ascii_lowercase(), value)).filter(
+                |(name, _)| ["authsource", "replicaset", "loadbalanced"].contains(&name.as_str()),
+            );
         let (name, value) =
             known.ok_or("the TXT record may only set authSource, replicaSet and loadBalanced")?;
         if !srv.given_options.contains(&name) {

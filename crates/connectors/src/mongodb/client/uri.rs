@@ -111,8 +111,12 @@ impl Uri {
         let (user, password) = login.split_once(':').ok_or(FORM)?;
         let srv = is_srv.then(|| Srv::new(hosts)).transpose()?;
         let mut hosts: Vec<String> = hosts.split(',').map(str::to_owned).collect();
-        let seeds = hosts.iter().map(|host| Address::parse(host, USUAL_PORT));
-        let seeds = seeds.collect::<Option<_>>().filter(|_| !database.contains('@')).ok_or(FORM)?;
+        let seeds = hosts
+            .iter()
+            .map(|host| Address::parse(host, USUAL_PORT))
+            .collect::<Option<_>>()
+            .filter(|_| !database.contains('@'))
+            .ok_or(FORM)?;
         hosts.sort();
         let mut uri = Uri {
             hosts,

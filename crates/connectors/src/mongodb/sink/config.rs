@@ -48,7 +48,8 @@ pub struct Name {
 /// Splits `topic.override.TOPIC.KEY` into topic and setting. Topic names can contain dots too, so
 /// the longest known setting wins.
 pub fn overriding(name: &str) -> Option<(&str, &str)> {
-    let (rest, keys) = (name.strip_prefix("topic.override.")?, topic_keys());
+    let rest = name.strip_prefix("topic.override.")?;
+    let keys = topic_keys();
     let mut splits = rest.match_indices('.').map(|(at, _)| (&rest[..at], &rest[at + 1..]));
     splits.find(|(_, key)| keys.iter().any(|known| known.name == *key))
 }
@@ -66,9 +67,10 @@ impl SinkConfig {
                 own.insert(key.to_owned(), value.clone());
             }
         }
-        let overridden =
-            topics.into_iter().map(|(topic, own)| Ok((topic, TopicConfig::new(&own)?)));
-        let overridden = overridden.collect::<Result<_, ConnectError>>()?;
+        let overridden = topics
+            .into_iter()
+            .map(|(topic, own)| Ok((topic, TopicConfig::new(&own)?)))
+            .collect::<Result<_, ConnectError>>()?;
         Ok(SinkConfig { usual: TopicConfig::new(properties)?, overridden })
     }
 

@@ -15,7 +15,8 @@ pub fn writes(mut event: Document) -> Result<Vec<Write>, ConnectError> {
         Some(Bson::Document(part)) => Ok(part),
         _ => Err(lacks(name)),
     };
-    let (key, document) = (part("documentKey"), part("fullDocument"));
+    let key = part("documentKey");
+    let document = part("fullDocument");
     match (operation.as_str(), document) {
         ("insert" | "replace", document) => Ok(vec![Write::replace(key?, document?, true)?]),
         ("update", Ok(document)) => Ok(vec![Write::replace(key?, document, false)?]),
@@ -48,8 +49,12 @@ fn updates(key: Document, description: &Document) -> Result<Vec<Write>, ConnectE
     }
     let updated = description.document("updatedFields").ok_or_else(|| lacks("updatedFields"))?;
     let mut change = Document::of("$set", updated.clone());
-    let removed = description.items("removedFields").iter().filter_map(Bson::as_str);
-    let removed: Vec<_> = removed.map(|name| (name.to_owned(), "".into())).collect();
+    let removed: Vec<_> = description
+        .items("removedFields")
+        .iter()
+        .filter_map(Bson::as_str)
+        .map(|name| (name.to_owned(), "".into()))
+        .collect();
     if !removed.is_empty() {
         change.set("$unset", Document(removed));
     }

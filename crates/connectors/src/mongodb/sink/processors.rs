@@ -96,8 +96,8 @@ impl Chain {
         if !processors.contains(&Processor::AddId) {
             processors.insert(0, Processor::AddId);
         }
-        let strategy = ID_STRATEGIES.chosen(settings, "document.id.strategy");
-        let strategy = strategy.unwrap_or(IdStrategy::ObjectId);
+        let strategy =
+            ID_STRATEGIES.chosen(settings, "document.id.strategy").unwrap_or(IdStrategy::ObjectId);
         let projection = |side: Side| {
             let key = format!("{}.projection.list", side.name());
             let is_used = strategy == IdStrategy::Partial(side)
@@ -191,8 +191,8 @@ impl Chain {
             IdStrategy::ObjectId => new_object_id(),
             IdStrategy::Uuid => new_uuid(self.has_binary_uuids),
             IdStrategy::Place => {
-                let (partition, offset) =
-                    (record.partition.unwrap_or(0), record.offset.unwrap_or(0));
+                let partition = record.partition.unwrap_or(0);
+                let offset = record.offset.unwrap_or(0);
                 Bson::String(format!("{}#{partition}#{offset}", record.topic))
             }
             IdStrategy::FullKey => whole(Side::Key)?.clone().into(),
@@ -269,7 +269,8 @@ fn new_object_id() -> Bson {
 
 /// Generates a version 4 UUID.
 fn new_uuid(is_binary: bool) -> Bson {
-    let (high, low) = (random() & !0xf000 | 0x4000, random() >> 2 | 1 << 63);
+    let high = random() & !0xf000 | 0x4000;
+    let low = random() >> 2 | 1 << 63;
     if is_binary {
         return Bson::Binary(4, [high.to_be_bytes(), low.to_be_bytes()].concat());
     }

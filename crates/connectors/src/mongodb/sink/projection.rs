@@ -39,8 +39,10 @@ fn allow(paths: &[&[String]], beginnings: &[String], document: &mut Document) {
         if beginnings.iter().any(|beginning| name.starts_with(beginning)) {
             return true;
         }
-        let matching = paths.iter().filter_map(|path| path.split_first());
-        let matching = matching.filter(|(first, _)| *first == name || *first == "*");
+        let matching = paths
+            .iter()
+            .filter_map(|path| path.split_first())
+            .filter(|(first, _)| *first == name || *first == "*");
         let rests: Vec<&[String]> = matching.map(|(_, rest)| rest).collect();
         value.documents_mut().for_each(|inner| allow(&rests, &[], inner));
         !rests.is_empty()

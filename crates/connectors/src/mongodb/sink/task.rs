@@ -200,7 +200,8 @@ impl MongoTask {
 
     /// Returns how many writes at the front of the queue fit into one command.
     fn next_count(&self) -> usize {
-        let (first, mut bytes) = (&self.queue[0], 0);
+        let first = &self.queue[0];
+        let mut bytes = 0;
         let alike = self.queue.iter().take(first.writes_max).take_while(|write| {
             bytes += write.bytes.len();
             write.command == first.command

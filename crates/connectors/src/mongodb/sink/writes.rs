@@ -73,8 +73,8 @@ pub fn writes(
     record: &ConnectRecord,
     now_ms: i64,
 ) -> Result<(Namespace, Vec<Write>), ConnectError> {
-    let value = document(&record.value);
-    let value = value.map_err(|error| ConnectError::data(format!("the value is {error}")))?;
+    let value = document(&record.value)
+        .map_err(|error| ConnectError::data(format!("the value is {error}")))?;
     let mut both = Documents { key: document(&record.key), value };
     let name = |name: &Name| name_of(name, config.needs_names, &record.topic, &both);
     let namespace = (name(&config.database)?, name(&config.collection)?);
@@ -156,11 +156,10 @@ fn literal(filter: Document) -> Result<Document, ConnectError> {
         Bson::Document(inner) => inner.0.iter().any(is_operator),
         value => matches!(value, Bson::Regex(..)),
     };
-    match filter.0.is_empty() || filter.0.iter().any(is_query) {
-        true => Err(ConnectError::data(
-            "the id is empty or contains a query, and could match any document",
-        )),
-        false => Ok(filter),
+    if filter.0.is_empty() || filter.0.iter().any(is_query) {
+        Err(ConnectError::data("the id is empty or contains a query, and could match any document"))
+    } else {
+        Ok(filter)
     }
 }
 

@@ -56,7 +56,8 @@ impl SourceConfig {
     /// # Errors
     /// Fails if a setting is invalid.
     pub fn new(settings: &Settings) -> Result<SourceConfig, ConnectError> {
-        let (database, collection) = (settings.string("database"), settings.string("collection"));
+        let database = settings.string("database");
+        let collection = settings.string("collection");
         if database.is_empty() && !collection.is_empty() {
             return Err(wrong(settings, "collection", "It needs a database"));
         }

@@ -49,9 +49,10 @@ impl Copying {
                 event.set("ns", namespace);
             }
         }
-        match cursor.is_exhausted() {
-            true => drop(left.pop_front()),
-            false => self.cursor = Some(cursor),
+        if cursor.is_exhausted() {
+            drop(left.pop_front())
+        } else {
+            self.cursor = Some(cursor);
         }
         Ok(Some(events))
     }
@@ -71,9 +72,10 @@ async fn namespaces(
     }
     let mut namespaces = VecDeque::new();
     for database in databases {
-        let collections = match config.collection.is_empty() {
-            true => collections(connection, &database).await?,
-            false => vec![config.collection.clone()],
+        let collections = if config.collection.is_empty() {
+            collections(connection, &database).await?
+        } else {
+            vec![config.collection.clone()]
         };
         namespaces.extend(collections.into_iter().map(|collection| (database.clone(), collection)));
     }

@@ -31,9 +31,10 @@ fn switch(name: &'static str, documentation: &'static str) -> ConfigKey {
 
 /// Accepts one of `choices` or an empty value.
 fn choice(name: &str, value: &ConfigValue, choices: &[&str]) -> Result<(), String> {
-    match value.to_property().unwrap_or_default().is_empty() {
-        true => Ok(()),
-        false => checks::one_of_any_case(name, value, choices),
+    if value.to_property().unwrap_or_default().is_empty() {
+        Ok(())
+    } else {
+        checks::one_of_any_case(name, value, choices)
     }
 }
 

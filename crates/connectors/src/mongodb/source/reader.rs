@@ -54,7 +54,8 @@ impl Reader {
         token: Option<Document>,
         may_copy: bool,
     ) -> Reader {
-        let (backoff, copy) = (Backoff::new(FIRST_PAUSE, None), may_copy.then(Copying::default));
+        let backoff = Backoff::new(FIRST_PAUSE, None);
+        let copy = may_copy.then(Copying::default);
         Reader {
             config,
             deployment,

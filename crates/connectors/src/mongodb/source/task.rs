@@ -135,9 +135,10 @@ impl MongoTask {
         for event in &batch.events {
             let Some(record) = self.records.of(event)? else { continue };
             let id = event.get("_id").map(|id| id.to_json(Style::Relaxed)).unwrap_or_default();
-            let offset = match batch.is_copy {
-                true => offset(&id, &[("copy", "true"), ("resume", &token)]),
-                false => offset(&id, &[]),
+            let offset = if batch.is_copy {
+                offset(&id, &[("copy", "true"), ("resume", &token)])
+            } else {
+                offset(&id, &[])
             };
             records.push(SourceRecord { record, partition: self.partition.clone(), offset });
         }
@@ -145,9 +146,10 @@ impl MongoTask {
         // the oplog.
         let end = offset(&token, &[]);
         if !batch.is_copy && end != self.reached {
-            match records.is_empty() && self.is_heartbeat_due() {
-                true => records.push(self.heartbeat(&token)),
-                false => self.passed = Some(end.clone()),
+            if records.is_empty() && self.is_heartbeat_due() {
+                records.push(self.heartbeat(&token))
+            } else {
+                self.passed = Some(end.clone());
             }
             self.reached = end;
         }

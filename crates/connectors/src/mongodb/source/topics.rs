@@ -27,7 +27,8 @@ impl Topics {
     /// # Errors
     /// The map is invalid.
     pub fn new(settings: &Settings) -> Result<Topics, ConnectError> {
-        let (map, mut templates) = (object(settings, MAP)?, Vec::new());
+        let map = object(settings, MAP)?;
+        let mut templates = Vec::new();
         for (pattern, topic) in &map.0 {
             let topic =
                 topic.as_str().ok_or_else(|| wrong(settings, MAP, "Topics must be strings"))?;
@@ -37,12 +38,13 @@ impl Topics {
                     "Variables are {db}, {sep}, {coll}, {sep_coll}, {coll_sep} and {sep_coll_sep}";
                 return Err(wrong(settings, MAP, reason));
             }
-            let regex = Regex::new(&format!("\\A(?:{expression})\\z"));
-            let regex = regex.map_err(|error| wrong(settings, MAP, &error.to_string()))?;
+            let regex = Regex::new(&format!("\\A(?:{expression})\\z"))
+                .map_err(|error| wrong(settings, MAP, &error.to_string()))?;
             templates.extend((!topic.is_empty()).then(|| (regex, topic.to_owned())));
         }
         let part = |key: &str| given(settings, key).unwrap_or_default().to_owned();
-        let (prefix, suffix) = (part("topic.prefix"), part("topic.suffix"));
+        let prefix = part("topic.prefix");
+        let suffix = part("topic.suffix");
         Ok(Topics { prefix, suffix, separator: part("topic.separator"), map, templates })
     }
 

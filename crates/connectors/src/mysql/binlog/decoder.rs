@@ -208,7 +208,8 @@ impl Decoder {
 
     fn rows(&mut self, kind: u8, change: Change, bytes: &Bytes) -> Result<Body, Malformed> {
         let mut cursor = Cursor(bytes);
-        let (id, ends_statement) = (cursor.number(6)?, cursor.u16()? & ENDS_STATEMENT != 0);
+        let id = cursor.number(6)?;
+        let ends_statement = cursor.u16()? & ENDS_STATEMENT != 0;
         if matches!(kind, 30..=32 | PARTIAL_UPDATE | 169..=171) {
             // Version 2 has partition data here. Its length includes the length field.
             let length = cursor.u16()?.checked_sub(2).ok_or(Malformed)?;
@@ -244,8 +245,12 @@ impl fmt::Debug for Decoder {
 /// Reads an event's type and header.
 fn read_header(event: &[u8]) -> Result<(u8, Header), Malformed> {
     let mut cursor = Cursor(event);
-    let (timestamp, kind, server_id) = (cursor.u32()?, cursor.u8()?, cursor.u32()?);
-    let (size, next_position, flags) = (cursor.u32()?, cursor.u32()?, cursor.u16()?);
+    let timestamp = cursor.u32()?;
+    let kind = cursor.u8()?;
+    let server_id = cursor.u32()?;
+    let size = cursor.u32()?;
+    let next_position = cursor.u32()?;
+    let flags = cursor.u16()?;
     Ok((kind, Header { timestamp, server_id, size, next_position, flags }))
 }
 

@@ -41,15 +41,18 @@ impl Gtid {
         let gtid = || match text.trim().split(':').collect::<Vec<_>>()[..] {
             [whole] => {
                 let mut parts = whole.splitn(3, '-');
-                let (domain, server) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+                let domain = parts.next()?.parse().ok()?;
+                let server = parts.next()?.parse().ok()?;
                 Some(Gtid::MariaDb { domain, server, sequence: parts.next()?.parse().ok()? })
             }
             [source, number] => {
-                let (source, number) = (uuid(source)?, number.parse().ok()?);
+                let source = uuid(source)?;
+                let number = number.parse().ok()?;
                 Some(Gtid::MySql { source, tag: String::new(), number })
             }
             [source, name, number] => {
-                let (source, number) = (uuid(source)?, number.parse().ok()?);
+                let source = uuid(source)?;
+                let number = number.parse().ok()?;
                 Some(Gtid::MySql { source, tag: tag(name)?, number })
             }
             _ => None,
@@ -183,7 +186,8 @@ impl GtidSet {
             let tag_bytes = if has_tags { cursor.u8()? >> 1 } else { 0 };
             let tag = text(cursor.take(tag_bytes.into())?);
             for _ in 0..cursor.u64()? {
-                let (first, end) = (cursor.u64()?, cursor.u64()?);
+                let first = cursor.u64()?;
+                let end = cursor.u64()?;
                 if first >= end {
                     return Err(Malformed);
                 }
@@ -236,7 +240,8 @@ impl fmt::Display for Gtid {
 
 impl fmt::Display for GtidSet {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (mut comma, mut previous) = ("", None);
+        let mut comma = "";
+        let mut previous = None;
         for ((source, tag), ranges) in &self.ranges {
             if previous.replace(source) != Some(source) {
                 write!(out, "{}{}", std::mem::replace(&mut comma, ","), Uuid(source))?;

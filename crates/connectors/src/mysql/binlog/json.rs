@@ -177,7 +177,8 @@ impl Printer {
         let kind = ColumnType::of(code);
         let mut cursor = Cursor(bytes);
         if kind == ColumnType::Decimal {
-            let (precision, scale) = (cursor.u8()?, cursor.u8()?);
+            let precision = cursor.u8()?;
+            let scale = cursor.u8()?;
             self.put(Decimal::read(&mut cursor, precision, scale)?.text());
             return Ok(());
         }
@@ -197,7 +198,8 @@ impl Printer {
     }
 
     fn temporal(&mut self, kind: ColumnType, number: i64) {
-        let (bits, fraction_us) = (number.unsigned_abs() >> 24, number.unsigned_abs() & 0xff_ffff);
+        let bits = number.unsigned_abs() >> 24;
+        let fraction_us = number.unsigned_abs() & 0xff_ffff;
         if kind == ColumnType::Time {
             self.text.push_str(if number < 0 { "-" } else { "" });
             return self.clock(binary_clock_us(bits) + fraction_us as i64);
@@ -212,7 +214,8 @@ impl Printer {
     }
 
     fn clock(&mut self, time_us: i64) {
-        let (seconds, fraction_us) = (time_us / SECOND_US, time_us % SECOND_US);
+        let seconds = time_us / SECOND_US;
+        let fraction_us = time_us % SECOND_US;
         self.put(format_args!(
             "{:02}:{:02}:{:02}.{fraction_us:06}",
             seconds / 3600,

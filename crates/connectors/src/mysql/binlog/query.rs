@@ -39,11 +39,15 @@ impl Query {
     /// Reads an event whose fixed-size part is `extra_bytes` longer than in a plain query event.
     pub(super) fn read(body: &Bytes, extra_bytes: usize) -> Result<Query, Malformed> {
         let mut cursor = Cursor(body);
-        let (thread, _seconds, database_bytes) = (cursor.u32()?, cursor.u32()?, cursor.u8()?);
-        let (error_code, variables_bytes) = (cursor.u16()?, cursor.u16()?);
+        let thread = cursor.u32()?;
+        let _seconds = cursor.u32()?;
+        let database_bytes = cursor.u8()?;
+        let error_code = cursor.u16()?;
+        let variables_bytes = cursor.u16()?;
         cursor.take(extra_bytes)?;
         let mut variables = Cursor(cursor.take(variables_bytes.into())?);
-        let (database, _zero) = (text(cursor.take(database_bytes.into())?), cursor.u8()?);
+        let database = text(cursor.take(database_bytes.into())?);
+        let _zero = cursor.u8()?;
         let statement = body.slice_ref(cursor.0);
         let mut query = Query { thread, error_code, database, statement, ..Query::default() };
         while let Ok(variable) = variables.u8() {

@@ -85,10 +85,14 @@ impl TableMap {
         year_has_sign: bool,
     ) -> Result<TableMap, Malformed> {
         let mut cursor = Cursor(body);
-        let (id, _flags) = (cursor.number(6)?, cursor.u16()?);
-        let (database, _zero) = (text(cursor.counted(1)?), cursor.u8()?);
-        let (table, _zero) = (text(cursor.counted(1)?), cursor.u8()?);
-        let (codes, mut details) = (cursor.string()?, Cursor(cursor.string()?));
+        let id = cursor.number(6)?;
+        let _flags = cursor.u16()?;
+        let database = text(cursor.counted(1)?);
+        let _zero = cursor.u8()?;
+        let table = text(cursor.counted(1)?);
+        let _zero = cursor.u8()?;
+        let codes = cursor.string()?;
+        let mut details = Cursor(cursor.string()?);
         if codes.len() > COLUMNS_MAX {
             return Err(Malformed);
         }
@@ -211,13 +215,14 @@ impl TableColumn {
     }
 
     fn set_length(&mut self, length: u16) {
-        (self.length, self.size) = (length.into(), if length > 255 { 2 } else { 1 });
+        self.length = length.into();
+        self.size = if length > 255 { 2 } else { 1 };
     }
 
     fn read_labels(&mut self, value: &mut Cursor<'_>) -> Result<(), Malformed> {
         let count = Some(value.packed_as::<usize>()?).filter(|count| *count <= LABELS_MAX);
-        let labels = (0..count.ok_or(Malformed)?).map(|_| value.string());
-        let labels = labels.collect::<Result<Vec<_>, _>>()?;
+        let labels =
+            (0..count.ok_or(Malformed)?).map(|_| value.string()).collect::<Result<Vec<_>, _>>()?;
         let charset = match self.collation.map(Charset::of_collation) {
             Some(Ok(charset)) => charset,
             _ if labels.iter().all(|label| label.is_ascii()) => Charset::Ascii,

@@ -43,7 +43,8 @@ fn decoded(events: &[(u8, Vec<u8>)]) -> Result<Vec<String>, MySqlError> {
                 continue;
             }
         };
-        let (mut images, mut values) = (rows.images(), Vec::new());
+        let mut images = rows.images();
+        let mut values = Vec::new();
         while images.read(&mut values)? {
             for value in &values {
                 shown.push(match value {
@@ -143,7 +144,8 @@ fn year_has_no_sign_bit_before_mysql_8_0_22() {
 fn no_changed_or_missing_byte_panics() {
     let events =
         [(33, GTID), (2, BEGIN), (19, MAP), (30, ROWS)].map(|(kind, hex)| (kind, bytes(hex)));
-    let (mut accepted, mut refused) = (0, 0);
+    let mut accepted = 0;
+    let mut refused = 0;
     let mut attempt = |events: &[(u8, Vec<u8>)]| match decoded(events) {
         Ok(_) => accepted += 1,
         Err(_) => refused += 1,

@@ -27,7 +27,9 @@ impl Date {
     /// Parses a date from a result set, such as `2026-12-31`.
     pub fn parse(text: &[u8]) -> Option<Date> {
         let [_, _, _, _, b'-', _, _, b'-', _, _] = text else { return None };
-        let (year, month, day) = (digits(&text[..4])?, digits(&text[5..7])?, digits(&text[8..])?);
+        let year = digits(&text[..4])?;
+        let month = digits(&text[5..7])?;
+        let day = digits(&text[8..])?;
         Some(Date { year: year as u16, month: month as u8, day: day as u8 })
     }
 
@@ -80,7 +82,9 @@ impl DateTime {
     pub(super) fn read_old(cursor: &mut Cursor<'_>) -> Result<DateTime, Malformed> {
         let number = cursor.u64()?;
         let days = number / 1_000_000;
-        let (year, month, day) = (days / 10_000, days / 100 % 100, days % 100);
+        let year = days / 10_000;
+        let month = days / 100 % 100;
+        let day = days % 100;
         if year > 9999 || month > 12 || day > 31 {
             return Err(Malformed);
         }
@@ -90,7 +94,8 @@ impl DateTime {
 
     /// Unpacks 17 bits for the year and month, 5 for the day, and 17 for the time of day.
     pub(super) fn of_bits(bits: u64, fraction_us: i64) -> DateTime {
-        let (months, day) = (bits >> 22, (bits >> 17) & 31);
+        let months = bits >> 22;
+        let day = (bits >> 17) & 31;
         let date = Date { year: (months / 13) as u16, month: (months % 13) as u8, day: day as u8 };
         DateTime { date, time_us: binary_clock_us(bits & 0x1_ffff) + fraction_us }
     }
@@ -101,7 +106,8 @@ pub(super) fn read_time(cursor: &mut Cursor<'_>, scale: u8) -> Result<i64, Malfo
     let (size, unit_us) = fraction_form(scale)?;
     // The whole and fractional parts form one signed number, biased by half its range.
     let number = cursor.big_endian(3 + size)? as i64 - (0x80_0000 << (8 * size));
-    let (whole, fraction) = (number.abs() >> (8 * size), number.abs() & ((1 << (8 * size)) - 1));
+    let whole = number.abs() >> (8 * size);
+    let fraction = number.abs() & ((1 << (8 * size)) - 1);
     Ok(number.signum() * (binary_clock_us(whole as u64) + fraction * unit_us))
 }
 

@@ -11,7 +11,9 @@ const HAS_ORIGINAL_TIME: u64 = 1 << 55;
 
 /// Parses MySQL's GTID event or anonymous GTID event.
 pub fn mysql_gtid(mut cursor: Cursor<'_>, is_anonymous: bool) -> Result<Transaction, Malformed> {
-    let (_flags, source, number) = (cursor.u8()?, cursor.array()?, cursor.u64()?);
+    let _flags = cursor.u8()?;
+    let source = cursor.array()?;
+    let number = cursor.u64()?;
     let gtid = (!is_anonymous).then(|| Gtid::MySql { source, tag: String::new(), number });
     // On older servers, the event ends just before or after the logical clock.
     let commit_time_us = match cursor.take(17).and_then(|_| cursor.number(7)) {
@@ -26,7 +28,10 @@ pub fn mysql_gtid(mut cursor: Cursor<'_>, is_anonymous: bool) -> Result<Transact
 pub fn tagged_gtid(mut cursor: Cursor<'_>) -> Result<Transaction, Malformed> {
     let cursor = &mut cursor;
     let _head = (variable(cursor)?, variable(cursor)?, variable(cursor)?);
-    let (mut source, mut tag, mut number, mut commit_time_us) = ([0; 16], String::new(), 0, None);
+    let mut source = [0; 16];
+    let mut tag = String::new();
+    let mut number = 0;
+    let mut commit_time_us = None;
     while !cursor.is_empty() {
         match variable(cursor)? {
             // Flags and the logical clock.
@@ -67,7 +72,9 @@ fn variable(cursor: &mut Cursor<'_>) -> Result<u64, Malformed> {
 }
 
 pub fn mariadb_gtid(mut cursor: Cursor<'_>, server: u32) -> Result<Transaction, Malformed> {
-    let (sequence, domain, flags) = (cursor.u64()?, cursor.u32()?, cursor.u8()?);
+    let sequence = cursor.u64()?;
+    let domain = cursor.u32()?;
+    let flags = cursor.u8()?;
     let gtid = Some(Gtid::MariaDb { domain, server, sequence });
     Ok(Transaction { gtid, is_begin: flags & STANDALONE == 0, commit_time_us: None })
 }
@@ -78,14 +85,17 @@ pub fn mariadb_gtid_list(mut cursor: Cursor<'_>) -> Result<GtidSet, Malformed> {
     let mut set = GtidSet::default();
     // The highest bits are flags.
     for _ in 0..cursor.u32()? & 0x0fff_ffff {
-        let (domain, server, sequence) = (cursor.u32()?, cursor.u32()?, cursor.u64()?);
+        let domain = cursor.u32()?;
+        let server = cursor.u32()?;
+        let sequence = cursor.u64()?;
         set.add(&Gtid::MariaDb { domain, server, sequence });
     }
     Ok(set)
 }
 
 pub fn xa_prepare(mut cursor: Cursor<'_>) -> Result<Body, Malformed> {
-    let (is_one_phase, format) = (cursor.u8()? != 0, cursor.u32()? as i32);
+    let is_one_phase = cursor.u8()? != 0;
+    let format = cursor.u32()? as i32;
     let mut xid = String::new();
     for length in [cursor.u32()?, cursor.u32()?] {
         push_bytes(&mut xid, cursor.take(length as usize)?);

@@ -55,7 +55,8 @@ impl<'a> Value<'a> {
     /// Reads a value that is not null.
     #[inline]
     pub(super) fn read(cursor: &mut Cursor<'a>, column: &TableColumn) -> Result<Self, Malformed> {
-        let (size, scale) = (usize::from(column.size), column.scale);
+        let size = usize::from(column.size);
+        let scale = column.scale;
         Ok(match column.kind {
             ColumnType::Tiny => integer(cursor.u8()?.into(), 8),
             ColumnType::Short => integer(cursor.u16()?.into(), 16),

@@ -243,14 +243,17 @@ impl Connection {
                 return Err(MySqlError::of_packet(&packet));
             }
             (Expected::Row, _) if is_end(&packet) => {
-                let (_warnings, status) = (cursor.u16()?, cursor.u16()?);
+                let _warnings = cursor.u16()?;
+                let status = cursor.u16()?;
                 (Part::Border, behind(status))
             }
             (Expected::Row, _) => (Part::Row(packet), Expected::Row),
             (Expected::Column, _) if is_end(&packet) => (Part::Border, Expected::Row),
             (Expected::Column, _) => (Part::Column(packet), Expected::Column),
             (_, OK) => {
-                let (count, _last_id, status) = (cursor.packed()?, cursor.packed()?, cursor.u16()?);
+                let count = cursor.packed()?;
+                let _last_id = cursor.packed()?;
+                let status = cursor.u16()?;
                 (Part::Count(count), behind(status))
             }
             (_, WANTS_FILE) => {

@@ -56,10 +56,16 @@ impl Greeting {
             ERROR => return Err(MySqlError::of_packet(packet)),
             _ => return Err(MySqlError::protocol("the server is neither MySQL nor MariaDB")),
         }
-        let (name, connection_id) = (text(cursor.terminated()), cursor.u32()?);
-        let (first, _filler, low) = (cursor.take(8)?, cursor.u8()?, cursor.u16()?);
-        let (_collation, _status, high) = (cursor.u8()?, cursor.u16()?, cursor.u16()?);
-        let (nonce_size, _reserved) = (usize::from(cursor.u8()?), cursor.take(10)?);
+        let name = text(cursor.terminated());
+        let connection_id = cursor.u32()?;
+        let first = cursor.take(8)?;
+        let _filler = cursor.u8()?;
+        let low = cursor.u16()?;
+        let _collation = cursor.u8()?;
+        let _status = cursor.u16()?;
+        let high = cursor.u16()?;
+        let nonce_size = usize::from(cursor.u8()?);
+        let _reserved = cursor.take(10)?;
         let second = cursor.take(nonce_size.saturating_sub(8).max(13))?;
         let capabilities = (u32::from(high) << 16) | u32::from(low);
         if capabilities & NEEDED != NEEDED {
@@ -132,7 +138,8 @@ async fn authenticate(
     greeting: &Greeting,
     is_encrypted: bool,
 ) -> Result<(), MySqlError> {
-    let (mut current, mut nonce) = (greeting.plugin, greeting.nonce.clone());
+    let mut current = greeting.plugin;
+    let mut nonce = greeting.nonce.clone();
     loop {
         let packet = packets.read().await?;
         let mut cursor = Cursor(&packet);

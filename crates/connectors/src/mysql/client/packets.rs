@@ -194,7 +194,8 @@ mod tests {
     #[tokio::test]
     async fn packets_around_the_size_of_a_frame_arrive_whole() {
         let (near, far) = tokio::io::duplex(1 << 20);
-        let (mut near, mut far) = (Packets::new(Box::new(near)), Packets::new(Box::new(far)));
+        let mut near = Packets::new(Box::new(near));
+        let mut far = Packets::new(Box::new(far));
         for size in [0, FULL_FRAME - 2, FULL_FRAME - 1, FULL_FRAME, 7] {
             let body = vec![size as u8; size];
             near.command(3, &body);

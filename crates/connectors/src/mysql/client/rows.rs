@@ -101,11 +101,18 @@ pub struct Column {
 impl Column {
     pub(super) fn read(packet: &[u8]) -> Result<Column, Malformed> {
         let mut cursor = Cursor(packet);
-        let (_catalog, database, _alias) = (cursor.string()?, cursor.string()?, cursor.string()?);
-        let (table, name, original_name) = (cursor.string()?, cursor.string()?, cursor.string()?);
+        let _catalog = cursor.string()?;
+        let database = cursor.string()?;
+        let _alias = cursor.string()?;
+        let table = cursor.string()?;
+        let name = cursor.string()?;
+        let original_name = cursor.string()?;
         let mut fixed = Cursor(cursor.string()?);
-        let (collation, length, code) = (fixed.u16()?, fixed.u32()?, fixed.u8()?);
-        let (flags, decimals) = (fixed.u16()?, fixed.u8()?);
+        let collation = fixed.u16()?;
+        let length = fixed.u32()?;
+        let code = fixed.u8()?;
+        let flags = fixed.u16()?;
+        let decimals = fixed.u8()?;
         let kind = match ColumnType::of(code) {
             ColumnType::Char if flags & ENUM != 0 => ColumnType::Enum,
             ColumnType::Char if flags & SET != 0 => ColumnType::Set,

@@ -137,9 +137,10 @@ fn time_text(value: &Value, schema: &Schema, kind: &str) -> Option<Result<String
 }
 
 fn date(days: i64) -> Result<String, ConnectError> {
-    match DAYS.contains(&days) {
-        true => Ok(time::date_text(days)),
-        false => Err(ConnectError::data("MySQL cannot store dates outside the years 1 to 9999")),
+    if DAYS.contains(&days) {
+        Ok(time::date_text(days))
+    } else {
+        Err(ConnectError::data("MySQL cannot store dates outside the years 1 to 9999"))
     }
 }
 

@@ -126,8 +126,8 @@ impl SinkDialect for MySql {
             (cell(row, TYPE), cell(row, COLLATION), cell(row, COMMENT))
         });
         let collate = if collation.is_empty() { "" } else { "COLLATE" };
-        let (column, comment) =
-            (quotes.name(column), comment.replace('\\', "\\\\").replace('\'', "''"));
+        let column = quotes.name(column);
+        let comment = comment.replace('\\', "\\\\").replace('\'', "''");
         Ok(format!(
             "ALTER TABLE {table} MODIFY {column} {kind} {collate} {collation} NULL COMMENT '{comment}'"
         ))
@@ -170,7 +170,8 @@ impl MySql {
         let refused = |error: MySqlError| {
             Failure::refused(error, &format!("cannot write to {}", quotes.table(&run.table)))
         };
-        let (mut rows, bytes_max) = (run.rows.as_slice(), self.connection.statement_bytes_max());
+        let mut rows = run.rows.as_slice();
+        let bytes_max = self.connection.statement_bytes_max();
         while let [row, ..] = rows {
             let values = values(row);
             let (sql, count) = match run.action {
@@ -197,8 +198,8 @@ impl MySql {
         run: &Run,
         values: &[&str],
     ) -> Result<bool, MySqlError> {
-        let (table, condition) =
-            (quotes.table(&run.table), statements::condition(quotes, run, values));
+        let table = quotes.table(&run.table);
+        let condition = statements::condition(quotes, run, values);
         let sql = format!("SELECT 1 FROM {table}{condition} LIMIT 1 FOR UPDATE");
         Ok(!self.connection.query(&sql).await?.is_empty())
     }
@@ -226,7 +227,8 @@ fn insert(
             format!(" ON DUPLICATE KEY UPDATE {}", sets.join(","))
         }
     };
-    let (mut sql, mut count) = (format!("{} VALUES ", statements::insert(quotes, run)), 0);
+    let mut sql = format!("{} VALUES ", statements::insert(quotes, run));
+    let mut count = 0;
     for row in rows {
         let row = format!("{}({})", if count == 0 { "" } else { "," }, values(row).join(","));
         if count > 0 && sql.len() + row.len() + end.len() > bytes_max {

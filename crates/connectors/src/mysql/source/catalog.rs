@@ -148,8 +148,11 @@ impl Catalog {
         table: &Definition,
         clauses: Result<Vec<Clause>, String>,
     ) -> Option<Arc<Definition>> {
-        let charset = self.databases.get(&self.fold(&name.database));
-        let charset = charset.unwrap_or(&self.server_charset).as_deref();
+        let charset = self
+            .databases
+            .get(&self.fold(&name.database))
+            .unwrap_or(&self.server_charset)
+            .as_deref();
         let changed = clauses.and_then(|clauses| altered(table, &clauses, charset));
         let warn = |reason: &String| {
             tracing::warn!(table = %name, "cannot apply a schema change, so the table's definition is now unknown: {reason}");

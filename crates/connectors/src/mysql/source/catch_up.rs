@@ -41,7 +41,8 @@ impl Reader {
         if self.position.file.is_empty() {
             return Ok(Vec::new());
         }
-        let (partition, offset) = (self.config.cdc.partition(), &self.position);
+        let partition = self.config.cdc.partition();
+        let offset = &self.position;
         let mut places = Vec::from_iter(offset.is_copying.then(|| offset.clone()));
         let is_ahead = |place: &Position| place.is_copying && !offset.has_passed(place);
         self.history

@@ -120,8 +120,10 @@ impl Reader {
             Change::Update => Operation::Update,
             Change::Delete => Operation::Delete,
         };
-        let (head, now_ns) = (self.position.head(), now_ns());
-        let (mut images, mut cells) = (rows.images(), Vec::new());
+        let head = self.position.head();
+        let now_ns = now_ns();
+        let mut images = rows.images();
+        let mut cells = Vec::new();
         for row in 0.. {
             // After an image that cannot be decoded, the start of the next row is unknown.
             match images.read(&mut cells) {
@@ -211,15 +213,12 @@ impl Reader {
             }
             Err(reason) => reason,
         };
-        let hint = match recovers {
-            true => {
-                "the table has changed since, so recovery cannot help: delete the connector's \
+        let hint = if recovers {
+            "the table has changed since, so recovery cannot help: delete the connector's \
                  offset to take a new snapshot, or skip these rows with \
                  inconsistent.schema.handling.mode=warn"
-            }
-            false => {
-                "snapshot.mode=recovery uses the table's current definition if it matches the rows"
-            }
+        } else {
+            "snapshot.mode=recovery uses the table's current definition if it matches the rows"
         };
         let error = ConnectError::connect(format!(
             "Encountered change event for table {name} whose schema isn't known to this connector: {reason}; hint: {hint}"

@@ -86,8 +86,8 @@ impl Reader {
                 self.signals.leave_out(&table.unread(&table.columns[place], reason));
                 continue;
             }
-            let (row, source) =
-                (cells.into_iter().collect(), self.sources.of_table(&source, table));
+            let row = cells.into_iter().collect();
+            let source = self.sources.of_table(&source, table);
             let event = table.events.event(Operation::Read, None, row, source, now_ns());
             self.add(event, self.position.short());
         }
@@ -131,7 +131,8 @@ impl Reader {
         operation: Operation,
         (before, after): (&Option<Vec<Value>>, &Option<Vec<Value>>),
     ) {
-        let (schema, name) = (table.events.schema.as_str(), table.events.name.as_str());
+        let schema = table.events.schema.as_str();
+        let name = table.events.name.as_str();
         if !self.signals.holds(schema, name) {
             return;
         }
@@ -140,7 +141,9 @@ impl Reader {
         let cells = |row: &Option<Vec<Value>>| -> Option<Vec<Cell>> {
             Some(row.as_ref()?.iter().cloned().map(Some).collect())
         };
-        let (old, new, names) = (cells(before), cells(after), names(table));
+        let old = cells(before);
+        let new = cells(after);
+        let names = names(table);
         self.signals.follow(&incremental::Change {
             schema,
             table: name,
@@ -185,7 +188,8 @@ impl Reader {
                 connection
             }
         };
-        let (connection, dialect) = (queries.insert(connection), self.dialect());
+        let connection = queries.insert(connection);
+        let dialect = self.dialect();
         let Reader { signals, config, sources, catalog, .. } = self;
         Ok((signals, Queries { connection, config, sources, catalog, dialect }))
     }
@@ -201,9 +205,10 @@ impl Queries<'_> {
             Some(definition) => Arc::clone(definition),
             None => self.present_definition(&name).await?,
         };
-        let table = Table::new((self.config, self.sources), &name, &definition, None);
-        let table = table.map_err(|error| Failure::Refused(error.message))?;
-        let (from, cells) = (in_sql(&name), table.expressions());
+        let table = Table::new((self.config, self.sources), &name, &definition, None)
+            .map_err(|error| Failure::Refused(error.message))?;
+        let from = in_sql(&name);
+        let cells = table.expressions();
         let probe = format!(
             "SELECT {} FROM {from} LIMIT 0",
             [&cells[..], &["1".to_owned()]].concat().join(", ")
@@ -220,11 +225,16 @@ impl Queries<'_> {
         let of_events = table.events.key_columns().into_iter().map(str::to_owned).collect();
         let mut keys = [definition.key().to_vec(), of_events].into_iter();
         let key = keys.find(|key| !key.is_empty() && key.iter().all(|name| names.contains(name)));
-        let columns = table.columns.iter().zip(cells).map(|(read, cell)| {
-            let column = &definition.columns[read.index];
-            Column { cell, is_required: !column.is_optional, order: order(column) }
-        });
-        let (columns, key) = (columns.collect(), key.unwrap_or_default());
+        let columns = table
+            .columns
+            .iter()
+            .zip(cells)
+            .map(|(read, cell)| {
+                let column = &definition.columns[read.index];
+                Column { cell, is_required: !column.is_optional, order: order(column) }
+            })
+            .collect();
+        let key = key.unwrap_or_default();
         Ok(Layout { from, names, columns, key, compares_rows: false, events: table })
     }
 
@@ -247,8 +257,9 @@ impl Database<Cell, Table> for Queries<'_> {
 
     fn tables(&mut self) -> BoxFuture<'_, Result<Vec<(String, String)>, ConnectError>> {
         Box::pin(async move {
-            let all = server::tables(self.connection).await;
-            let all = all.map_err(failed("cannot read the list of tables"))?;
+            let all = server::tables(self.connection)
+                .await
+                .map_err(failed("cannot read the list of tables"))?;
             let all = all.iter().map(|name| self.catalog.folded(name));
             let read = all.filter(|name| self.config.has_table(name));
             Ok(read.map(|name| (name.database, name.table)).collect())
@@ -276,10 +287,15 @@ impl Database<Cell, Table> for Queries<'_> {
             self.connection.select(sql).await.map_err(failure)?;
             let mut rows = Vec::new();
             while let Some(mut texts) = self.connection.next_row().await.map_err(failure)? {
-                let cells = layout.events.columns.iter().zip(&mut texts).map(|(column, text)| {
-                    text.map_or(Some(Value::Null), |text| column.kind.of_text(text))
-                });
-                let cells: Vec<Cell> = cells.collect();
+                let cells: Vec<Cell> = layout
+                    .events
+                    .columns
+                    .iter()
+                    .zip(&mut texts)
+                    .map(|(column, text)| {
+                        text.map_or(Some(Value::Null), |text| column.kind.of_text(text))
+                    })
+                    .collect();
                 let key = texts.flatten().map(|text| String::from_utf8_lossy(text).into_owned());
                 rows.push((key.collect::<Key>(), cells));
             }
@@ -301,15 +317,19 @@ fn names(table: &Table) -> Vec<String> {
 /// missing from the schema history.
 fn signal_rows(rows: &Rows, definition: Option<&Definition>) -> Result<Vec<Vec<Cell>>, MySqlError> {
     let text = |(place, cell): (usize, &binlog::Value<'_>)| {
-        let charset = definition.and_then(|known| known.columns.get(place)?.charset.as_deref());
-        let charset = charset.and_then(|name| Charset::named(name).ok()).unwrap_or(Charset::Utf8);
+        let charset = definition
+            .and_then(|known| known.columns.get(place)?.charset.as_deref())
+            .and_then(|name| Charset::named(name).ok())
+            .unwrap_or(Charset::Utf8);
         Some(Value::String(match *cell {
             binlog::Value::Bytes(bytes) => charset.decode(bytes).into_owned(),
             binlog::Value::Json(binary) => json_text(binary).ok()?,
             _ => return None,
         }))
     };
-    let (mut images, mut cells, mut texts) = (rows.images(), Vec::new(), Vec::new());
+    let mut images = rows.images();
+    let mut cells = Vec::new();
+    let mut texts = Vec::new();
     while images.read(&mut cells)? {
         texts.push(cells.iter().enumerate().map(text).collect());
     }

@@ -197,9 +197,12 @@ impl SourceConfig {
 }
 
 fn server(settings: &Settings, properties: &Properties) -> Result<Server, ConnectError> {
-    let port = settings.number("database.port").and_then(|port| u16::try_from(port).ok());
-    let port = port.ok_or_else(|| ConnectError::config("database.port is not a port number"))?;
-    let (host, user) = (settings.string("database.hostname"), settings.string("database.user"));
+    let port = settings
+        .number("database.port")
+        .and_then(|port| u16::try_from(port).ok())
+        .ok_or_else(|| ConnectError::config("database.port is not a port number"))?;
+    let host = settings.string("database.hostname");
+    let user = settings.string("database.user");
     let mut server = Server::new(&host, port, &user, settings.secret("database.password"));
     let timeout_ms = settings.number("connect.timeout.ms").unwrap_or(0).unsigned_abs();
     server.connect_timeout = Duration::from_millis(timeout_ms);

@@ -118,14 +118,15 @@ impl Table {
     ) -> Result<Table, ConnectError> {
         let TableName { database, table } = name;
         let names = definition.columns.iter().map(|column| column.name.as_str());
-        let key = config.cdc.keys.of(database, table, names);
-        let key = key.unwrap_or_else(|| definition.key().to_vec());
+        let key =
+            config.cdc.keys.of(database, table, names).unwrap_or_else(|| definition.key().to_vec());
         let is_shown =
             |column: &Column| config.cdc.filter.has_column(database, table, &column.name);
         let all = definition.columns.iter().enumerate();
         let (shown, hidden): (Vec<_>, Vec<_>) = all.partition(|(_, column)| is_shown(column));
         let in_key = hidden.into_iter().filter(|(_, column)| key.contains(&column.name));
-        let (mut columns, mut described) = (Vec::new(), Vec::new());
+        let mut columns = Vec::new();
+        let mut described = Vec::new();
         for (index, column) in shown.into_iter().chain(in_key) {
             let collation = map.and_then(|map| map.columns.get(index)?.collation);
             let kind = Kind::new(column, collation, config.modes).map_err(|reason| {
@@ -225,13 +226,14 @@ mod tests {
 
     /// Formats an event's key and row as Java does.
     fn event(settings: &[(&str, &str)], columns: &str, texts: &[&str]) -> String {
-        let (config, sql) =
-            (config(settings).expect("valid"), format!("CREATE TABLE t ({columns})"));
-        let (mut catalog, name) = (Catalog::default(), TableName::new("d", "t"));
+        let config = config(settings).expect("valid");
+        let sql = format!("CREATE TABLE t ({columns})");
+        let mut catalog = Catalog::default();
+        let name = TableName::new("d", "t");
         catalog.apply(Statement::parse(&sql, "d", Dialect::default()), &sql);
         let definition = catalog.table(&name).expect("a table");
-        let table = Table::new((&config, &Sources::new(&config)), &name, definition, None);
-        let table = table.expect("served");
+        let table =
+            Table::new((&config, &Sources::new(&config)), &name, definition, None).expect("served");
         let row = table.of_texts(texts.iter().map(|text| Some(text.as_bytes()))).expect("a row");
         let event = table.events.event(Operation::Read, None, Some(row), Value::Null, 0);
         let Value::Struct(value) = &event.value.value else { panic!("no envelope") };

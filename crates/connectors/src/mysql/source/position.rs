@@ -73,7 +73,9 @@ impl Position {
 
     /// Serializes the fields shared by all offsets of a transaction.
     pub fn head(&self) -> String {
-        let (seconds, file, pos) = (self.seconds, Json::from(self.file.as_str()), self.pos);
+        let seconds = self.seconds;
+        let file = Json::from(self.file.as_str());
+        let pos = self.pos;
         let mut head = format!(r#"{{"ts_sec":{seconds},"file":{file},"pos":{pos}"#);
         // Writing to a string cannot fail.
         if let Some(gtids) = self.known_gtids() {
@@ -134,7 +136,8 @@ impl Position {
 
     /// Returns true if this position precedes `file` and `pos` in the same series of binlog files.
     pub fn is_before(&self, file: &str, pos: u64) -> bool {
-        let ((series, own), (other_series, other)) = (numbered(&self.file), numbered(file));
+        let (series, own) = numbered(&self.file);
+        let (other_series, other) = numbered(file);
         series == other_series && (own, self.pos) < (other, pos)
     }
 

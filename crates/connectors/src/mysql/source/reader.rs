@@ -165,9 +165,11 @@ impl Reader {
     /// there are none.
     pub(super) async fn replay(&mut self) -> Result<bool, ConnectError> {
         self.forget_definitions();
-        let (partition, dialect) = (self.config.cdc.partition(), self.dialect());
-        let (catalog, place, mut is_found) =
-            (&mut self.catalog, (&partition, &self.position), false);
+        let partition = self.config.cdc.partition();
+        let dialect = self.dialect();
+        let catalog = &mut self.catalog;
+        let place = (&partition, &self.position);
+        let mut is_found = false;
         self.history
             .read(|record| is_found |= recorded::replay(catalog, record, place, dialect))
             .await?;
@@ -219,11 +221,12 @@ impl Reader {
         changes: &[SchemaChange],
         position: &Position,
     ) -> Result<(), ConnectError> {
-        let (partition, now_ms) = (self.config.cdc.partition(), now_ns() / 1_000_000);
+        let partition = self.config.cdc.partition();
+        let now_ms = now_ns() / 1_000_000;
         let kept = changes.iter().filter(|change| self.config.keeps(change));
-        let records =
-            kept.map(|change| recorded::record(partition.clone(), position, change, now_ms));
-        let records = records.collect();
+        let records = kept
+            .map(|change| recorded::record(partition.clone(), position, change, now_ms))
+            .collect();
         self.history.write(records).await
     }
 
@@ -267,14 +270,16 @@ impl Reader {
         if self.batch.is_empty() && self.pass_time().is_none() {
             return;
         }
-        let (mut passed, offset) = (None, self.signals.stamp(self.position.short()));
+        let mut passed = None;
+        let offset = self.signals.stamp(self.position.short());
         match self.batch.last_mut() {
             Some(last) => last.offset = offset,
             None => passed = Some(offset),
         }
         let next = Vec::with_capacity(self.batch.len());
         let records = std::mem::replace(&mut self.batch, next);
-        (self.handed, self.batch_bytes) = ((self.position.clone(), Instant::now()), 0);
+        self.handed = (self.position.clone(), Instant::now());
+        self.batch_bytes = 0;
         if self.out.send(Ok(Batch { records, passed })).await.is_err() {
             // The task has stopped, and this reader is about to be aborted.
             std::future::pending::<()>().await;

@@ -75,7 +75,8 @@ fn texts(texts: &[String]) -> Json {
 
 fn table(table: &Definition) -> Json {
     let key = |key: &Key| {
-        let (name, columns) = (key.name.as_str().into(), texts(&key.columns));
+        let name = key.name.as_str().into();
+        let columns = texts(&key.columns);
         Json::object([("name", name), ("columns", columns), ("hashed", key.is_hashed.into())])
     };
     let keys = Json::Array(table.keys.iter().map(key).collect()).to_string();
@@ -185,7 +186,8 @@ mod tests {
     fn definitions_come_back_from_their_records() {
         let sql = r"CREATE TABLE `a.b`.`c``d` (id SERIAL, size ENUM('it''s', 'a\\b') DEFAULT 'a\\b', note TEXT UNIQUE,
             price DECIMAL(5, 2) NOT NULL DEFAULT 1.5) CHARSET latin1";
-        let (mut catalog, dialect) = (Catalog::default(), Dialect::default());
+        let mut catalog = Catalog::default();
+        let dialect = Dialect::default();
         let changes = catalog.apply(Statement::parse(sql, "", dialect), sql);
         let partition = Json::object([("server", "s".into())]);
         let position = Position { file: "b.1".to_owned(), pos: 9, ..Position::default() };

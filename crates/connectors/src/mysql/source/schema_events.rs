@@ -62,7 +62,8 @@ impl SchemaEvents {
             value(&self.value.fields[5].schema, "", &changes),
         ];
         let mut record = ConnectRecord::new(&self.topic, whole(&self.value, values));
-        (record.key, record.partition) = (whole(&self.key, vec![database]), Some(0));
+        record.key = whole(&self.key, vec![database]);
+        record.partition = Some(0);
         record
     }
 }

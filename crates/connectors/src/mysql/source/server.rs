@@ -79,11 +79,13 @@ pub async fn facts(queries: &mut Connection) -> Result<Facts, ConnectError> {
                '^(log_bin|binlog_format|binlog_row_.*|gtid_mode|lower_case_table_names|.*_server|server_id|server_uuid|hostname|port)$'";
     let settings =
         by_name(queries, sql).await.map_err(failed("cannot read the server's settings"))?;
-    let wrong = NEEDED.iter().filter_map(|(name, needed)| {
-        let value = settings.get(*name).filter(|value| !value.eq_ignore_ascii_case(needed))?;
-        Some(format!("{name} is '{value}' but must be '{needed}'"))
-    });
-    let wrong: Vec<String> = wrong.collect();
+    let wrong: Vec<String> = NEEDED
+        .iter()
+        .filter_map(|(name, needed)| {
+            let value = settings.get(*name).filter(|value| !value.eq_ignore_ascii_case(needed))?;
+            Some(format!("{name} is '{value}' but must be '{needed}'"))
+        })
+        .collect();
     if !wrong.is_empty() {
         let wrong = wrong.join(", ");
         return Err(ConnectError::connect(format!("the server does not log whole rows: {wrong}")));

@@ -111,8 +111,11 @@ impl Reader {
             locked => return locked.map(|_| Some(locks)).map_err(failed(action)),
         }
         let tables = server::tables(queries).await.map_err(failed(action))?;
-        let tables = tables.iter().filter(|name| self.config.has_table(name));
-        let tables: Vec<String> = tables.map(|name| format!("{} READ", in_sql(name))).collect();
+        let tables: Vec<String> = tables
+            .iter()
+            .filter(|name| self.config.has_table(name))
+            .map(|name| format!("{} READ", in_sql(name)))
+            .collect();
         if !tables.is_empty() {
             let sql = format!("LOCK TABLES {}", tables.join(", "));
             locks.execute(&sql).await.map_err(failed(action))?;
@@ -214,7 +217,8 @@ impl Reader {
         tables: &[TableName],
         position: &Position,
     ) -> Result<(), ConnectError> {
-        let (head, source) = (position.head(), source(position));
+        let head = position.head();
+        let source = source(position);
         let mut waiting: Option<Waiting> = None;
         for name in tables {
             let Some(table) = self.select(queries, name).await? else { continue };
@@ -273,7 +277,8 @@ impl Reader {
     }
 
     fn add_copied(&mut self, waiting: Waiting, is_last: (bool, bool), place: (&str, Source<'_>)) {
-        let (Waiting { table, row, is_first }, (head, source)) = (waiting, place);
+        let Waiting { table, row, is_first } = waiting;
+        let (head, source) = place;
         let source = Source { snapshot: copy_marker(is_first, is_last), ..source };
         let source = self.sources.of_table(&source, &table);
         let event = table.events.event(Operation::Read, None, Some(row), source, now_ns());

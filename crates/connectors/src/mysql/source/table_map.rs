@@ -45,7 +45,8 @@ pub fn checked(known: Option<&Definition>, map: &TableMap) -> Result<Definition,
 }
 
 fn difference(known: &Definition, map: &TableMap) -> Option<String> {
-    let (count, logged) = (known.columns.len(), map.columns.len());
+    let count = known.columns.len();
+    let logged = map.columns.len();
     let hashes = known.keys.iter().filter(|key| key.is_hashed).count();
     let are_hashes = |hidden: &[TableColumn]| {
         hidden.len() <= hashes && hidden.iter().all(|column| column.kind == ColumnType::LongLong)
@@ -62,7 +63,8 @@ fn difference(known: &Definition, map: &TableMap) -> Option<String> {
 }
 
 fn fits(column: &Column, logged: &TableColumn) -> bool {
-    let (length, scale) = (column.length.unwrap_or(0), u32::from(logged.scale));
+    let length = column.length.unwrap_or(0);
+    let scale = u32::from(logged.scale);
     let is_bytes = logged.collation.map(|collation| collation == BINARY);
     let holds_text = || {
         let characters = u64::from(column.length.unwrap_or(1));
@@ -133,7 +135,8 @@ fn described(known: Option<&Definition>, map: &TableMap) -> Option<Definition> {
 
 fn column_of(name: &str, logged: &TableColumn) -> Option<Column> {
     let is_bytes = logged.collation == Some(BINARY);
-    let (length, scale) = (Some(logged.length), Some(u32::from(logged.scale)));
+    let length = Some(logged.length);
+    let scale = Some(u32::from(logged.scale));
     let none = (None, None);
     let (type_name, size) = match logged.kind {
         ColumnType::Tiny => ("TINYINT", none),

@@ -76,8 +76,9 @@ impl Kind {
         let (schema, form) = match column.stored_type() {
             DataType::Char | DataType::VarChar | DataType::Text => {
                 let declared = || Charset::named(column.charset.as_deref().unwrap_or("utf8mb4"));
-                let charset = collation.map_or_else(declared, Charset::of_collation);
-                let charset = charset.map_err(|error| error.to_string())?;
+                let charset = collation
+                    .map_or_else(declared, Charset::of_collation)
+                    .map_err(|error| error.to_string())?;
                 (Schema::new(SchemaType::String), Form::Text(charset))
             }
             data_type => described(column, data_type, modes),
@@ -101,7 +102,8 @@ fn described(column: &Column, data_type: DataType, modes: Modes) -> (Schema, For
         (schema, form)
     };
     let size = column.length.unwrap_or(0);
-    let (length, scale) = (size.cast_signed(), column.scale.unwrap_or(0).cast_signed());
+    let length = size.cast_signed();
+    let scale = column.scale.unwrap_or(0).cast_signed();
     let is_unsigned = column.is_unsigned();
     match data_type {
         DataType::Boolean => plain(SchemaType::Boolean, Form::Boolean),

@@ -112,8 +112,10 @@ fn statement(quotes: Quotes, run: &Run) -> String {
         Action::Update => statements::update(quotes, run, &places),
         Action::Delete => statements::delete(quotes, run, &places),
         Action::Change => {
-            let values = places.iter().zip(run.columns.iter());
-            let values = values.map(|(place, column)| format!("CAST({place} AS {})", column.kind));
+            let values = places
+                .iter()
+                .zip(run.columns.iter())
+                .map(|(place, column)| format!("CAST({place} AS {})", column.kind));
             format!(
                 "WITH changed AS ({} RETURNING 1) {insert} SELECT {} WHERE NOT EXISTS (SELECT FROM changed) {}",
                 statements::update(quotes, run, &places),

@@ -73,9 +73,10 @@ impl SourceDialect for Postgres {
 
     fn value(column: &SourceColumn<Kind>, sent: &[u8]) -> Result<Value, String> {
         let text = String::from_utf8_lossy(sent);
-        match column.form.is_beyond_decimals(&text) {
-            true => Err(format!("{text} has no decimal form")),
-            false => column.form.read(&text),
+        if column.form.is_beyond_decimals(&text) {
+            Err(format!("{text} has no decimal form"))
+        } else {
+            column.form.read(&text)
         }
     }
 
@@ -178,8 +179,10 @@ fn number_type(modifier: i32, numbers: Numbers) -> Option<&'static str> {
 fn kind_of(types: &PgTypes, id: u32, modifier: i32, numbers: Numbers) -> Option<Kind> {
     let is_numeric = types.get(&id).is_some_and(|found| found.name == "numeric");
     let is_open = is_numeric && numeric(modifier).is_none();
-    let number = is_numeric.then(|| number_type(modifier, numbers)).flatten();
-    let number = number.and_then(|name| types.iter().find(|(_, known)| known.name == name));
+    let number = is_numeric
+        .then(|| number_type(modifier, numbers))
+        .flatten()
+        .and_then(|name| types.iter().find(|(_, known)| known.name == name));
     let (id, modifier) = number.map_or((id, modifier), |(id, _)| (*id, -1));
     let modes = Modes {
         // Without a declared scale, no single scale fits all rows.

@@ -48,7 +48,9 @@ pub fn quoted_text(text: &str) -> Option<(String, &str)> {
 
 /// Returns the position just after the array at the start of `text`.
 fn end_of_inner(text: &str) -> Option<usize> {
-    let (mut depth, mut is_quoted, mut is_escaped) = (0, false, false);
+    let mut depth = 0;
+    let mut is_quoted = false;
+    let mut is_escaped = false;
     for (index, byte) in text.bytes().enumerate() {
         match byte {
             _ if is_escaped => is_escaped = false,

@@ -157,15 +157,14 @@ pub async fn columns_of(connection: &mut Connection, sql: &str) -> Result<Vec<Co
         .iter()
         .map(|column| format!("({}, {})", column.origin.0, column.origin.1))
         .collect();
-    let required = match origins.is_empty() {
-        true => Vec::new(),
-        false => {
-            let sql = format!(
-                "SELECT attrelid, attnum FROM pg_attribute WHERE attnotnull AND (attrelid, attnum) IN ({})",
-                origins.join(", ")
-            );
-            connection.query(&sql).await?
-        }
+    let required = if origins.is_empty() {
+        Vec::new()
+    } else {
+        let sql = format!(
+            "SELECT attrelid, attnum FROM pg_attribute WHERE attnotnull AND (attrelid, attnum) IN ({})",
+            origins.join(", ")
+        );
+        connection.query(&sql).await?
     };
     let is_required =
         |origin: (u32, i16)| required.iter().any(|row| (number(row, 0), number(row, 1)) == origin);

@@ -70,9 +70,11 @@ impl Reader {
         };
         let version = catalog::value(queries, "SHOW server_version_num").await.map_err(lost())?;
         let has_messages = version.parse::<u32>().is_ok_and(|version| version >= 140_000);
-        let options = self.config.stream_options.iter();
-        let options =
-            options.map(|(name, value)| format!(", {} {}", identifier(name), literal(value)));
+        let options = self
+            .config
+            .stream_options
+            .iter()
+            .map(|(name, value)| format!(", {} {}", identifier(name), literal(value)));
         let command = format!(
             "START_REPLICATION SLOT {} LOGICAL {} (proto_version '1', publication_names {}{}{})",
             identifier(&self.config.slot),
@@ -152,7 +154,8 @@ impl Reader {
         stream: &mut Stream,
         queries: &mut Connection,
     ) -> Result<(), ConnectError> {
-        let (confirmed, interval) = (self.confirmed(), self.config.status_interval);
+        let confirmed = self.confirmed();
+        let interval = self.config.status_interval;
         {
             let (signals, mut database) = self.signals_with(queries);
             let mut work = pin!(signals.work(&mut database));
@@ -244,7 +247,8 @@ impl Reader {
             }
         }
         let Some(position) = self.position.clone() else { return };
-        let (topic, name) = (&self.config.cdc.heartbeat_topic, &self.config.cdc.name);
+        let topic = &self.config.cdc.heartbeat_topic;
+        let name = &self.config.cdc.name;
         let beat = heartbeat(topic, name, now_ns() / 1_000_000);
         self.add(vec![beat], position);
     }
@@ -274,8 +278,8 @@ impl Reader {
             }
             Message::Commit { end } => {
                 let position = self.position.take().unwrap_or_default();
-                let transaction = stream.transaction.take();
-                let transaction = transaction.map_or(position.transaction, |known| known.id);
+                let transaction =
+                    stream.transaction.take().map_or(position.transaction, |known| known.id);
                 let slot = Some(self.config.slot.clone());
                 self.position = Some(Position { transaction, slot, ..position.committed(end) });
                 stream.received = stream.received.max(end);
@@ -295,21 +299,27 @@ impl Reader {
             Message::Truncate { relations } => {
                 for relation in relations {
                     let is_copied = is_copied && self.is_in_copy(stream.tables.get(&relation));
-                    let (operation, old, new) = (Operation::Truncate, None, None);
+                    let operation = Operation::Truncate;
+                    let old = None;
+                    let new = None;
                     let change = Change { operation, relation, old, new, is_copied };
                     self.change(stream, queries, lsn, change).await?;
                 }
                 return Ok(());
             }
             Message::Insert { relation, new } => {
-                let (operation, old, new) = (Operation::Create, None, Some(new));
+                let operation = Operation::Create;
+                let old = None;
+                let new = Some(new);
                 Change { operation, relation, old, new, is_copied }
             }
             Message::Update { relation, old: Some(old), new } if is_copied => {
                 let table = stream.tables.get(&relation);
                 let is_copied =
                     is_same_row(table, &old, &new) || !is_gone(queries, table, &old).await?;
-                let (operation, old, new) = (Operation::Delete, Some(old), None);
+                let operation = Operation::Delete;
+                let old = Some(old);
+                let new = None;
                 Change { operation, relation, old, new, is_copied }
             }
             Message::Update { relation, old, mut new } => {
@@ -317,13 +327,16 @@ impl Reader {
                     let table = stream.tables.get(&relation);
                     complete(queries, &mut self.chunks.commits, table, old, &mut new).await?;
                 }
-                let (operation, new) = (Operation::Update, Some(new));
+                let operation = Operation::Update;
+                let new = Some(new);
                 Change { operation, relation, old, new, is_copied }
             }
             Message::Delete { relation, old } => {
                 let table = stream.tables.get(&relation);
                 let is_copied = is_copied && !is_gone(queries, table, &old).await?;
-                let (operation, old, new) = (Operation::Delete, Some(old), None);
+                let operation = Operation::Delete;
+                let old = Some(old);
+                let new = None;
                 Change { operation, relation, old, new, is_copied }
             }
         };
@@ -425,7 +438,8 @@ impl Reader {
             }
         }
         let seen = |has_event| {
-            let (old, new) = (old.as_deref(), new.as_deref());
+            let old = old.as_deref();
+            let new = new.as_deref();
             incremental::Change { schema, table: name, names, old, new, has_event }
         };
         let position = self.position.clone().unwrap_or_default();
@@ -521,11 +535,12 @@ async fn complete(
     let missing: Vec<usize> = (0..new.len())
         .filter(|place| new[*place] == Cell::Unchanged && !is_known(*place))
         .collect();
-    let condition = identity.iter().zip(names).zip(&*new).filter(|((is_key, _), _)| **is_key);
-    let condition = condition.map(|((_, name), cell)| match cell {
-        Cell::Text(text) => Some(format!("{} = {}", identifier(name), literal(text))),
-        _ => None,
-    });
+    let condition = identity.iter().zip(names).zip(&*new).filter(|((is_key, _), _)| **is_key).map(
+        |((_, name), cell)| match cell {
+            Cell::Text(text) => Some(format!("{} = {}", identifier(name), literal(text))),
+            _ => None,
+        },
+    );
     let Some(condition) = condition.collect::<Option<Vec<_>>>().filter(|_| !missing.is_empty())
     else {
         return Ok(());

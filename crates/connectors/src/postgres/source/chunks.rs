@@ -70,7 +70,8 @@ impl Reader {
         queries: &mut Connection,
     ) -> Result<(), ConnectError> {
         let Some(table) = &self.config.cdc.signals.table else { return Ok(()) };
-        let (connector, name) = (self.config.cdc.name.as_str(), &self.config.publication);
+        let connector = self.config.cdc.name.as_str();
+        let name = &self.config.publication;
         let quoted = format!("{}.{}", identifier(&table.0), identifier(&table.1));
         let unread = || failed("cannot look up signal.data.collection");
         let found = format!("SELECT to_regclass({})", literal(&quoted));
@@ -117,7 +118,8 @@ impl Reader {
             let table = &layout.events;
             match table.row(&layout.names, &cells, None) {
                 Ok(row) => {
-                    let (row, source) = (Some(row), table.source(&source));
+                    let row = Some(row);
+                    let source = table.source(&source);
                     let event = table.events.event(Operation::Read, None, row, source, now_ns());
                     self.add(vec![event], position.clone());
                 }
@@ -194,8 +196,9 @@ impl Database<Cell, Arc<Table>> for Queries<'_> {
 
     fn tables(&mut self) -> BoxFuture<'_, Result<Vec<(String, String)>, ConnectError>> {
         Box::pin(async move {
-            let all = catalog::relations(self.connection, &TABLES).await;
-            let mut all = all.map_err(failed("cannot read the list of tables"))?;
+            let mut all = catalog::relations(self.connection, &TABLES)
+                .await
+                .map_err(failed("cannot read the list of tables"))?;
             all.retain(|table| {
                 table.is_sent(self.is_by_root)
                     && self.config.cdc.filter.has_table(&table.schema, &table.name)

@@ -41,8 +41,11 @@ impl Commits {
     /// `XMIN:XMAX:RUNNING,RUNNING`.
     pub fn are_visible(&self, snapshot: &str) -> bool {
         // The stream has only the low 32 bits of transaction IDs, which wrap around.
-        let numbers = snapshot.split([':', ',']).filter_map(|number| number.parse::<u64>().ok());
-        let numbers: Vec<u32> = numbers.map(|number| number as u32).collect();
+        let numbers: Vec<u32> = snapshot
+            .split([':', ','])
+            .filter_map(|number| number.parse::<u64>().ok())
+            .map(|number| number as u32)
+            .collect();
         let [_, next, running @ ..] = numbers.as_slice() else { return true };
         let is_visible = |id: &u32| (id.wrapping_sub(*next) as i32) < 0 && !running.contains(id);
         self.transactions.iter().all(is_visible)

@@ -74,8 +74,8 @@ impl SourceConfig {
         let settings = keys::definition().parse(properties)?;
         let number = |name: &str| settings.number(name).unwrap_or(0).max(0).unsigned_abs();
         let millis = |name: &str| Duration::from_millis(number(name));
-        let port = u16::try_from(number("database.port"));
-        let port = port.map_err(|_| ConnectError::config("database.port is not a port number"))?;
+        let port = u16::try_from(number("database.port"))
+            .map_err(|_| ConnectError::config("database.port is not a port number"))?;
         let mut encryption = Encryption::default();
         for name in ["sslmode", "sslrootcert", "sslcert", "sslkey", "sslpassword", "sslfactory"] {
             if let Some(value) = settings.text(&format!("database.{name}")) {
@@ -139,8 +139,10 @@ fn pairs(
 ) -> Result<Vec<(String, String)>, ConnectError> {
     let text = settings.string(key);
     let pair = |part: &str| {
-        let pair = part.rsplit_once(equals).map(|(name, value)| (name.trim(), value.trim()));
-        let pair = pair.filter(|(name, value)| !name.is_empty() && !value.is_empty());
+        let pair = part
+            .rsplit_once(equals)
+            .map(|(name, value)| (name.trim(), value.trim()))
+            .filter(|(name, value)| !name.is_empty() && !value.is_empty());
         let refused = || {
             let reason = format!("each entry must have the form NAME{equals}VALUE");
             ConnectError::config(invalid(key, &text, &reason))
@@ -192,8 +194,8 @@ mod tests {
             ("database.dbname", "d"),
             ("topic.prefix", "p"),
         ];
-        let pairs = base.iter().chain(more);
-        let pairs = pairs.map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+        let pairs =
+            base.iter().chain(more).map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
         SourceConfig::new(&pairs.collect())
     }
 
@@ -246,9 +248,11 @@ mod tests {
         assert_eq!(identity("public.a1"), Some("FULL"));
         assert_eq!(identity("public.b"), Some("USING INDEX \"b_key\""));
         assert_eq!(identity("public.c"), None);
-        let options = ["origin", "binary"].into_iter().zip(["none", "false"]);
-        let options: Vec<_> =
-            options.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        let options: Vec<_> = ["origin", "binary"]
+            .into_iter()
+            .zip(["none", "false"])
+            .map(|(name, value)| (name.to_owned(), value.to_owned()))
+            .collect();
         assert_eq!(config.stream_options, options);
         assert_eq!(config.cdc.first_statements, "SET a = 'x;y'; SET b = 1");
         assert_eq!(

@@ -29,8 +29,12 @@ pub fn then(relation: Relation, now: &TableDefinition) -> TableDefinition {
 /// Returns the key columns at the time of the change. A partial key would merge distinct rows.
 fn key_then(relation: &Relation, now: &TableDefinition) -> Vec<String> {
     let is_there = |name: &String| relation.columns.iter().any(|column| column.name == *name);
-    let told = relation.columns.iter().filter(|column| column.is_key);
-    let told: Vec<String> = told.map(|column| column.name.clone()).collect();
+    let told: Vec<String> = relation
+        .columns
+        .iter()
+        .filter(|column| column.is_key)
+        .map(|column| column.name.clone())
+        .collect();
     let is_same = told.len() == now.key.len() && told.iter().all(|name| now.key.contains(name));
     match relation.identity {
         // The primary key, in the order of the table's columns.

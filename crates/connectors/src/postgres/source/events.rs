@@ -79,7 +79,8 @@ impl Table {
     ) -> Result<Table, ConnectError> {
         let TableDefinition { schema, name, .. } = definition;
         let is_wanted = |column: &&Column| config.cdc.filter.has_column(schema, name, &column.name);
-        let (mut columns, mut described) = (Vec::new(), Vec::new());
+        let mut columns = Vec::new();
+        let mut described = Vec::new();
         for column in definition.columns.iter().filter(is_wanted) {
             let declared = types.get(&column.type_id).map_or("", |found| found.name.as_str());
             let Some(kind) = Kind::new(types, column.type_id, column.modifier, config.modes) else {

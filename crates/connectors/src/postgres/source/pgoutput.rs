@@ -161,7 +161,8 @@ pub fn message(mut bytes: &[u8]) -> Option<Message> {
         }
         b'R' => {
             let id = from.try_get_u32().ok()?;
-            let (schema, name) = (text(from)?, text(from)?);
+            let schema = text(from)?;
+            let name = text(from)?;
             let identity = match from.try_get_u8().ok()? {
                 b'f' => Identity::Row,
                 b'i' => Identity::Index,

@@ -145,11 +145,13 @@ impl Reader {
     /// Returns the tables that match the filters, under the names that their changes are published
     /// with.
     fn wanted(&self, all: &[Listed]) -> Result<Vec<Listed>, ConnectError> {
-        let (name, is_by_root) = (&self.config.publication, self.is_by_root);
+        let name = &self.config.publication;
+        let is_by_root = self.is_by_root;
         publication::wanted(all, is_by_root, self.is_wanted()).map_err(|table| {
-            let (sent, other) = match is_by_root {
-                true => ("the name of its root table", "false"),
-                false => ("the names of its partitions", "true"),
+            let (sent, other) = if is_by_root {
+                ("the name of its root table", "false")
+            } else {
+                ("the names of its partitions", "true")
             };
             ConnectError::connect(format!(
                 "changes to {} are published under {sent}, which the filters exclude. Adjust \
@@ -169,8 +171,9 @@ impl Reader {
         tables: &[Listed],
         all: &[Listed],
     ) -> Result<Vec<Listed>, ConnectError> {
-        let version = catalog::value(queries, "SHOW server_version_num").await;
-        let version = version.map_err(failed("cannot read the server's settings"))?;
+        let version = catalog::value(queries, "SHOW server_version_num")
+            .await
+            .map_err(failed("cannot read the server's settings"))?;
         Ok(match version.parse::<u32>() {
             Ok(version) if version < 130_000 => tables.to_vec(),
             _ => publication::named(tables, all, self.is_wanted()),
@@ -189,7 +192,8 @@ impl Reader {
             return Ok(());
         }
         let lacking = self.named(queries, &lacking, all).await?;
-        let (name, tables) = (&self.config.publication, in_sql(&lacking));
+        let name = &self.config.publication;
+        let tables = in_sql(&lacking);
         if self.config.publication_mode != PublicationMode::Filtered {
             tracing::warn!(
                 publication = name,

@@ -193,7 +193,8 @@ pub fn text(shape: &Struct, column: &str) -> Option<String> {
 
 /// Returns the points of a line string or of a polygon's ring.
 fn points(binary: &[u8]) -> Option<Vec<String>> {
-    let (order, kind) = (*binary.first()?, *binary.get(1..5)?.iter().max()?);
+    let order = *binary.first()?;
+    let kind = *binary.get(1..5)?.iter().max()?;
     let from = if u32::from(kind) == POLYGON { 13 } else { 9 };
     let number = |bytes: &[u8]| {
         let bytes = bytes.try_into().ok()?;

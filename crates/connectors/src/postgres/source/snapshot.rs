@@ -69,9 +69,10 @@ impl Reader {
                 .await
                 .map_err(failed("cannot connect for replication"))?;
             // An existing slot cannot export a snapshot, so create a temporary slot for that.
-            let (slot, kind) = match has_slot {
-                true => (format!("ottla_copy_{:x}", now_ns()), " TEMPORARY"),
-                false => (self.config.slot.clone(), ""),
+            let (slot, kind) = if has_slot {
+                (format!("ottla_copy_{:x}", now_ns()), " TEMPORARY")
+            } else {
+                (self.config.slot.clone(), "")
             };
             let options = match self.config.slot_fails_over && !has_slot {
                 true if fails_over(queries).await.map_err(failed(action))? => {
@@ -217,8 +218,8 @@ impl Reader {
             }
             let action = format!("cannot read table {full}");
             let unread = || failed(&action);
-            let definition = catalog::table(queries, &listed.schema, &listed.name).await;
-            let definition = definition.map_err(unread())?;
+            let definition =
+                catalog::table(queries, &listed.schema, &listed.name).await.map_err(unread())?;
             let names: Vec<String> =
                 definition.columns.iter().map(|column| column.name.clone()).collect();
             if names.is_empty() {

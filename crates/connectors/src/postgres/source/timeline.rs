@@ -67,8 +67,9 @@ impl Reader {
         if timeline < earlier {
             return Ok(None);
         }
-        let replication = Connection::open(&self.config.server, Purpose::Replication).await;
-        let mut replication = replication.map_err(failed(ACTION))?;
+        let mut replication = Connection::open(&self.config.server, Purpose::Replication)
+            .await
+            .map_err(failed(ACTION))?;
         let rows = replication.query(&format!("TIMELINE_HISTORY {timeline}")).await;
         replication.close().await;
         let rows = rows.map_err(failed(ACTION))?;

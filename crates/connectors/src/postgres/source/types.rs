@@ -151,7 +151,8 @@ fn variable_decimal_schema() -> Schema {
 impl Kind {
     /// Creates the converter for a column. Returns `None` for types that are omitted from events.
     pub fn new(types: &PgTypes, id: u32, modifier: i32, modes: Modes) -> Option<Kind> {
-        let (mut id, mut modifier) = (id, modifier);
+        let mut id = id;
+        let mut modifier = modifier;
         let mut found = types.get(&id)?;
         while found.base.0 != 0 {
             id = found.base.0;

@@ -37,9 +37,10 @@ pub fn value(schema: &Arc<Schema>, text: &str) -> Option<Value> {
     if schema.kind == SchemaType::Array {
         let is_short = schema.element.as_ref()?.kind == SchemaType::Float32;
         let number = |item: String| {
-            Some(match is_short {
-                true => Value::Float32(item.parse().ok()?),
-                false => Value::Float64(item.parse().ok()?),
+            Some(if is_short {
+                Value::Float32(item.parse().ok()?)
+            } else {
+                Value::Float64(item.parse().ok()?)
             })
         };
         let items = items(text.trim().strip_prefix('[')?.strip_suffix(']')?);
@@ -51,8 +52,10 @@ pub fn value(schema: &Arc<Schema>, text: &str) -> Option<Value> {
         let index = Value::Int16(index.trim().parse().ok()?);
         Some((index, Value::Float64(number.trim().parse().ok()?)))
     };
-    let entries = items(entries.trim().strip_prefix('{')?.strip_suffix('}')?);
-    let entries = entries.into_iter().map(entry).collect::<Option<_>>()?;
+    let entries = items(entries.trim().strip_prefix('{')?.strip_suffix('}')?)
+        .into_iter()
+        .map(entry)
+        .collect::<Option<_>>()?;
     let values = vec![Value::Int16(dimensions.trim().parse().ok()?), Value::Map(entries)];
     Some(Value::Struct(Struct { schema: Arc::clone(schema), values }))
 }

@@ -29,7 +29,9 @@ fn start(store: &Arc<MemoryStore>, dice: &mut Dice, padding: u64, committed: i64
 }
 
 async fn run(seed: u64) {
-    let (store, mut dice, padding) = (MemoryStore::new(seed, 0), Dice(seed), seed % 2 * 10);
+    let store = MemoryStore::new(seed, 0);
+    let mut dice = Dice(seed);
+    let padding = seed % 2 * 10;
     let topic: Vec<_> = (0..RECORDS)
         .map(|id| match id % 17 {
             16 => tombstone(),
@@ -37,7 +39,9 @@ async fn run(seed: u64) {
         })
         .collect();
     store.set_faults(Faults { lost_request: 25, lost_answer: 25, ..Faults::default() });
-    let (mut committed, mut batch_length, mut refused) = (0, 0, BTreeSet::new());
+    let mut committed = 0;
+    let mut batch_length = 0;
+    let mut refused = BTreeSet::new();
     let mut sink = start(&store, &mut dice, padding, committed);
     while committed < RECORDS {
         if batch_length == 0 {
@@ -54,10 +58,14 @@ async fn run(seed: u64) {
         }
         match dice.below(12) {
             0..3 => committed = sink.committable().await.unwrap_or(committed),
-            3 => (sink, batch_length) = (start(&store, &mut dice, padding, committed), 0),
+            3 => {
+                sink = start(&store, &mut dice, padding, committed);
+                batch_length = 0;
+            }
             4 => {
                 sink.task.assigned(&[partition()], &[partition()]).await.unwrap();
-                (sink.reached, batch_length) = (committed, 0);
+                sink.reached = committed;
+                batch_length = 0;
             }
             _ => {}
         }

@@ -51,8 +51,8 @@ async fn bytes_are_separated_and_compressed() {
     let record = |value| ConnectRecord::new("t", SchemaAndValue { schema: None, value });
     let values = [Value::Bytes("a".into()), text("no bytes"), Value::Bytes("b".into())];
     assert_eq!(sink.put(values.map(record)).await, [1]);
-    let (object, mut plain) =
-        (sink.store.get(&format!("{STEM}.bin.gz")).await.unwrap(), String::new());
+    let object = sink.store.get(&format!("{STEM}.bin.gz")).await.unwrap();
+    let mut plain = String::new();
     flate2::read::GzDecoder::new(&*object).read_to_string(&mut plain).unwrap();
     assert_eq!(plain, "a;b;");
 }

@@ -80,7 +80,8 @@ fn log(record: &ConsumerRecord) {
         let bytes = bytes.as_deref().unwrap_or(b"null");
         String::from_utf8_lossy(bytes).into_owned()
     };
-    let (key, value) = (text(&record.key), text(&record.value));
+    let key = text(&record.key);
+    let value = text(&record.value);
     let timestamp = match record.timestamp_type {
         _ if record.timestamp < 0 => String::new(),
         TimestampType::CreateTime => format!("CreateTime:{}, ", record.timestamp),

@@ -118,7 +118,8 @@ mod tests {
     fn windowed_keys_read_as_kafka_streams_shows_them() {
         let start = 1_500_000_000_000;
         let session = key(&[start + 9_000, start]);
-        let (string, text) = ("Serdes$StringSerde", "StringDeserializer");
+        let string = "Serdes$StringSerde";
+        let text = "StringDeserializer";
         // Window class, inner setting, inner class, window size, bytes, expected output.
         let cases = [
             (
@@ -159,8 +160,9 @@ mod tests {
             let made = Windowed::of_class(&class, "key.deserializer", &properties);
             let mut out = Vec::new();
             let written = made.expect("a known class").expect("complete").write(&bytes, &mut out);
-            let shown = written.map(|()| String::from_utf8_lossy(&out).into_owned());
-            let shown = shown.unwrap_or_else(|Unwritable(error)| error);
+            let shown = written
+                .map(|()| String::from_utf8_lossy(&out).into_owned())
+                .unwrap_or_else(|Unwritable(error)| error);
             assert_eq!(shown, expected, "{class} {name}");
         }
     }

@@ -112,8 +112,9 @@ impl Declared {
         let class = "tools.VerifiableShareConsumer.AcknowledgementMode";
         let commit = constant(class, &COMMITS, given("acknowledgement-mode").unwrap_or("auto"))?;
         let names = given("ack-pattern").into_iter().flat_map(|text| text.split_terminator(','));
-        let pattern = names.map(|name| constant("clients.consumer.AcknowledgeType", &TYPES, name));
-        let pattern: Vec<AcknowledgeType> = pattern.collect::<Result<_, _>>()?;
+        let pattern: Vec<AcknowledgeType> = names
+            .map(|name| constant("clients.consumer.AcknowledgeType", &TYPES, name))
+            .collect::<Result<_, _>>()?;
         if !pattern.is_empty() {
             check_pattern(&pattern, commit).map_err(|refusal| command.refuse(refusal))?;
             consumer.insert("share.acknowledgement.mode".to_owned(), "explicit".to_owned());

@@ -79,8 +79,8 @@ impl Reading {
         }
         self.consumer.subscribe([&self.declared.topic]).await.map_err(End::Failed)?;
         let acknowledged = Arc::new(AtomicU64::new(0));
-        let (counter, counts_types) =
-            (Arc::clone(&acknowledged), !self.declared.pattern.is_empty());
+        let counter = Arc::clone(&acknowledged);
+        let counts_types = !self.declared.pattern.is_empty();
         self.consumer.set_acknowledgement_commit_callback(move |commit| {
             if commit.result.is_ok() {
                 counter.fetch_add(commit.offsets.len() as u64, Ordering::Relaxed);
@@ -150,7 +150,8 @@ fn tell_consumed(records: &[ShareRecord], is_verbose: bool) -> Result<(), Stop> 
     }
     let shown: Vec<String> =
         by_partition.iter().map(|(key, offsets)| summary(key, offsets)).collect();
-    let (count, shown) = (records.len(), shown.join(","));
+    let count = records.len();
+    let shown = shown.join(",");
     event("records_consumed", &format!(",\"count\":{count},\"partitions\":[{shown}]"))
 }
 
@@ -161,14 +162,17 @@ fn tell_acknowledged(commit: AcknowledgementCommit, counts_types: bool) -> Resul
         Ok(()) => "true".to_owned(),
         Err(error) => format!("false,\"error\":{}", json_string(&Failure::from(error).message)),
     };
-    let (count, shown) = (offsets.len(), summary(&commit.partition, &offsets));
+    let count = offsets.len();
+    let shown = summary(&commit.partition, &offsets);
     let rest = format!(",\"count\":{count},\"partitions\":[{shown}],\"success\":{outcome}");
     event("offsets_acknowledged", &rest)
 }
 
 fn summary(partition: &TopicPartition, offsets: &[i64]) -> String {
     let listed: Vec<String> = offsets.iter().map(i64::to_string).collect();
-    let (partition, count, listed) = (fields(partition), offsets.len(), listed.join(","));
+    let partition = fields(partition);
+    let count = offsets.len();
+    let listed = listed.join(",");
     format!("{{{partition},\"count\":{count},\"offsets\":[{listed}]}}")
 }
 

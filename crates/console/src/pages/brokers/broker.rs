@@ -60,7 +60,8 @@ pub(super) async fn show(visit: &Visit, id: i32, rights: Rights) -> Answer {
             tab => (name, visit.to().broker(id).with(TAB, tab)),
         })
         .collect();
-    let (broker, load) = (&placement.brokers[&id], placement.loads()[&id]);
+    let broker = &placement.brokers[&id];
+    let load = placement.loads()[&id];
     visit.page(
         &format!("Broker {id}"),
         html! {
@@ -92,13 +93,14 @@ pub(super) async fn cordon(visit: &Visit, id: i32, is_cordoned: bool) -> Answer 
             .all(|found| found.is_cordoned == is_cordoned)
     })
     .await;
-    let (result, option, value) = match is_cordoned {
-        true => (
+    let (result, option, value) = if is_cordoned {
+        (
             "is cordoned: it keeps its replicas but receives no new ones",
             "--add-config",
             format!("{CORDONED}=*"),
-        ),
-        false => ("accepts new replicas again", "--delete-config", CORDONED.to_owned()),
+        )
+    } else {
+        ("accepts new replicas again", "--delete-config", CORDONED.to_owned())
     };
     let command =
         visit.command("configs", &["--alter", "--broker", &id.to_string(), option, &value]);
@@ -185,11 +187,10 @@ fn directory_cells(directory: &LogDirDescription) -> Markup {
 }
 
 fn cordon_form(visit: &Visit, broker: &Broker, rights: Rights) -> Markup {
-    let (action, button, effect) = match broker.online().any(|directory| directory.is_cordoned) {
-        true => {
-            (UNCORDON, "Uncordon", "Allows new replicas in all of this broker's directories again.")
-        }
-        false => (CORDON, "Cordon", "Keeps new replicas off this broker. Nothing moves."),
+    let (action, button, effect) = if broker.online().any(|directory| directory.is_cordoned) {
+        (UNCORDON, "Uncordon", "Allows new replicas in all of this broker's directories again.")
+    } else {
+        (CORDON, "Cordon", "Keeps new replicas off this broker. Nothing moves.")
     };
     let fields = html! { button { (button) } span.soft { (effect) } };
     html! {

@@ -32,10 +32,8 @@ struct Details {
 pub(super) async fn show(visit: &Visit, rights: Rights) -> Answer {
     let mut placement = Placement::outline(visit.admin()).await?;
     let may_ask = rights.offers(AclOperation::Describe);
-    let details = match may_ask {
-        true => visit.in_time(details(visit, &mut placement, rights)).await,
-        false => None,
-    };
+    let details =
+        if may_ask { visit.in_time(details(visit, &mut placement, rights)).await } else { None };
     let quorum = details.as_ref().and_then(|details| details.quorum.as_ref().ok());
     let is_changing = placement.moving().next().is_some()
         || details.as_ref().is_some_and(|details| !details.rates.is_empty());
@@ -79,8 +77,12 @@ pub(super) async fn show(visit: &Visit, rights: Rights) -> Answer {
 
 async fn details(visit: &Visit, placement: &mut Placement, rights: Rights) -> Details {
     let admin = visit.admin();
-    let live = placement.brokers.values().filter(|broker| broker.state == BrokerState::Live);
-    let live: Vec<i32> = live.map(|broker| broker.node.id).collect();
+    let live: Vec<i32> = placement
+        .brokers
+        .values()
+        .filter(|broker| broker.state == BrokerState::Live)
+        .map(|broker| broker.node.id)
+        .collect();
     let rates = rights.offers(AclOperation::DescribeConfigs).then(|| throttle::rates(admin, &live));
     let of_controllers = async {
         let own = for_controllers(admin).await;

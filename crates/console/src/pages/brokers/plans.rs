@@ -64,7 +64,8 @@ pub(super) async fn drain(visit: &Visit, id: i32) -> Answer {
             }
         };
     }
-    let (id, rate) = (id.to_string(), rate.map(|rate| rate.to_string()));
+    let id = id.to_string();
+    let rate = rate.map(|rate| rate.to_string());
     let mut options = vec!["--id", &id];
     options.extend(rate.iter().flat_map(|rate| ["--throttle", rate.as_str()]));
     visit.done(
@@ -77,10 +78,14 @@ pub(super) async fn drain(visit: &Visit, id: i32) -> Answer {
 pub(super) async fn show_topic(visit: &Visit, topic: &str, rights: Rights) -> Answer {
     let placement = Placement::outline(visit.admin()).await?;
     let partitions = partitions_of(&placement, topic)?;
-    let live = placement.brokers.values().filter(|broker| broker.state == BrokerState::Live);
-    let live: Vec<i32> = live.map(|broker| broker.node.id).collect();
-    let holders = partitions.iter().flat_map(|key| &placement.partitions[key].replicas);
-    let holders: BTreeSet<i32> = holders.copied().collect();
+    let live: Vec<i32> = placement
+        .brokers
+        .values()
+        .filter(|broker| broker.state == BrokerState::Live)
+        .map(|broker| broker.node.id)
+        .collect();
+    let holders: BTreeSet<i32> =
+        partitions.iter().flat_map(|key| &placement.partitions[key].replicas).copied().collect();
     let plan = match visit.given("brokers") {
         Some(_) => later(
             visit,
@@ -234,8 +239,8 @@ fn digest(plan: &Plan) -> String {
 }
 
 fn partitions_of(placement: &Placement, topic: &str) -> Result<BTreeSet<TopicPartition>, Refusal> {
-    let all = placement.partitions.keys().filter(|key| &*key.topic == topic);
-    let all: BTreeSet<TopicPartition> = all.cloned().collect();
+    let all: BTreeSet<TopicPartition> =
+        placement.partitions.keys().filter(|key| &*key.topic == topic).cloned().collect();
     let unknown =
         || Refusal::not_found(format!("There is no topic {topic} that you may describe."));
     if all.is_empty() { Err(unknown()) } else { Ok(all) }
@@ -251,7 +256,8 @@ fn rate(visit: &Visit) -> Result<Option<i64>, Refusal> {
 /// Parses a list such as `0, 4-7`. `label` is the field name for error messages.
 fn numbers(text: &str, label: &str) -> Result<BTreeSet<i32>, Refusal> {
     const NUMBERS_MAX: usize = 100_000;
-    let (mut numbers, mut room) = (BTreeSet::new(), NUMBERS_MAX);
+    let mut numbers = BTreeSet::new();
+    let mut room = NUMBERS_MAX;
     for item in text.split([',', ' ']).filter(|item| !item.is_empty()) {
         let (first, last) = item.split_once('-').unwrap_or((item, item));
         match (first.parse::<i32>(), last.parse::<i32>()) {

@@ -147,7 +147,8 @@ pub(super) fn command(
         return None;
     }
     let entry = |(key, replicas): &(&TopicPartition, &[i32])| {
-        let (topic, partition) = (&*key.topic, key.partition);
+        let topic = &*key.topic;
+        let partition = key.partition;
         json!({"topic": topic, "partition": partition, "replicas": replicas})
     };
     let file =
@@ -164,7 +165,8 @@ fn row(
     partition: &Partition,
     may_cancel: bool,
 ) -> Markup {
-    let (progress, name) = (placement.progress(key, partition), key.to_string());
+    let progress = placement.progress(key, partition);
+    let name = key.to_string();
     let cancel = html! {
         input type="hidden" name=(PARTITION) value=(name);
         button aria-label={ "Cancel the move of " (name) } { "Cancel" }

@@ -49,12 +49,18 @@ pub(super) async fn show(
 
 pub(super) async fn show_new(visit: &Visit, service: &Service, class: &str) -> Answer {
     let plugins = configuration::plugins(service).await?;
-    let chosen = plugins.iter().find(|plugin| plugin.class == class).or(plugins.first());
-    let chosen =
-        chosen.ok_or_else(|| Refusal::not_found("The worker has no connector plugins."))?;
+    let chosen = plugins
+        .iter()
+        .find(|plugin| plugin.class == class)
+        .or(plugins.first())
+        .ok_or_else(|| Refusal::not_found("The worker has no connector plugins."))?;
     let keys = configuration::keys(service, &chosen.class).await?;
-    let needed = keys.iter().filter(|key| key.is_required).map(|key| key.name.as_str());
-    let needed = needed.chain([NAME]).chain((chosen.kind == "sink").then_some("topics"));
+    let needed = keys
+        .iter()
+        .filter(|key| key.is_required)
+        .map(|key| key.name.as_str())
+        .chain([NAME])
+        .chain((chosen.kind == "sink").then_some("topics"));
     let mut template: Properties = needed.map(|key| (key.to_owned(), String::new())).collect();
     template.insert(CLASS.to_owned(), chosen.class.clone());
     let label = |class: &str, kind: &str| {

@@ -29,8 +29,8 @@ pub(super) async fn forms(visit: &Visit, group: &Group, preview: Option<&Plan>) 
         Some(plan) => effect(plan),
         None => first_preview(visit, group).await,
     };
-    let (may_read, may_delete) =
-        (group.rights.offers(AclOperation::Read), group.rights.offers(AclOperation::Delete));
+    let may_read = group.rights.offers(AclOperation::Read);
+    let may_delete = group.rights.offers(AclOperation::Delete);
     let deletion = html! {
         p.full { "This deletes the group and its offsets. A consumer that joins later starts according \
              to auto.offset.reset." }
@@ -106,7 +106,8 @@ async fn first_preview(visit: &Visit, group: &Group) -> String {
 }
 
 fn effect(plan: &Plan) -> String {
-    let (again, skipped) = (counted(plan.again, "record"), counted(plan.skipped, "record"));
+    let again = counted(plan.again, "record");
+    let skipped = counted(plan.skipped, "record");
     format!(
         "{}: {again} to read again, {skipped} skipped.",
         counted(plan.offsets.len(), "partition")

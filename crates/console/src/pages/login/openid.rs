@@ -69,8 +69,9 @@ pub(super) async fn begin(
 /// stored on the server under its `state`, an attacker could start a login, get a victim to follow
 /// the link, and then finish the login as the victim.
 pub(crate) fn callback(to: &Addresses, asked: &Asked) -> Response {
-    let given = ["state", "code", "error", "error_description"].into_iter();
-    let given = given.filter(|name| !asked.text(name).is_empty());
+    let given = ["state", "code", "error", "error_description"]
+        .into_iter()
+        .filter(|name| !asked.text(name).is_empty());
     let finish = given.fold(to.page(&FINISH), |finish, name| finish.with(name, asked.text(name)));
     layout::leading_on(to, "Logging in", &finish)
 }
@@ -101,8 +102,10 @@ async fn log_in(
         return Err(refusal(provider, error));
     }
     let _pending = admit(console, &asked.browser_id, UNKNOWN_BEARER, asked).await?;
-    let grant = provider.exchange(&attempt, asked.text("code")).await;
-    let grant = grant.map_err(|error| refusal(provider, error))?;
+    let grant = provider
+        .exchange(&attempt, asked.text("code"))
+        .await
+        .map_err(|error| refusal(provider, error))?;
     let session = bearer::log_in(console, &grant.access_token, grant.lifetime).await?;
     let session = settle(console, asked, session).ok_or_else(|| {
         let host = &provider.issuer.host;

@@ -41,8 +41,7 @@ pub(super) fn findings(visit: &Visit, health: &Health) -> Markup {
 fn of_rule(visit: &Visit, findings: &[Finding], whole_max: usize) -> Markup {
     let (whole, others) = findings.split_at(findings.len().min(whole_max));
     // Failed connectors are always listed, regardless of the limit.
-    let named = others.iter().enumerate();
-    let named = named.take_while(|(index, one)| {
+    let named = others.iter().enumerate().take_while(|(index, one)| {
         *index < NAMES_MAX || matches!(one.subject, Subject::Connector(_))
     });
     let names: Vec<Markup> = named.map(|(_, finding)| name(visit, &finding.subject)).collect();

@@ -20,9 +20,10 @@ const CHECK: &str = "check";
 pub(super) fn form(visit: &Visit, summary: &str, schema: &Schema) -> Markup {
     let mut types = TYPES.map(|kind| (kind, kind));
     types.sort_by_key(|(kind, _)| *kind != schema.kind);
-    let references = match schema.references.is_empty() {
-        true => String::new(),
-        false => serde_json::json!(schema.references).to_string(),
+    let references = if schema.references.is_empty() {
+        String::new()
+    } else {
+        serde_json::json!(schema.references).to_string()
     };
     let fields = html! {
         @if visit.given(SUBJECT).is_none() { (visit.field("Subject", NEW_SUBJECT, "")) }

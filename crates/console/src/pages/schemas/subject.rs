@@ -66,7 +66,8 @@ pub(super) async fn show(
 }
 
 pub(super) async fn set_level(visit: &Visit, service: &Service) -> Answer {
-    let (subject, level) = (visit.text(SUBJECT), visit.text("compatibility"));
+    let subject = visit.text(SUBJECT);
+    let level = visit.text("compatibility");
     // Check that the subject exists, because an empty subject would set the global level.
     registry::versions(service, subject).await?;
     registry::set_level(service, subject, level).await?;
@@ -76,7 +77,8 @@ pub(super) async fn set_level(visit: &Visit, service: &Service) -> Answer {
 }
 
 pub(super) async fn delete(visit: &Visit, service: &Service) -> Answer {
-    let (subject, number) = (visit.text(SUBJECT), visit.number::<i64>("only", "Version")?);
+    let subject = visit.text(SUBJECT);
+    let number = visit.number::<i64>("only", "Version")?;
     visit.confirmed(subject)?;
     registry::delete(service, subject, number).await?;
     let next = match registry::versions(service, subject).await {
@@ -92,8 +94,11 @@ pub(super) async fn delete(visit: &Visit, service: &Service) -> Answer {
 /// Renders a version's schema with links to its references.
 pub(in crate::pages) fn text(visit: &Visit, version: &Version) -> Markup {
     let text = version.schema.lines();
-    let end = text.match_indices('\n').nth(LINES_MAX - 1).map(|(end, _)| end);
-    let end = end.filter(|_| visit.given(ALL_LINES).is_none());
+    let end = text
+        .match_indices('\n')
+        .nth(LINES_MAX - 1)
+        .map(|(end, _)| end)
+        .filter(|_| visit.given(ALL_LINES).is_none());
     html! {
         @for reference in &version.schema.references {
             @let subject = reference["subject"].as_str().unwrap_or_default();

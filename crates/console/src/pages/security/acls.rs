@@ -75,16 +75,18 @@ pub(in crate::pages) async fn change(visit: &Visit, topic: Option<&str>) -> Answ
 /// Describes an ACL: `Allow User:bob to Write on Topic orders`.
 pub(super) fn sentence(acl: &Acl) -> String {
     let host = if &*acl.host == "*" { String::new() } else { format!(" from {}", acl.host) };
-    let (permission, operation) = (permission(acl.permission), title(acl.operation));
+    let permission = permission(acl.permission);
+    let operation = title(acl.operation);
     format!("{permission} {} to {operation} on {}{host}", acl.principal, resource(acl))
 }
 
 /// Normalizes an entered principal. A name without a type gets the `User:` prefix.
 pub(super) fn principal(typed: &str) -> String {
     let kind = typed.split_once(':').map(|(kind, _)| kind);
-    match kind.is_some_and(|kind| kind.chars().all(char::is_alphabetic)) {
-        true => typed.to_owned(),
-        false => format!("User:{typed}"),
+    if kind.is_some_and(|kind| kind.chars().all(char::is_alphabetic)) {
+        typed.to_owned()
+    } else {
+        format!("User:{typed}")
     }
 }
 
@@ -120,7 +122,8 @@ pub(super) fn check_operation(
         return Ok(());
     }
     let known: Vec<String> = resource.operations().iter().copied().map(title).collect();
-    let (resource, operation) = (resource.title(), title(operation));
+    let resource = resource.title();
+    let operation = title(operation);
     Err(Refusal::mistake(format!(
         "{resource} has no operation {operation}, only {}.",
         known.join(", ")

@@ -84,10 +84,12 @@ pub(super) async fn set(visit: &Visit) -> Answer {
     if entity.is_empty() {
         return Err(Refusal::mistake("A quota needs a user, a client id or an IP address."));
     }
-    let (key, typed) = (visit.text("quota"), visit.text("limit").trim());
-    let value = match key.ends_with("byte_rate") {
-        true => throttle::rate(typed).map(|rate| rate as f64),
-        false => typed.parse().ok().filter(|value: &f64| value.is_finite()),
+    let key = visit.text("quota");
+    let typed = visit.text("limit").trim();
+    let value = if key.ends_with("byte_rate") {
+        throttle::rate(typed).map(|rate| rate as f64)
+    } else {
+        typed.parse().ok().filter(|value: &f64| value.is_finite())
     };
     let value =
         value.ok_or_else(|| Refusal::mistake(format!("Limit: {typed} is not a valid number.")))?;

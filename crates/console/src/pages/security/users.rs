@@ -24,7 +24,8 @@ pub(super) async fn show(visit: &Visit, rights: Rights) -> Result<Markup, Refusa
     users.retain(|(user, _)| visit.passes_filter(&format!("User:{user}")));
     users.sort_by(|(left, _), (right, _)| left.cmp(right));
     let (shown, more) = first_rows(&users);
-    let (may_alter, page) = (rights.offers(AclOperation::Alter), visit.to().page(&["security"]));
+    let may_alter = rights.offers(AclOperation::Alter);
+    let page = visit.to().page(&["security"]);
     let head = html! { th { "User" } th { "Mechanisms" } @if may_alter { th { span.unseen { "Action" } } } };
     let rows = html! {
         @for (user, credentials) in shown {
@@ -68,10 +69,10 @@ pub(super) fn deletion(visit: &Visit, user: &str, rights: Rights) -> Answer {
 }
 
 pub(super) async fn set(visit: &Visit) -> Answer {
-    let (user, password) = (visit.text("user").trim(), visit.text("password"));
-    let mechanism = ScramMechanism::from_name(visit.text("mechanism"));
-    let mechanism =
-        mechanism.ok_or_else(|| Refusal::mistake("Mechanism: choose one from the list."))?;
+    let user = visit.text("user").trim();
+    let password = visit.text("password");
+    let mechanism = ScramMechanism::from_name(visit.text("mechanism"))
+        .ok_or_else(|| Refusal::mistake("Mechanism: choose one from the list."))?;
     if user.is_empty() || password.is_empty() {
         return Err(Refusal::mistake("A user needs a name and a password."));
     }
@@ -81,9 +82,10 @@ pub(super) async fn set(visit: &Visit) -> Answer {
         |known: Vec<ScramCredentialInfo>| known.iter().any(|one| one.mechanism == mechanism);
     settle(|| async { credentials(visit, user).await.is_ok_and(has_it) }).await;
     let name = mechanism.name();
-    let result = match is_new {
-        true => format!("Added the user {user}, who logs in with {name}."),
-        false => format!("Set the password of {user} for {name}."),
+    let result = if is_new {
+        format!("Added the user {user}, who logs in with {name}.")
+    } else {
+        format!("Set the password of {user} for {name}.")
     };
     let config = format!("{name}=[password=…]");
     let command = visit.command("configs", &["--alter", "--user", user, "--add-config", &config]);

@@ -89,7 +89,8 @@ fn keys(
 }
 
 async fn figures(visit: &Visit, led: &[TopicPartition]) -> Figures {
-    let (admin, image) = (visit.admin(), visit.admin().cluster().metadata());
+    let admin = visit.admin();
+    let image = visit.admin().cluster().metadata();
     let (offsets, sizes, rates) =
         join3(offsets_in_time(admin, led), sizes(admin, &image, Some(led)), rates(admin, led))
             .await;
@@ -216,7 +217,8 @@ async fn add(visit: &Visit, topic: &Topic) -> Answer {
     let before = topic.metadata.partitions.len();
     settle(|| shows(visit, topic, move |now| now.partitions.len() > before)).await;
     // The tool takes a regular expression.
-    let (name, number) = (topic.name.replace('.', r"\."), total.to_string());
+    let name = topic.name.replace('.', r"\.");
+    let number = total.to_string();
     let command = visit.command("topics", &["--alter", "--topic", &name, "--partitions", &number]);
     visit.done(
         &visit.here(),

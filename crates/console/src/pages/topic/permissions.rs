@@ -14,9 +14,10 @@ use crate::visit::{Answer, Visit};
 
 pub(super) async fn show(visit: &Visit, topic: &Topic) -> Answer {
     let rights = Rights::on_cluster(visit.admin()).await?;
-    let entries = match rights.offers(AclOperation::Describe) {
-        true => entries(visit, &topic.name, rights).await?,
-        false => html! { p.soft { "The ACLs need Describe on the cluster." } },
+    let entries = if rights.offers(AclOperation::Describe) {
+        entries(visit, &topic.name, rights).await?
+    } else {
+        html! { p.soft { "The ACLs need Describe on the cluster." } }
     };
     let operations = ResourceType::Topic.operations().iter().copied();
     let own: Vec<String> = operations.filter(|one| topic.rights.grants(*one)).map(title).collect();

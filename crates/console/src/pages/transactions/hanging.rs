@@ -76,7 +76,8 @@ pub(super) async fn abort(visit: &Visit) -> Answer {
     within("WriteTxnMarkers", visit.admin().abort_transaction(&part.to_abort())).await?;
     settle(|| async { matches!(named(visit).await, Ok(None)) }).await;
     let key = &part.partition;
-    let (index, offset) = (key.partition.to_string(), part.start_offset.to_string());
+    let index = key.partition.to_string();
+    let offset = part.start_offset.to_string();
     let arguments: [&str; 7] =
         ["abort", "--topic", &key.topic, "--partition", &index, "--start-offset", &offset];
     let result = format!("Aborted the transaction that hung in {key} from offset {offset}.");

@@ -64,15 +64,16 @@ impl StreamsMember {
     /// Creates a member that has not joined yet. Fails unless the consumer has a `group.id`, uses
     /// `group.protocol=consumer` (so that it generates its member ID) and has no subscription.
     pub fn of(consumer: &Consumer) -> Result<Self, Error> {
-        let membership = consumer.membership.clone();
-        let membership = membership.filter(|own| own.protocol == GroupProtocol::Consumer);
+        let membership =
+            consumer.membership.clone().filter(|own| own.protocol == GroupProtocol::Consumer);
         let Some(membership) = membership.filter(|_| consumer.subscribed.is_none()) else {
             let detail = "a streams group needs a consumer with a group.id and group.protocol=consumer, without a \
                           subscription";
             return Err(misuse(detail.to_owned()));
         };
         membership.commit_only_as_member();
-        let (cluster, config) = (consumer.cluster.clone(), consumer.config.clone());
+        let cluster = consumer.cluster.clone();
+        let config = consumer.config.clone();
         Ok(Self { sender: Sender { cluster, config, membership }, joined: None, has_joined: false })
     }
 
@@ -168,7 +169,8 @@ impl Sender {
         &self,
         request: &StreamsGroupHeartbeatRequest,
     ) -> Result<StreamsGroupHeartbeatResponse, Error> {
-        let (target, build) = (self.membership.target(), |_| request.clone());
+        let target = self.membership.target();
+        let build = |_| request.clone();
         let versions = <StreamsGroupHeartbeatRequest as Message>::VERSIONS;
         let (response, _) = self.cluster.attempt(&target, &versions, &build, None).await?;
         ApiError::check(response.error_code, response.error_message.clone())?;

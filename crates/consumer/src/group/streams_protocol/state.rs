@@ -82,8 +82,11 @@ impl MemberState {
         consumer: &ConsumerConfig,
         offsets: TaskOffsets,
     ) -> Self {
-        let tags = member.client_tags.into_iter();
-        let tags = tags.map(|(key, value)| KeyValue { key, value, ..KeyValue::default() });
+        let tags = member.client_tags.into_iter().map(|(key, value)| KeyValue {
+            key,
+            value,
+            ..KeyValue::default()
+        });
         let endpoint = |(host, port)| Endpoint { host, port, ..Endpoint::default() };
         let timeout = consumer.poll_interval_max.as_millis();
         let joining = StreamsGroupHeartbeatRequest {
@@ -175,8 +178,11 @@ impl MemberState {
         if let Some(endpoints) = response.partitions_by_user_endpoint {
             self.endpoints = endpoints;
         }
-        let statuses = response.status.into_iter().flatten();
-        let statuses = statuses.map(|one| (StreamsStatus::of(one.status_code), one.status_detail));
+        let statuses = response
+            .status
+            .into_iter()
+            .flatten()
+            .map(|one| (StreamsStatus::of(one.status_code), one.status_detail));
         let duration = |ms: i32| Duration::from_millis(u64::try_from(ms).unwrap_or(0));
         StreamsGroupView {
             metadata: GroupMetadata { generation: self.epoch, ..metadata },
@@ -246,7 +252,8 @@ mod tests {
                 format!("{:?}", ids.into_iter().flat_map(|ids| ids.partitions).collect::<Vec<_>>())
             })
         };
-        let (active, standby) = (shown(request.active_tasks), shown(request.standby_tasks));
+        let active = shown(request.active_tasks);
+        let standby = shown(request.standby_tasks);
         let topology = request.topology.map_or("", |_| " topology");
         let offsets = request.task_offsets.map_or("", |_| " offsets");
         format!("{} {active} {standby}{topology}{offsets}", request.member_epoch)
@@ -255,7 +262,8 @@ mod tests {
     /// Responds with an epoch and, optionally, the partitions of the active and standby tasks.
     fn answer(member: &mut MemberState, epoch: i32, tasks: Option<[&[i32]; 2]>) -> StreamsTasks {
         let ids = |partitions: &[i32]| {
-            let (subtopology_id, partitions) = ("0".to_owned(), partitions.to_vec());
+            let subtopology_id = "0".to_owned();
+            let partitions = partitions.to_vec();
             vec![AssignedIds { subtopology_id, partitions, ..AssignedIds::default() }]
         };
         let response = StreamsGroupHeartbeatResponse {

@@ -53,7 +53,8 @@ fn poll(sessions: &mut Sessions, pairs: &[(i32, i32)], now: Instant) -> String {
 
 #[test]
 fn acknowledgements_of_a_poll_go_with_the_fetch_where_they_can() {
-    let (mut sessions, now) = (sessions(AcquireMode::BatchOptimized), Instant::now());
+    let mut sessions = sessions(AcquireMode::BatchOptimized);
+    let now = Instant::now();
     assert_eq!(poll(&mut sessions, &[(1, 0), (1, 1)], now), "1@0 wait=500 +0 +1");
     sessions.queue(decided(0, 5, Accept, Cause::Poll));
     sessions.queue(decided(0, 4, Release, Cause::Unreadable));
@@ -68,7 +69,8 @@ fn acknowledgements_of_a_poll_go_with_the_fetch_where_they_can() {
 
 #[test]
 fn two_decisions_on_one_offset_go_in_two_requests() {
-    let (mut sessions, now) = (sessions(AcquireMode::BatchOptimized), Instant::now());
+    let mut sessions = sessions(AcquireMode::BatchOptimized);
+    let now = Instant::now();
     poll(&mut sessions, &[(1, 0)], now);
     sessions.queue(decided(0, 5, Release, Cause::Poll));
     sessions.queue(decided(0, 5, Accept, Cause::Poll));
@@ -78,7 +80,8 @@ fn two_decisions_on_one_offset_go_in_two_requests() {
 
 #[test]
 fn lost_session_fails_its_acknowledgements_and_is_opened_after_a_backoff() {
-    let (mut sessions, now) = (sessions(AcquireMode::BatchOptimized), Instant::now());
+    let mut sessions = sessions(AcquireMode::BatchOptimized);
+    let now = Instant::now();
     poll(&mut sessions, &[(1, 0)], now);
     sessions.queue(decided(0, 1, Accept, Cause::Commit));
     assert_eq!(sessions.acknowledgements().len(), 1);
@@ -96,14 +99,16 @@ fn lost_session_fails_its_acknowledgements_and_is_opened_after_a_backoff() {
 
 #[test]
 fn record_limit_asks_brokers_in_turn_and_waits_once_all_are_empty() {
-    let (mut sessions, now) = (sessions(AcquireMode::RecordLimit), Instant::now());
+    let mut sessions = sessions(AcquireMode::RecordLimit);
+    let now = Instant::now();
     let polls = [(); 4].map(|()| poll(&mut sessions, &[(1, 0), (2, 1)], now));
     assert_eq!(polls, ["1@0 wait=0 +0", "2@0 wait=0 +1", "1@1 wait=250", "2@1 wait=250"]);
 }
 
 #[test]
 fn close_sends_what_is_queued_and_then_the_final_epoch() {
-    let (mut sessions, now) = (sessions(AcquireMode::BatchOptimized), Instant::now());
+    let mut sessions = sessions(AcquireMode::BatchOptimized);
+    let now = Instant::now();
     poll(&mut sessions, &[(1, 0)], now);
     sessions.queue(decided(0, 4, Release, Cause::Unreadable));
     sessions.close();

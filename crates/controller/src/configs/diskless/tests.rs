@@ -55,7 +55,8 @@ fn replace(lab: &mut Lab, values: &[(&str, &str)]) -> String {
 
 #[test]
 fn keys_need_a_store_on_every_node() {
-    let (mut without, mut mixed) = (Lab::with_brokers(&[1]), Lab::with_store(&[1], true));
+    let mut without = Lab::with_brokers(&[1]);
+    let mut mixed = Lab::with_store(&[1], true);
     assert_eq!(create(&mut mixed, "t", 1, &[ON, SNAPSHOTS]), "");
     mixed.marks.clear();
     mixed.add_brokers(&[2]);

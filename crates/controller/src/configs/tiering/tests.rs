@@ -80,7 +80,8 @@ fn tiering_ends_only_with_its_remote_segments() {
 #[test]
 fn broker_without_tiering_keeps_topics_from_being_tiered() {
     let mut lab = lab(SYSTEM);
-    let (group_keys, tiering) = (OWN_GROUP_KEYS_MARK.0, TIERING_MARK.0);
+    let group_keys = OWN_GROUP_KEYS_MARK.0;
+    let tiering = TIERING_MARK.0;
     for (id, marks) in [(2, vec![group_keys, tiering]), (3, vec![group_keys])] {
         assert_eq!(refusal(&lab, "", ON), "");
         let mut record = broker_record(id, None, false);
@@ -95,7 +96,8 @@ fn broker_without_tiering_keeps_topics_from_being_tiered() {
 
 #[test]
 fn tables_need_a_store() {
-    let (raw, without) = ("ottla.iceberg.mode=raw", lab(""));
+    let raw = "ottla.iceberg.mode=raw";
+    let without = lab("");
     assert!(refusal(&without, "", raw).contains("Set ottla.remote.storage.url"));
     assert_eq!(refusal(&without, raw, "ottla.iceberg.mode=off"), "");
     assert_eq!(refusal(&lab("ottla.remote.storage.url=file:///a"), "", raw), "");
@@ -104,7 +106,8 @@ fn tables_need_a_store() {
 #[test]
 fn limits_of_brokers_fit_each_other() {
     let check = |file: &str, set: &str| {
-        let (file, set) = (values(file), values(set));
+        let file = values(file);
+        let set = values(set);
         let now = Layers { broker: None, cluster: None, file: &file };
         check_broker(now, Layers { cluster: Some(&set), ..now })
     };

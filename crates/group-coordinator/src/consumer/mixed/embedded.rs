@@ -75,8 +75,10 @@ pub(in crate::consumer) fn partitions_of(
     assignment: &ConsumerProtocolAssignment,
     metadata: &Metadata,
 ) -> Assignment {
-    let topics = assignment.assigned_partitions.iter().filter(|topic| !topic.partitions.is_empty());
-    let topics: BTreeMap<Uuid, _> = topics
+    let topics: BTreeMap<Uuid, _> = assignment
+        .assigned_partitions
+        .iter()
+        .filter(|topic| !topic.partitions.is_empty())
         .filter_map(|topic| {
             Some((metadata.id_of(&topic.topic)?, topic.partitions.iter().copied().collect()))
         })

@@ -191,9 +191,10 @@ impl ConsumerGroup {
                 known
             }
         };
-        match member.uses_classic_protocol() {
-            true => Ok(Arc::clone(member)),
-            false => Err(ErrorCode::UnknownMemberId),
+        if member.uses_classic_protocol() {
+            Ok(Arc::clone(member))
+        } else {
+            Err(ErrorCode::UnknownMemberId)
         }
     }
 }
@@ -236,12 +237,13 @@ impl Draft<'_> {
             self.reconcile(member_id, change.has_changed, Some(&claimed))
                 .map_err(|refusal| refusal.code)?
         };
-        let (session, sync) =
-            (self.after(request.session_timeout_ms), self.after(request.rebalance_timeout_ms));
+        let session = self.after(request.session_timeout_ms);
+        let sync = self.after(request.rebalance_timeout_ms);
         self.group.soft.set(member_id, |timers| {
             timers.session = Some(session);
             timers.sync = Some(sync);
-            (timers.join, timers.revocation) = (None, None);
+            timers.join = None;
+            timers.revocation = None;
         });
         Ok((member, downgrades))
     }
@@ -312,12 +314,14 @@ fn update(
     member.client_id.clone_from(&caller.client_id);
     member.client_host.clone_from(&caller.client_host);
     let mut names = BTreeSet::new();
-    let protocols = request.protocols.iter().filter(|protocol| names.insert(&protocol.name));
-    let protocols = protocols.map(|protocol| ClassicProtocol {
-        name: protocol.name.clone(),
-        metadata: crate::classic::detached(&protocol.metadata),
-        ..ClassicProtocol::default()
-    });
+    let protocols =
+        request.protocols.iter().filter(|protocol| names.insert(&protocol.name)).map(|protocol| {
+            ClassicProtocol {
+                name: protocol.name.clone(),
+                metadata: crate::classic::detached(&protocol.metadata),
+                ..ClassicProtocol::default()
+            }
+        });
     member.classic = Some(ClassicMemberMetadata {
         session_timeout_ms: request.session_timeout_ms,
         supported_protocols: protocols.collect(),

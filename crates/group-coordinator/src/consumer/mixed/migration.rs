@@ -67,10 +67,15 @@ impl GroupCoordinator {
     /// Returns the metadata hash for the classic assignment. If the leader was unaware of new
     /// partitions, returns a hash that matches no metadata, which forces a new assignment.
     fn assigned_topics_hash(&self, group: &ConsumerGroup, members: &[(Member, Assignment)]) -> i64 {
-        let (metadata, topics) = (self.metadata(), group.subscribed_topics());
+        let metadata = self.metadata();
+        let topics = group.subscribed_topics();
         let is_whole = topics.iter().filter_map(|topic| metadata.id_of(topic)).all(|topic| {
-            let assigned = members.iter().filter_map(|(_, target)| target.get(&topic));
-            let assigned: BTreeSet<i32> = assigned.flatten().copied().collect();
+            let assigned: BTreeSet<i32> = members
+                .iter()
+                .filter_map(|(_, target)| target.get(&topic))
+                .flatten()
+                .copied()
+                .collect();
             (0..metadata.partition_count(topic)).all(|partition| assigned.contains(&partition))
         });
         if is_whole { metadata.hash_of(&topics) } else { 0 }
@@ -205,9 +210,10 @@ impl Draft<'_> {
             let metadata = classic.metadata_of(&member.id);
             // Members keep their partitions until they rejoin, in case the group is upgraded again
             // in the meantime.
-            let partitions = match must_rebalance {
-                true => member.owned_by_topic(),
-                false => Assignment::clone(&self.group.target_of(&member.id)),
+            let partitions = if must_rebalance {
+                member.owned_by_topic()
+            } else {
+                Assignment::clone(&self.group.target_of(&member.id))
             };
             let topics = partitions.iter().map(|(topic, partitions)| (*topic, partitions.iter()));
             // A member with unreadable metadata gets an empty assignment.

@@ -68,7 +68,8 @@ fn commits_and_fetches_are_checked_by_member_epoch() {
 #[test]
 fn older_epoch_is_valid_for_partitions_of_that_epoch() {
     let mut harness = harness();
-    let (mut one, mut two) = (Consumer::new("one", &["a"]), Consumer::new("two", &["a"]));
+    let mut one = Consumer::new("one", &["a"]);
+    let mut two = Consumer::new("two", &["a"]);
     harness.join(&mut one);
     harness.pass(1_000);
     harness.join(&mut two);

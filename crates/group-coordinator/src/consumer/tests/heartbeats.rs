@@ -130,7 +130,8 @@ fn member_joins_stays_and_leaves() {
 #[test]
 fn partitions_are_assigned_only_after_revocation() {
     let mut harness = harness();
-    let (mut one, mut two) = (Consumer::new("one", &["a"]), Consumer::new("two", &["a"]));
+    let mut one = Consumer::new("one", &["a"]);
+    let mut two = Consumer::new("two", &["a"]);
     harness.join(&mut one);
     harness.pass(1_000);
     harness.join(&mut two);
@@ -154,7 +155,8 @@ fn partitions_are_assigned_only_after_revocation() {
 #[test]
 fn heartbeat_interval_is_shorter_until_the_group_is_stable() {
     let mut harness = harness();
-    let (mut one, mut two) = (Consumer::new("one", &["a"]), Consumer::new("two", &["a"]));
+    let mut one = Consumer::new("one", &["a"]);
+    let mut two = Consumer::new("two", &["a"]);
     harness.join(&mut one);
     harness.pass(1_000);
     let waits = harness.consumer_heartbeat(two.full());
@@ -205,7 +207,8 @@ fn wrong_member_epochs_are_fenced() {
 #[test]
 fn member_is_removed_when_its_session_expires() {
     let mut harness = harness();
-    let (mut one, mut two) = (Consumer::new("one", &["a"]), Consumer::new("two", &["a"]));
+    let mut one = Consumer::new("one", &["a"]);
+    let mut two = Consumer::new("two", &["a"]);
     harness.join(&mut one);
     harness.pass(1_000);
     harness.join(&mut two);
@@ -227,7 +230,8 @@ fn member_is_removed_when_its_session_expires() {
 #[test]
 fn member_that_does_not_revoke_in_time_is_fenced() {
     let mut harness = harness();
-    let (mut one, mut two) = (Consumer::new("one", &["a"]), Consumer::new("two", &["a"]));
+    let mut one = Consumer::new("one", &["a"]);
+    let mut two = Consumer::new("two", &["a"]);
     harness.join(&mut one);
     harness.pass(1_000);
     harness.join(&mut two);
@@ -281,7 +285,8 @@ fn created_deleted_and_larger_topics_are_reassigned() {
 #[test]
 fn preferred_assignor_of_the_members_is_used() {
     let mut harness = harness();
-    let (mut one, mut two) = (Consumer::new("one", &["a", "b"]), Consumer::new("two", &["a", "b"]));
+    let mut one = Consumer::new("one", &["a", "b"]);
+    let mut two = Consumer::new("two", &["a", "b"]);
     for member in [&mut one, &mut two] {
         member.assignor = Some("range".to_owned());
         harness.join(member);
@@ -295,7 +300,8 @@ fn preferred_assignor_of_the_members_is_used() {
 #[test]
 fn assignment_interval_delays_the_next_assignment() {
     let mut harness = harness();
-    let (mut one, mut two) = (Consumer::new("one", &["a"]), Consumer::new("two", &["a"]));
+    let mut one = Consumer::new("one", &["a"]);
+    let mut two = Consumer::new("two", &["a"]);
     harness.join(&mut one);
     harness.join(&mut two);
     assert_eq!(harness.describe().group_state, "Assigning");

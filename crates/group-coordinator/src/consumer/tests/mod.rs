@@ -75,8 +75,13 @@ impl Consumer {
         let topics = assignment.topic_partitions.iter();
         self.owned = topics
             .map(|topic| {
-                let name = topic.topic_id.as_bytes().iter().take_while(|byte| **byte != 0);
-                let name = name.map(|byte| char::from(*byte)).collect();
+                let name = topic
+                    .topic_id
+                    .as_bytes()
+                    .iter()
+                    .take_while(|byte| **byte != 0)
+                    .map(|byte| char::from(*byte))
+                    .collect();
                 (name, topic.partitions.clone())
             })
             .collect();

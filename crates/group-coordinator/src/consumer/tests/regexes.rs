@@ -58,7 +58,8 @@ fn invalid_expression_is_refused() {
 #[test]
 fn expression_is_dropped_with_its_last_subscriber() {
     let mut harness = harness();
-    let (mut one, mut two) = (matching("one", "a"), matching("two", "a"));
+    let mut one = matching("one", "a");
+    let mut two = matching("two", "a");
     harness.join(&mut one);
     harness.join(&mut two);
     harness.settle(&mut [&mut one, &mut two]);

@@ -19,11 +19,13 @@ fn at(consumer: &Consumer, epoch: i32) -> ConsumerGroupHeartbeatRequest {
 #[test]
 fn static_member_returns_under_another_member_id() {
     let mut harness = harness();
-    let (mut first, mut other) = (static_consumer("first"), Consumer::new("other", &["a"]));
+    let mut first = static_consumer("first");
+    let mut other = Consumer::new("other", &["a"]);
     harness.join(&mut first);
     harness.join(&mut other);
     harness.settle(&mut [&mut first, &mut other]);
-    let (owned, epoch) = (first.owns("a"), harness.describe().group_epoch);
+    let owned = first.owns("a");
+    let epoch = harness.describe().group_epoch;
     assert_eq!(harness.consumer_heartbeat(at(&first, -2)).member_epoch, -2);
     harness.check_reload();
     harness.pass(20_000);

@@ -60,7 +60,8 @@ impl Member {
 
     /// Clears the current assignment when its tombstone is applied.
     pub(super) fn forget_assignment(&mut self) {
-        (self.epoch, self.previous_epoch) = (LEAVE, LEAVE);
+        self.epoch = LEAVE;
+        self.previous_epoch = LEAVE;
         self.assigned = Arc::default();
     }
 

@@ -66,7 +66,8 @@ impl Cluster {
         let mut config = Config { transaction_version: version, ..Config::default() };
         let forgets_ids = dice.one_in(4);
         if forgets_ids {
-            (config.id_expiration_ms, config.expiry_interval_ms) = (15_000, 5_000);
+            config.id_expiration_ms = 15_000;
+            config.expiry_interval_ms = 5_000;
         }
         let mut coordinator = CoordinatorHarness::new(config);
         for id in (0..IDS).filter(|_| dice.one_in(4)) {
@@ -202,7 +203,8 @@ impl Cluster {
             target @ 1..=GROUPS => self.groups[target - 1].harness.crash = Some(crash),
             target => {
                 self.leaders += 1;
-                let (kept, restarts) = (self.dice.below(4) as i64, self.dice.one_in(2));
+                let kept = self.dice.below(4) as i64;
+                let restarts = self.dice.one_in(2);
                 // Batches that were verified but not yet appended are lost with the broker.
                 let partition = target - 1 - GROUPS;
                 self.batches.retain(|batch| {

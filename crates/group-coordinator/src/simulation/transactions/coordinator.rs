@@ -106,7 +106,8 @@ impl CoordinatorHarness {
     /// epoch.
     pub(super) fn take_markers(&mut self) -> Vec<Markers> {
         if self.term != self.epoch() {
-            (self.term, self.handed_out) = (self.epoch(), 0);
+            self.term = self.epoch();
+            self.handed_out = 0;
         }
         let end = self.committed_end() as i64;
         let markers = self.machine().markers(self.handed_out, end);

@@ -27,7 +27,8 @@ impl Cluster {
         if target >= GROUPS && self.dice.one_in(4) {
             return self.write_without_asking(claimed, target - GROUPS);
         }
-        let (producer, partitions) = (named(id, claimed), partition(target));
+        let producer = named(id, claimed);
+        let partitions = partition(target);
         let client_version = if self.version >= 2 { 2 } else { 0 };
         let before = self.coordinator.log.len();
         let crashes = self.coordinator.crashes;

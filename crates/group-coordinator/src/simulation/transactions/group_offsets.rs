@@ -135,9 +135,12 @@ impl GroupOffsets {
 
     /// Checks that each committed offset is that of the last committed transaction.
     fn check_offsets(&self) {
-        let committed = self.harness.machine().committed_offsets();
-        let committed: BTreeMap<u64, Tag> =
-            committed.map(|each| (each.partition as u64, each.offset as Tag)).collect();
+        let committed: BTreeMap<u64, Tag> = self
+            .harness
+            .machine()
+            .committed_offsets()
+            .map(|each| (each.partition as u64, each.offset as Tag))
+            .collect();
         assert_eq!(committed, self.account.latest);
     }
 

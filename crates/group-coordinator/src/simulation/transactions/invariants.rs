@@ -78,7 +78,8 @@ impl Cluster {
         read: &[BTreeSet<u64>],
         there: &[BTreeSet<u64>],
     ) {
-        let (mut committed, mut aborted) = (Vec::new(), Vec::new());
+        let mut committed = Vec::new();
+        let mut aborted = Vec::new();
         for group in 0..GROUPS {
             let account = self.groups[group].account();
             if account.committed.contains(&tag) {

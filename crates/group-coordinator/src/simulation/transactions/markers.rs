@@ -46,14 +46,13 @@ impl Cluster {
             return true;
         }
         let is_repeated = faults && self.dice.one_in(8);
-        let marker = match is_repeated {
-            true => {
-                let later = self.coordinator.now + self.dice.below(20_000) as Millis;
-                let marker = self.markers[at].clone();
-                self.markers[at].repeated_at = Some(later);
-                marker
-            }
-            false => self.markers.swap_remove(at),
+        let marker = if is_repeated {
+            let later = self.coordinator.now + self.dice.below(20_000) as Millis;
+            let marker = self.markers[at].clone();
+            self.markers[at].repeated_at = Some(later);
+            marker
+        } else {
+            self.markers.swap_remove(at)
         };
         let is_ours = marker.coordinator_epoch == coordinator_epoch;
         // Before KIP-890, only a newer coordinator epoch distinguishes a late marker from the next

@@ -221,7 +221,8 @@ impl PartitionLog {
             Isolation::HighWatermark => self.log.high_watermark(),
             Isolation::TransactionCommitted => self.log.last_stable_offset(),
         };
-        let (mut found, mut next) = (Vec::new(), self.log.log_start_offset());
+        let mut found = Vec::new();
+        let mut next = self.log.log_start_offset();
         while next < end {
             let options = ReadOptions {
                 start_offset: next,

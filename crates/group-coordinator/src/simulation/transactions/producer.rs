@@ -112,7 +112,8 @@ impl Producer {
         if self.producer != Some(producer) {
             self.senders.clear();
         }
-        (self.producer, self.expected) = (Some(producer), None);
+        self.producer = Some(producer);
+        self.expected = None;
     }
 
     /// Returns a partition that has an unacknowledged batch, if any.

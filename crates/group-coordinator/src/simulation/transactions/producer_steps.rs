@@ -163,7 +163,8 @@ impl Cluster {
             }
             guard = self.groups[group].verify(producer);
         } else if guard.is_some() {
-            let (producer, partitions) = (named(id, producer), partition(group));
+            let producer = named(id, producer);
+            let partitions = partition(group);
             match self.ask(Body::VerifyPartitions { producer, partitions }, faults) {
                 Some(Response::Verified(codes)) => match single(&codes) {
                     ErrorCode::None => {}
@@ -205,7 +206,8 @@ impl Cluster {
             }
             false => sender.unacknowledged[0],
         };
-        let (id, life) = (own.id, own.life);
+        let id = own.id;
+        let life = own.life;
         self.batches.push(InFlightBatch { index, life, id, partition, sent, verification: None });
     }
 
@@ -231,7 +233,8 @@ impl Cluster {
                     // The last batches may or may not have arrived, so the producer bumps its epoch
                     // (KIP-360).
                     own.senders.clear();
-                    (own.producer, own.expected) = (None, Some(producer));
+                    own.producer = None;
+                    own.expected = Some(producer);
                 }
             }
             Some(Response::Producer(Err(code))) => self.failed(index, code),
@@ -250,12 +253,14 @@ impl Cluster {
             | ErrorCode::TransactionAbortable => {
                 self.fenced += 1;
                 let own = &self.producers[index];
-                let (before, is_fenced) = (own.producer, self.superseded.contains(&own.life));
+                let before = own.producer;
+                let is_fenced = self.superseded.contains(&own.life);
                 let goes_on = self.dice.one_in(if is_fenced { 4 } else { 2 });
                 self.restart(index);
                 if goes_on {
                     let own = &mut self.producers[index];
-                    (own.expected, own.is_fenced) = (before, is_fenced);
+                    own.expected = before;
+                    own.is_fenced = is_fenced;
                 }
             }
             other => panic!("unexpected response {other:?}"),

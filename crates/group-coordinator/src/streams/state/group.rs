@@ -174,7 +174,8 @@ impl StreamsGroup {
             tasks.into_iter().map(|task| (task.subtopology.to_string(), task.partition)).collect()
         };
         let members = self.members.iter().map(|(id, member)| {
-            let (assigned, revoking) = (&member.assigned, &member.revoking);
+            let assigned = &member.assigned;
+            let revoking = &member.revoking;
             let holding = Holding {
                 process_id: &member.process_id,
                 active: names(assigned.active.keys().chain(revoking.active.keys()).collect()),

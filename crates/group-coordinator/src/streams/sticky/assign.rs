@@ -87,8 +87,8 @@ impl<'a> Sharing<'a> {
             members.push(Member { id: member.id, process, count: 0, tasks: Tasks::default() });
         }
         for process in &mut processes {
-            let own = process.members.iter().map(|index| (ordered[*index].id, *index));
-            let mut own: Vec<(&str, usize)> = own.collect();
+            let mut own: Vec<(&str, usize)> =
+                process.members.iter().map(|index| (ordered[*index].id, *index)).collect();
             sort_as_hash_map(&mut own, |(id, _)| id);
             process.members = own.into_iter().map(|(_, index)| index).collect();
         }

@@ -35,7 +35,9 @@ fn assignments_equal_those_of_kafka() {
     assert!(cases.len() > 100);
     for case in cases {
         let mut standby_replicas = 0;
-        let (mut subtopologies, mut members, mut expected) = (Vec::new(), Vec::new(), Vec::new());
+        let mut subtopologies = Vec::new();
+        let mut members = Vec::new();
+        let mut expected = Vec::new();
         for line in case.lines() {
             let words: Vec<&str> = line.split(' ').collect();
             match *words {
@@ -49,7 +51,8 @@ fn assignments_equal_those_of_kafka() {
                         let (name, offset) = item.split_once('=').expect("an offset");
                         (task(name), offset.parse().expect("a number"))
                     });
-                    let (active, standby) = (tasks(active), tasks(standby));
+                    let active = tasks(active);
+                    let standby = tasks(standby);
                     let offsets = offsets.collect();
                     members.push(Member { id, process_id, active, standby, offsets });
                 }

@@ -69,7 +69,8 @@ fn conversation_equals_that_with_kafka() {
     let text = include_str!("../../../../../tests/golden/streams-groups/conversation.txt");
     let mut harness = harness();
     harness.set_topics(&[]);
-    let (mut written, mut expected) = (0, Vec::new());
+    let mut written = 0;
+    let mut expected = Vec::new();
     let mut answer = None;
     for (number, line) in text.lines().chain(["topics "]).enumerate() {
         let (kind, rest) = line.split_once(' ').expect("a kind");
@@ -82,9 +83,11 @@ fn conversation_equals_that_with_kafka() {
                     "before line {number}"
                 );
                 written = harness.log.len();
-                let topics = rest.split(',').filter_map(|topic| topic.split_once('='));
-                let topics: Vec<(&str, i32)> =
-                    topics.map(|(name, count)| (name, count.parse().expect("a number"))).collect();
+                let topics: Vec<(&str, i32)> = rest
+                    .split(',')
+                    .filter_map(|topic| topic.split_once('='))
+                    .map(|(name, count)| (name, count.parse().expect("a number")))
+                    .collect();
                 harness.set_topics(&topics);
             }
             "ask" => {

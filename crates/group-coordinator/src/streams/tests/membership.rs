@@ -5,7 +5,8 @@ use super::*;
 #[test]
 fn active_tasks_move_only_when_they_were_given_up() {
     let mut harness = harness();
-    let (mut one, mut two) = (Thread::new("one", "p1"), Thread::new("two", "p2"));
+    let mut one = Thread::new("one", "p1");
+    let mut two = Thread::new("two", "p2");
     harness.settle_threads(&mut [&mut one]);
     assert_eq!(one.active.len(), 8);
     harness.beat(&mut two);
@@ -24,7 +25,8 @@ fn active_tasks_move_only_when_they_were_given_up() {
 #[test]
 fn members_that_keep_tasks_too_long_are_removed() {
     let mut harness = harness();
-    let (mut one, mut two) = (Thread::new("one", "p1"), Thread::new("two", "p2"));
+    let mut one = Thread::new("one", "p1");
+    let mut two = Thread::new("two", "p2");
     harness.settle_threads(&mut [&mut one]);
     harness.beat(&mut two);
     for _ in 0..=REBALANCE_MS / 10_000 {
@@ -82,7 +84,8 @@ fn static_members_return_to_their_tasks() {
 fn the_first_assignment_waits_for_more_members() {
     let mut harness = Harness::new(Config::default());
     harness.set_topics(&TOPICS);
-    let (mut one, mut two) = (Thread::new("one", "p1"), Thread::new("two", "p2"));
+    let mut one = Thread::new("one", "p1");
+    let mut two = Thread::new("two", "p2");
     assert_eq!((harness.beat(&mut one), one.active.len()), (vec![5], 0));
     harness.pass(2_999);
     assert_eq!((harness.beat(&mut two), two.active.len()), (vec![5], 0));
@@ -95,7 +98,8 @@ fn the_first_assignment_waits_for_more_members() {
 #[test]
 fn an_application_shuts_down_together() {
     let mut harness = harness();
-    let (mut one, mut two) = (Thread::new("one", "p1"), Thread::new("two", "p2"));
+    let mut one = Thread::new("one", "p1");
+    let mut two = Thread::new("two", "p2");
     harness.settle_threads(&mut [&mut one, &mut two]);
     one.epoch = -1;
     let request = StreamsGroupHeartbeatRequest { shutdown_application: true, ..one.short() };
@@ -111,7 +115,8 @@ fn an_application_shuts_down_together() {
 #[test]
 fn lost_responses_cost_no_tasks() {
     let mut harness = harness();
-    let (mut one, mut two) = (Thread::new("one", "p1"), Thread::new("two", "p2"));
+    let mut one = Thread::new("one", "p1");
+    let mut two = Thread::new("two", "p2");
     harness.settle_threads(&mut [&mut one]);
     harness.beat(&mut two);
     // Each thread misses the response that changes its tasks.

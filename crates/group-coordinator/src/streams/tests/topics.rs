@@ -56,7 +56,8 @@ fn members_share_one_topology() {
     assert_eq!(statuses(&stale), [(0, detail)]);
     let mut request = Thread::new("third", "p").joining();
     let topology = request.topology.as_mut().expect("a topology");
-    (topology.epoch, topology.subtopologies) = (3, vec![Subtopology::default()]);
+    topology.epoch = 3;
+    topology.subtopologies = vec![Subtopology::default()];
     let refused = harness.refused_heartbeat(request);
     let message = "Topology updates are not supported yet.".to_owned();
     assert_eq!(refused, (ErrorCode::InvalidRequest, message));

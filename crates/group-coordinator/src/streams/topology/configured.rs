@@ -186,12 +186,14 @@ fn missing_topics(
     subtopologies: &BTreeMap<String, ConfiguredSubtopology>,
     metadata: &Metadata,
 ) -> Result<Vec<CreatableTopic>, Problem> {
-    let internal = subtopologies.values().flat_map(|subtopology| {
-        let described = &subtopology.described;
-        described.repartition_source_topics.iter().chain(&described.state_changelog_topics)
-    });
-    let internal: BTreeMap<&str, &DescribedTopic> =
-        internal.map(|topic| (topic.name.as_str(), topic)).collect();
+    let internal: BTreeMap<&str, &DescribedTopic> = subtopologies
+        .values()
+        .flat_map(|subtopology| {
+            let described = &subtopology.described;
+            described.repartition_source_topics.iter().chain(&described.state_changelog_topics)
+        })
+        .map(|topic| (topic.name.as_str(), topic))
+        .collect();
     let mut missing = Vec::new();
     for (name, topic) in &internal {
         match metadata.partition_count_of(name) {

@@ -66,7 +66,8 @@ impl<'a> PartitionCounts<'a> {
         // Iterate, because a subtopology may itself read repartition topics whose counts must be
         // computed first.
         loop {
-            let (mut has_progressed, mut is_complete) = (false, true);
+            let mut has_progressed = false;
+            let mut is_complete = true;
             for subtopology in &topology.subtopologies {
                 for sink in &subtopology.repartition_sink_topics {
                     if counts.contains_key(sink) {
@@ -105,8 +106,10 @@ impl<'a> PartitionCounts<'a> {
         subtopology: &Subtopology,
         counts: &BTreeMap<String, i32>,
     ) -> Option<i32> {
-        let repartitioned = subtopology.repartition_source_topics.iter();
-        let repartitioned = repartitioned.filter_map(|topic| counts.get(&topic.name).copied());
+        let repartitioned = subtopology
+            .repartition_source_topics
+            .iter()
+            .filter_map(|topic| counts.get(&topic.name).copied());
         let topics = subtopology.source_topics.iter();
         repartitioned
             .chain(topics.filter_map(|topic| self.metadata.partition_count_of(topic)))

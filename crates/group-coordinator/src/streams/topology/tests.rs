@@ -89,7 +89,8 @@ fn printed(metadata: &Metadata, topology: &Topology) -> Vec<String> {
             };
         let configs: Vec<String> = topic.configs.iter().map(config).collect();
         let configs = if configs.is_empty() { "-".to_owned() } else { configs.join(",") };
-        let (name, partitions) = (&topic.name, topic.num_partitions);
+        let name = &topic.name;
+        let partitions = topic.num_partitions;
         lines.push(format!("create {name} {partitions} {} {configs}", topic.replication_factor));
     }
     lines

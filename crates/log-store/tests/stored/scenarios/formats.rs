@@ -17,11 +17,13 @@ async fn fingerprint(world: &World, key: &str) -> (usize, u32) {
 #[tokio::test(start_paused = true)]
 async fn manifests_entries_and_fences_keep_their_bytes() {
     let world = World::new(1, &[Kind::Plain], 1000);
-    let (first, second) = (broker(&world, 1), broker(&world, 2));
+    let first = broker(&world, 1);
+    let second = broker(&world, 2);
     let _former = take_over(&first, 0, 3).await;
     journal_one(&first, 0).await;
     let _leader = take_over(&second, 0, 4).await;
-    let (manifests, journal) = (world.keys("/manifest-"), world.keys("wal/1/1/0"));
+    let manifests = world.keys("/manifest-");
+    let journal = world.keys("wal/1/1/0");
     let mut found = Vec::new();
     for key in manifests.iter().chain(&journal) {
         found.push(fingerprint(&world, key).await);

@@ -79,11 +79,13 @@ async fn the_records_of_a_partition_without_a_leader_move_out_of_the_journal() {
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_slept_through_the_life_of_its_fence_acknowledges_nothing() {
     let world = World::new(1, &[Kind::Plain], 1000);
-    let (first, second) = (broker(&world, 1), broker(&world, 2));
+    let first = broker(&world, 1);
+    let second = broker(&world, 2);
     let (mut former, handle) = take_over(&first, 0, 0).await;
     let _leader = take_over(&second, 0, 1).await;
     pass(25 * HOUR).await;
-    let (topics, brokers) = ([(partition(0).topic_id, true)].into(), [(2, 2)].into());
+    let topics = [(partition(0).topic_id, true)].into();
+    let brokers = [(2, 2)].into();
     world.log_store().sweep(&View { offset: 10, topics, brokers }, SWEEP_GRACE).await.unwrap();
     assert_eq!(world.keys("wal/1/"), [""; 0]);
     journal_one(&first, 0).await;

@@ -23,7 +23,8 @@ async fn an_unchanged_log_costs_no_request() {
 async fn many_small_snapshots_leave_few_pieces_and_copy_each_record_a_few_times() {
     let world = World::new(1, &[Kind::Plain], 8000);
     let node = broker(&world, 1);
-    let (mut leader, mut uploaded) = (lead(&node, 0), 0);
+    let mut leader = lead(&node, 0);
+    let mut uploaded = 0;
     for _ in 0..400 {
         produce(&node, 0, 0, 1);
         uploaded += leader.snapshot().await.unwrap().bytes;
@@ -75,7 +76,8 @@ async fn a_key_whose_tombstone_was_cleaned_between_two_snapshots_stays_deleted()
 #[tokio::test(start_paused = true)]
 async fn a_producer_whose_batches_have_expired_is_known_to_the_next_leader() {
     let world = World::new(1, &[Kind::Expiring], 300);
-    let (first, second) = (broker(&world, 1), broker(&world, 2));
+    let first = broker(&world, 1);
+    let second = broker(&world, 2);
     let (mut leader, _) = take_over(&first, 0, 0).await;
     first.produce(0, 2, &[(0, Some(0)), (0, Some(1))]);
     produce(&first, 0, 0, 40);
@@ -97,7 +99,8 @@ async fn a_producer_whose_batches_have_expired_is_known_to_the_next_leader() {
 #[tokio::test(start_paused = true)]
 async fn a_former_leader_stops_although_its_next_number_is_free_again() {
     let world = World::new(1, &[Kind::Plain], 1000);
-    let (first, second) = (broker(&world, 1), broker(&world, 2));
+    let first = broker(&world, 1);
+    let second = broker(&world, 2);
     let mut former = lead(&first, 0);
     former.snapshot().await.unwrap();
     for epoch in 1..4 {
@@ -111,7 +114,8 @@ async fn a_former_leader_stops_although_its_next_number_is_free_again() {
 #[tokio::test(start_paused = true)]
 async fn the_log_of_an_unclean_leader_replaces_the_snapshot() {
     let world = World::new(1, &[Kind::Plain], 200);
-    let (first, second) = (broker(&world, 1), broker(&world, 2));
+    let first = broker(&world, 1);
+    let second = broker(&world, 2);
     let mut former = lead(&first, 0);
     produce(&first, 0, 0, 10);
     former.snapshot().await.unwrap();

@@ -69,7 +69,8 @@ async fn an_unlisted_piece_goes_once_its_manifest_can_no_longer_be_written() {
 #[tokio::test(start_paused = true)]
 async fn a_dead_journal_stays_while_it_is_claimed_and_its_fence_a_day_longer() {
     let world = World::new(1, &[Kind::Plain], 1000);
-    let (first, second) = (broker(&world, 1), broker(&world, 2));
+    let first = broker(&world, 1);
+    let second = broker(&world, 2);
     let _former = take_over(&first, 0, 0).await;
     journal_one(&first, 0).await;
     pass(100 * HOUR).await;
@@ -88,7 +89,8 @@ async fn a_dead_journal_stays_while_it_is_claimed_and_its_fence_a_day_longer() {
 #[tokio::test(start_paused = true)]
 async fn records_of_a_registered_broker_that_never_returns_are_deleted() {
     let world = World::new(1, &[Kind::Plain], 1000);
-    let (first, second) = (broker(&world, 1), broker(&world, 2));
+    let first = broker(&world, 1);
+    let second = broker(&world, 2);
     let _former = take_over(&first, 0, 0).await;
     journal_one(&first, 0).await;
     let _leader = take_over(&second, 0, 1).await;
@@ -122,7 +124,8 @@ async fn pieces_and_journal_stay_when_the_manifest_is_lost() {
 #[tokio::test(start_paused = true)]
 async fn lost_object_with_the_last_records_of_a_partition_is_reported_until_it_is_given_up() {
     let world = World::new(1, &[Kind::Plain, Kind::Plain], 1000);
-    let (first, second) = (broker(&world, 1), broker(&world, 2));
+    let first = broker(&world, 1);
+    let second = broker(&world, 2);
     let _former = (take_over(&first, 0, 0).await, take_over(&first, 1, 0).await);
     for index in [0, 0, 1] {
         journal_one(&first, index).await;
@@ -130,7 +133,8 @@ async fn lost_object_with_the_last_records_of_a_partition_is_reported_until_it_i
     let lost = "wal/1/1/00000000000000000001";
     world.store.delete(lost).await.unwrap();
 
-    let (store, mut log) = (world.log_store(), world.new_log(0));
+    let store = world.log_store();
+    let mut log = world.new_log(0);
     store.rebuild(&partition(0), &mut log).await.unwrap();
     assert_eq!(log.log_end_offset(), 1);
     assert_eq!(store.missing_journal_object(&partition(0)), Some(world.store.url(lost)));
@@ -156,7 +160,8 @@ async fn rebuilds_of_all_partitions_read_the_journal_once() {
     for _ in 0..OBJECTS {
         journal_one(&node, 0).await;
     }
-    let (store, before) = (world.log_store(), world.store.requests());
+    let store = world.log_store();
+    let before = world.store.requests();
     for index in 0..PARTITIONS {
         let mut log = world.new_log(index);
         store.rebuild(&partition(index), &mut log).await.unwrap();

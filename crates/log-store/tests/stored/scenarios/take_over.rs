@@ -13,9 +13,10 @@ use crate::topic::pass;
 #[tokio::test(start_paused = true)]
 async fn a_fenced_leader_acknowledges_nothing_more_and_goes_on_with_its_other_partitions() {
     let world = World::new(1, &[Kind::Plain; 2], 1000);
-    let (first, second) = (broker(&world, 1), broker(&world, 2));
-    let ((mut former, handle), _other) =
-        (take_over(&first, 0, 0).await, take_over(&first, 1, 0).await);
+    let first = broker(&world, 1);
+    let second = broker(&world, 2);
+    let (mut former, handle) = take_over(&first, 0, 0).await;
+    let _other = take_over(&first, 1, 0).await;
     journal_one(&first, 0).await;
     let _leader = take_over(&second, 0, 1).await;
     produce(&first, 0, 0, 1);
@@ -30,8 +31,10 @@ async fn a_fenced_leader_acknowledges_nothing_more_and_goes_on_with_its_other_pa
 #[tokio::test(start_paused = true)]
 async fn a_fence_at_a_number_that_was_deleted_meanwhile_does_not_count() {
     let world = World::new(1, &[Kind::Plain; 2], 1000);
-    let (first, second) = (broker(&world, 1), broker(&world, 2));
-    let (_former, (mut other, _)) = (take_over(&first, 0, 0).await, take_over(&first, 1, 0).await);
+    let first = broker(&world, 1);
+    let second = broker(&world, 2);
+    let _former = take_over(&first, 0, 0).await;
+    let (mut other, _) = take_over(&first, 1, 0).await;
     second.link.pauses_at_journal.store(true, Ordering::Relaxed);
     let meanwhile = async {
         second.link.is_paused.subscribe().wait_for(|is_paused| *is_paused).await.unwrap();
@@ -48,7 +51,8 @@ async fn a_fence_at_a_number_that_was_deleted_meanwhile_does_not_count() {
 #[tokio::test(start_paused = true)]
 async fn a_writer_that_is_always_first_does_not_starve_the_taker() {
     let world = World::new(1, &[Kind::Plain], 1000);
-    let (first, second) = (broker(&world, 1), broker(&world, 2));
+    let first = broker(&world, 1);
+    let second = broker(&world, 2);
     let (_former, handle) = take_over(&first, 0, 0).await;
     world.store.set_faults(Faults { delay_max: Duration::from_millis(4), ..Faults::default() });
     // The old leader writes three objects between every two requests of the new leader.
@@ -75,7 +79,8 @@ async fn the_partitions_of_a_dead_broker_share_one_fence_and_its_indexes() {
     const PARTITIONS: usize = 20;
     const OBJECTS: u64 = 50;
     let world = World::new(1, &[Kind::Plain; PARTITIONS], 1 << 20);
-    let (first, second) = (broker(&world, 1), broker(&world, 2));
+    let first = broker(&world, 1);
+    let second = broker(&world, 2);
     let mut former = Vec::new();
     for index in 0..PARTITIONS {
         former.push(take_over(&first, index, 0).await);
@@ -84,7 +89,8 @@ async fn the_partitions_of_a_dead_broker_share_one_fence_and_its_indexes() {
         (0..PARTITIONS).for_each(|index| produce(&first, index, 0, 1));
         first.journal.upload().await.unwrap();
     }
-    let (objects, requests) = (world.keys("wal/1/").len(), world.store.requests());
+    let objects = world.keys("wal/1/").len();
+    let requests = world.store.requests();
     let mut leaders = Vec::from_iter((0..PARTITIONS).map(|index| second.lead(index, 1, 10, true)));
     leaders.iter_mut().for_each(|(leader, _)| leader.expect_take_over());
     for (leader, handle) in &mut leaders {
@@ -112,7 +118,8 @@ async fn a_stale_claim_does_not_cut_the_records_of_a_later_epoch() {
 #[tokio::test(start_paused = true)]
 async fn a_stale_replica_loses_the_keys_whose_tombstones_are_cleaned() {
     let world = World::new(1, &[Kind::Compacted], 300);
-    let (first, second) = (broker(&world, 1), broker(&world, 2));
+    let first = broker(&world, 1);
+    let second = broker(&world, 2);
     let (mut former, _) = take_over(&first, 0, 0).await;
     produce(&first, 0, 7, 1);
     former.snapshot().await.unwrap();
@@ -176,7 +183,8 @@ async fn a_broker_that_starts_again_in_the_same_leader_epoch_fences_its_former_p
 #[tokio::test(start_paused = true)]
 async fn deleted_records_stay_deleted() {
     let world = World::new(1, &[Kind::Plain], 1000);
-    let (first, second) = (broker(&world, 1), broker(&world, 2));
+    let first = broker(&world, 1);
+    let second = broker(&world, 2);
     let _former = take_over(&first, 0, 0).await;
     produce(&first, 0, 0, 5);
     first.journal.upload().await.unwrap();
@@ -191,7 +199,8 @@ async fn a_damaged_or_lost_object_stops_the_take_over_and_is_named() {
     // The object and position to corrupt: an index, a batch, the last index, and a missing object.
     for (number, position) in [(1, Some(20)), (1, Some(-1)), (2, Some(20)), (1, None)] {
         let world = World::new(1, &[Kind::Plain], 1000);
-        let (first, second) = (broker(&world, 1), broker(&world, 2));
+        let first = broker(&world, 1);
+        let second = broker(&world, 2);
         let _former = take_over(&first, 0, 0).await;
         for _ in 0..3 {
             journal_one(&first, 0).await;
@@ -217,7 +226,8 @@ async fn a_damaged_or_lost_object_stops_the_take_over_and_is_named() {
 #[tokio::test(start_paused = true)]
 async fn a_log_that_ends_within_the_claimed_epoch_keeps_the_start_of_that_epoch() {
     let world = World::new(1, &[Kind::Plain], 1000);
-    let (first, second) = (broker(&world, 1), broker(&world, 2));
+    let first = broker(&world, 1);
+    let second = broker(&world, 2);
     let _former = take_over(&first, 0, 0).await;
     journal_one(&first, 0).await;
     second.log(0, |log| {

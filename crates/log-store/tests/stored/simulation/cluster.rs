@@ -65,7 +65,9 @@ impl<'a> Cluster<'a> {
             needs_store: false,
         };
         let assignments = kinds.iter().map(assignment).collect();
-        let (processes, views, sweeps) = (Vec::new(), vec![View::default()], Vec::new());
+        let processes = Vec::new();
+        let views = vec![View::default()];
+        let sweeps = Vec::new();
         let mut cluster =
             Self { dice, world, processes, assignments, views, sweeps, seen, values: 0 };
         for broker in 0..BROKERS {
@@ -79,7 +81,8 @@ impl<'a> Cluster<'a> {
     pub async fn step(&mut self, is_told: bool) {
         let index = self.dice.below(self.assignments.len() as u64) as usize;
         let any = self.dice.below(self.processes.len() as u64) as usize;
-        let (broker, choice) = (self.dice.below(BROKERS as u64) as usize, self.dice.below(100));
+        let broker = self.dice.below(BROKERS as u64) as usize;
+        let choice = self.dice.below(100);
         if is_told {
             self.tell(choice, index, any, broker);
         }
@@ -122,7 +125,8 @@ impl<'a> Cluster<'a> {
                 let replica = node.replicas[index].lock();
                 let epochs = replica.log.leader_epochs().iter();
                 let epochs = Vec::from_iter(epochs.map(|at| (at.leader_epoch, at.start_offset)));
-                let (role, offsets) = ((replica.epoch, replica.is_serving), replica.log.offsets());
+                let role = (replica.epoch, replica.is_serving);
+                let offsets = replica.log.offsets();
                 println!("    {} {role:?} {offsets:?} {epochs:?}", node.id.broker_epoch);
             }
         }
@@ -222,7 +226,8 @@ impl<'a> Cluster<'a> {
         if !assignment.is_in_store || assignment.leader == taker {
             return;
         }
-        (assignment.leader, assignment.needs_store) = (taker, true);
+        assignment.leader = taker;
+        assignment.needs_store = true;
         if let Some(taker) = taker {
             self.seen.moves += 1;
             self.resign(taker, index).await;
@@ -245,9 +250,10 @@ impl<'a> Cluster<'a> {
 
     fn pause(&self, process: usize) {
         let link = &self.processes[process].node.link;
-        match self.dice.one_in(2) {
-            true => link.pauses_at_journal.store(true, Ordering::Relaxed),
-            false => _ = link.is_paused.send_replace(true),
+        if self.dice.one_in(2) {
+            link.pauses_at_journal.store(true, Ordering::Relaxed)
+        } else {
+            _ = link.is_paused.send_replace(true);
         }
     }
 
@@ -286,7 +292,8 @@ impl<'a> Cluster<'a> {
             return;
         }
         self.seen.lost_disks += 1;
-        let (led, process) = (self.lose_leader(broker), self.start(broker));
+        let led = self.lose_leader(broker);
+        let process = self.start(broker);
         let former = std::mem::replace(&mut self.processes[broker], process);
         self.processes.push(former);
         led.into_iter().for_each(|index| self.appoint(index));
@@ -315,7 +322,8 @@ impl<'a> Cluster<'a> {
         {
             return;
         }
-        (assignment.is_diskless, assignment.is_in_store) = (!assignment.is_diskless, false);
+        assignment.is_diskless = !assignment.is_diskless;
+        assignment.is_in_store = false;
         self.world.histories[index].lock().deleted_before = (0, assignment.epoch + 1);
         assignment.wants_snapshots = assignment.is_diskless || self.dice.one_in(2);
         self.appoint(index);
@@ -344,8 +352,8 @@ impl<'a> Cluster<'a> {
     fn begin_sweep(&mut self) {
         let age = if self.dice.one_in(2) { 0 } else { self.dice.below(self.views.len() as u64) };
         let view = self.views[self.views.len() - 1 - age as usize].clone();
-        let (store, grace) =
-            (self.world.log_store(), self.dice.pick(&[SWEEP_GRACE, Duration::ZERO]));
+        let store = self.world.log_store();
+        let grace = self.dice.pick(&[SWEEP_GRACE, Duration::ZERO]);
         self.sweeps.push(tokio::spawn(async move {
             store.sweep(&view, grace).await.map_or_else(|error| judge(&error, None), drop);
         }));

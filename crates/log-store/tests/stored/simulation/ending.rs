@@ -82,8 +82,8 @@ impl Cluster<'_> {
     async fn check_store_has_all(&mut self, index: usize) {
         let node = &self.processes[self.assignments[index].leader.unwrap()].node;
         node.commit(index);
-        let (offsets, end) =
-            (node.log(index, |log| log.offsets()), self.world.histories[index].lock().end());
+        let offsets = node.log(index, |log| log.offsets());
+        let end = self.world.histories[index].lock().end();
         assert!(node.replicas[index].lock().is_serving, "partition {index} does not serve");
         assert_eq!(
             (offsets.high_watermark, offsets.log_end),

@@ -69,8 +69,11 @@ impl Process {
         opening: Opening,
         wants_snapshots: bool,
     ) {
-        let ((mut leader, handle), node) = (leader, &self.node);
-        let (disk, feed, log) = (node.disk.clone(), Arc::clone(&node.feed), Arc::clone(&handle));
+        let (mut leader, handle) = leader;
+        let node = &self.node;
+        let disk = node.disk.clone();
+        let feed = Arc::clone(&node.feed);
+        let log = Arc::clone(&handle);
         let epoch = node.replicas[index].lock().epoch.unwrap();
         let mut copier = (node.world.kinds[index] == Kind::Tiered).then(|| {
             ottla_remote_log::Leader::new(Arc::clone(&node.remote), partition(index), epoch)

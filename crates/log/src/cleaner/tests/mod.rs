@@ -37,7 +37,8 @@ fn config() -> LogConfig {
 
 fn open(disk: &MemoryDisk, clean: bool, recovery_point: i64) -> Log {
     let mut options = OpenLog::new(DIRECTORY, Arc::new(config()), NOW);
-    (options.clean, options.recovery_point) = (clean, recovery_point);
+    options.clean = clean;
+    options.recovery_point = recovery_point;
     Log::open(Arc::new(disk.clone()), options).unwrap()
 }
 
@@ -205,8 +206,10 @@ fn aborted_records_are_removed_before_their_markers() {
     let before = log.active_producers();
     assert_eq!((before[0].producer_id, before[0].last_sequence), (5, 3));
     let bytes = log.read(everything(0)).unwrap().slice.read().unwrap();
-    let emptied = BatchViews::new(&bytes).map(Result::unwrap).find(|batch| batch.count == 0);
-    let emptied = emptied.expect("the producer's last batch");
+    let emptied = BatchViews::new(&bytes)
+        .map(Result::unwrap)
+        .find(|batch| batch.count == 0)
+        .expect("the producer's last batch");
     // Without the timestamp of its last record, the producer would be expired.
     assert_eq!((emptied.base_sequence, emptied.max_timestamp), (2, NOW));
     assert_eq!(emptied.base_timestamp, -1);
@@ -294,7 +297,8 @@ fn compaction_starts_by_dirty_ratio_or_lag() {
     log.update_config(with(|config| config.min_cleanable_dirty_ratio = 1.0));
     assert!(log.plan_compaction(None, NOW).unwrap().is_none(), "not dirty enough");
     log.update_config(with(|config| {
-        (config.min_cleanable_dirty_ratio, config.max_compaction_lag_ms) = (1.0, 10);
+        config.min_cleanable_dirty_ratio = 1.0;
+        config.max_compaction_lag_ms = 10;
     }));
     assert!(log.plan_compaction(None, NOW + 11).unwrap().is_some(), "overdue");
     log.update_config(with(|config| config.cleanup_policy.compact = false));
@@ -367,7 +371,8 @@ fn stopped_compaction_leaves_no_files() {
         let entries = disk.read_dir(Path::new(DIRECTORY)).unwrap();
         entries.into_iter().map(|entry| entry.name).collect()
     };
-    let (before, kept) = (names(), records(&log));
+    let before = names();
+    let kept = records(&log);
     let mut stopped = 0;
     for bytes in (0..).step_by(97) {
         let plan = log.plan_compaction(None, NOW).unwrap().unwrap();

@@ -144,7 +144,8 @@ fn journal_keeps_records_of_a_failed_flush() {
     for (seed, sync_says_full) in (0..60).flat_map(|seed| [(seed, false), (seed, true)]) {
         let disk = new_disk(seed);
         let mut place = Place::open(&disk);
-        let (log, other) = (place.create(0), place.create(1));
+        let log = place.create(0);
+        let other = place.create(1);
         place.put(log, 0..5);
         place.put(other, 0..1);
         place.commit();
@@ -172,7 +173,8 @@ fn journal_keeps_records_of_a_failed_flush() {
 fn full_disk_affects_one_log_and_loses_nothing_acknowledged() {
     let disk = new_disk(1);
     let mut place = Place::open(&disk);
-    let (log, other) = (place.create(0), place.create(1));
+    let log = place.create(0);
+    let other = place.create(1);
     place.put(log, 0..5);
     place.commit();
     let faults = Faults { capacity_bytes: 1, ..Faults::default() };

@@ -216,8 +216,8 @@ fn batches_too_large_for_the_journal_are_flushed() {
     let log = place.create(0);
     let large = "x".repeat(SMALL.file_bytes as usize / 2);
     let size = JournalSize { files: 3, file_bytes: 4 * 4096 };
-    let replay = crate::Replay::read(&place.disk, Path::new("/data"), DIRECTORY_ID, true);
-    let replay = replay.expect("a disk that works");
+    let replay = crate::Replay::read(&place.disk, Path::new("/data"), DIRECTORY_ID, true)
+        .expect("a disk that works");
     let disk: Arc<dyn Disk> = Arc::new(place.disk.clone());
     let small = Arc::new(Journal::new(disk, Path::new("/data"), DIRECTORY_ID, size, &replay));
     small.begin(&replay).expect("a disk that works");
@@ -234,7 +234,8 @@ fn batches_too_large_for_the_journal_are_flushed() {
 #[test]
 fn full_journal_waits_for_segments() {
     let mut place = Place::open(&new_disk(1));
-    let (busy, idle) = (place.create(0), place.create(1));
+    let busy = place.create(0);
+    let idle = place.create(1);
     place.put(idle, 0..1);
     let mut acknowledged = 0;
     let pressed = loop {

@@ -58,7 +58,8 @@ impl Doubt {
                 Err(error) => return Err(error),
             };
         }
-        let (cut_at, starts_over_at) = (offsets.first().copied(), offsets.get(1).copied());
+        let cut_at = offsets.first().copied();
+        let starts_over_at = offsets.get(1).copied();
         let disk = Arc::clone(disk);
         Ok(Doubt { disk, path, is_raised, cut_at, starts_over_at, told, syncs: Arc::default() })
     }
@@ -160,7 +161,8 @@ impl Doubt {
             let directory = self.path.parent().unwrap_or(Path::new("/"));
             self.disk.sync_dir(directory).map_err(Error::io("sync", directory))?;
         }
-        (self.is_raised, self.cut_at) = (false, None);
+        self.is_raised = false;
+        self.cut_at = None;
         Ok(())
     }
 }

@@ -107,7 +107,9 @@ impl Log {
         let key = self.journal_key();
         // After a truncation into an offset gap, recovery finds the end of the preceding batch, not
         // the truncation offset.
-        let (end, follows, truncations) = (self.log_end, self.next_base(), self.truncations);
+        let end = self.log_end;
+        let follows = self.next_base();
+        let truncations = self.truncations;
         let Some(journaling) = &mut self.journaling else { return Ok(()) };
         let Some(key) = key.filter(|_| self.config.durability == Durability::Fsync) else {
             journaling.run = None;
@@ -204,9 +206,10 @@ impl Log {
         let Some(key) = journaling.key else { return };
         let journal = Arc::clone(&journaling.journal);
         // Never retry a failed sync: the kernel may have dropped the pages that it could not write.
-        let kept = match is_unsynced || error.blames_disk() || error.is_failed_sync() {
-            true => None,
-            false => self.sync_everything().ok(),
+        let kept = if is_unsynced || error.blames_disk() || error.is_failed_sync() {
+            None
+        } else {
+            self.sync_everything().ok()
         };
         match kept {
             Some(_) => journal.release(key),

@@ -22,9 +22,10 @@ impl Log {
     /// Like `keep_whole`, but also syncs earlier segments if necessary.
     pub fn make_whole(&mut self) -> Result<()> {
         self.keep_whole();
-        match self.recovery_point < self.active().base_offset() {
-            true => self.change(Needs::Records, Log::sync_to_stay_whole),
-            false => Ok(()),
+        if self.recovery_point < self.active().base_offset() {
+            self.change(Needs::Records, Log::sync_to_stay_whole)
+        } else {
+            Ok(())
         }
     }
 

@@ -85,15 +85,15 @@ impl UnopenedLog {
         for (base_offset, kind) in &files {
             match kind {
                 FileKind::Records => {
-                    let (config, now_ms) = (&self.options.config, self.options.now_ms);
+                    let config = &self.options.config;
+                    let now_ms = self.options.now_ms;
                     let mut segment = Segment::open(&self.home, *base_offset, config, now_ms)?;
                     let has = |kind| files.contains(&(*base_offset, kind));
-                    let is_ragged = match has(FileKind::TransactionIndex) {
-                        true => segment.transaction_index_is_ragged()?,
-                        false => {
-                            segment.has_no_aborted();
-                            false
-                        }
+                    let is_ragged = if has(FileKind::TransactionIndex) {
+                        segment.transaction_index_is_ragged()?
+                    } else {
+                        segment.has_no_aborted();
+                        false
                     };
                     if is_ragged || !has(FileKind::OffsetIndex) || !has(FileKind::TimeIndex) {
                         self.unindexed.insert(*base_offset);
@@ -142,8 +142,11 @@ impl UnopenedLog {
         if self.options.clean {
             return i64::MAX;
         }
-        let floor = self.segments.range(..self.options.recovery_point.max(1)).next_back();
-        let floor = floor.or_else(|| self.segments.first_key_value());
+        let floor = self
+            .segments
+            .range(..self.options.recovery_point.max(1))
+            .next_back()
+            .or_else(|| self.segments.first_key_value());
         floor.map_or(i64::MAX, |(base_offset, _)| *base_offset)
     }
 }

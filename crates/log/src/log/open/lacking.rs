@@ -36,7 +36,8 @@ impl Log {
             self.change(Needs::Names, |log| log.move_log_start(log_start.min(log.log_end)))?;
         }
         if restored > 0 {
-            let (batches, log_end) = (restored, self.log_end);
+            let batches = restored;
+            let log_end = self.log_end;
             tracing::info!(partition = %self.name, batches, log_end, "records restored from the write-ahead log");
         }
         // The WAL is about to be emptied.
@@ -100,7 +101,8 @@ impl Log {
     /// tail while the next segment survived. The log is then truncated, since the WAL has all later
     /// records.
     fn lacks(&mut self, batch: &BatchView<'_>, synced_to: i64, now_ms: i64) -> Result<bool> {
-        let (offset, epoch) = (batch.base_offset, batch.partition_leader_epoch);
+        let offset = batch.base_offset;
+        let epoch = batch.partition_leader_epoch;
         if batch.last_offset() < self.first_base() {
             return Ok(false);
         }

@@ -38,10 +38,12 @@ impl UnopenedLog {
     /// Returns [`Error::Stopped`] if recovery was canceled through `watch`. The next startup
     /// resumes it.
     pub fn open(self, watch: &RecoveryWatch) -> Result<Log> {
-        let (remaining, torn_from) = (self.segments_to_recover(), self.torn_from());
+        let remaining = self.segments_to_recover();
+        let torn_from = self.torn_from();
         let UnopenedLog { options, partition, home, is_new, segments, unindexed, snapshots, doubt } =
             self;
-        let (disk, directory) = (Arc::clone(&home.disk), options.directory.clone());
+        let disk = Arc::clone(&home.disk);
+        let directory = options.directory.clone();
         let (epochs, epochs_are_lost) = open_epochs(&disk, &directory, &segments)?;
         let expiration_ms = options.config.producer_id_expiration_ms;
         let mut log = Log {
@@ -169,8 +171,11 @@ impl Log {
     pub(in crate::log) fn recover_unsynced(&mut self, now_ms: i64) -> Result<()> {
         self.doubt_small_files();
         self.write_doubted_files()?;
-        let floor = self.segments.range(..self.recovery_point().max(1)).next_back();
-        let floor = floor.or_else(|| self.segments.first_key_value());
+        let floor = self
+            .segments
+            .range(..self.recovery_point().max(1))
+            .next_back()
+            .or_else(|| self.segments.first_key_value());
         let torn_from = *floor.expect("a log has at least one segment").0;
         let sizes = |log: &Log| -> Vec<u64> {
             log.segments.range(torn_from..).map(|(_, segment)| segment.bytes()).collect()
@@ -324,16 +329,19 @@ impl Log {
         }
         if self.segments.is_empty() {
             self.add_segment(self.log_start, options.now_ms)?;
-            (self.log_end, self.records_end) = (self.log_start, self.log_start);
+            self.log_end = self.log_start;
+            self.records_end = self.log_start;
         } else if self.log_end < self.log_start {
-            let (log_start, log_end) = (self.log_start, self.log_end);
+            let log_start = self.log_start;
+            let log_end = self.log_end;
             tracing::warn!(partition = %self.name, log_start, log_end, "the log end offset is below the log start offset; truncating the whole log");
             self.start_over_at(log_start, options.now_ms)?;
         }
-        self.recovery_point = match options.clean {
+        self.recovery_point = if options.clean {
             // A cleanly closed log is fully flushed.
-            true => self.log_end,
-            false => self.recovery_point.clamp(0, self.log_end),
+            self.log_end
+        } else {
+            self.recovery_point.clamp(0, self.log_end)
         };
         self.high_watermark = self.log_start;
         self.epochs.truncate_from_end(self.log_end)?;
@@ -352,7 +360,8 @@ fn open_epochs(
     match LeaderEpochs::open(Arc::clone(disk), directory) {
         Ok(epochs) if epochs.latest().is_none() => Ok((epochs, has_records)),
         Ok(mut epochs) => {
-            let (earliest, first_base) = (epochs.earliest(), segments.keys().next());
+            let earliest = epochs.earliest();
+            let first_base = segments.keys().next();
             let is_before =
                 earliest.zip(first_base).is_some_and(|(at, base)| at.start_offset < *base);
             epochs.set_irreplaceable(is_before);

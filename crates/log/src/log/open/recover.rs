@@ -42,7 +42,8 @@ impl Recovery<'_> {
                 Ok(batch)
                     if batch.base_offset < expected || batch.last_offset() < batch.base_offset =>
                 {
-                    let (base_offset, last_offset) = (batch.base_offset, batch.last_offset());
+                    let base_offset = batch.base_offset;
+                    let last_offset = batch.last_offset();
                     break Some(BatchError::OffsetRange { base_offset, last_offset });
                 }
                 Ok(batch) => {

@@ -132,7 +132,8 @@ fn survivors_of_a_log_that_is_kept_whole_are_a_prefix_whatever_the_order_of_name
 #[test]
 fn a_compacted_log_that_is_kept_whole_leaves_little_for_its_roll_to_sync() {
     let mut log = log_with(|config| {
-        (config.segment_bytes, config.segment_index_bytes) = (1 << 30, 1 << 16);
+        config.segment_bytes = 1 << 30;
+        config.segment_index_bytes = 1 << 16;
         config.cleanup_policy.compact = true;
     });
     let records = batch(&[NOW; 10_000]);

@@ -87,11 +87,13 @@ fn unopened_log_shows_how_much_recovery_reads() {
     for number in 0..60 {
         append(&mut log, produced(4, 0, number * 2, 2));
     }
-    let (bytes, segments) = (log.size(), log.segment_count());
+    let bytes = log.size();
+    let segments = log.segment_count();
     log.close(NOW).unwrap();
     let find = |recovery_point, clean| {
         let mut options = OpenLog::new(DIRECTORY, Arc::new(small()), NOW);
-        (options.recovery_point, options.clean) = (recovery_point, clean);
+        options.recovery_point = recovery_point;
+        options.clean = clean;
         UnopenedLog::find(Arc::new(disk.clone()), options).unwrap()
     };
     let needs =
@@ -133,7 +135,8 @@ fn garbage_in_a_time_index_does_not_expire_segments() {
         ottla_world::disk::replace_file(&disk, &path, garbage).unwrap();
         let mut log = open_with(&disk, |options, config| {
             many_segments(config);
-            (options.clean, options.recovery_point) = (true, 30);
+            options.clean = true;
+            options.recovery_point = 30;
         });
         log.update_high_watermark(30).unwrap();
         let retention_ms = log.config().retention_ms;

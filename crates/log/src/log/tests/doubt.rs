@@ -83,7 +83,8 @@ fn records_of_failed_sync_are_written_again_after_kill() {
         assert!(!is_doubted(&disk), "seed {seed}: nothing is doubted once it is synced");
         append_in(&mut log, 9);
         log.flush(NOW).unwrap();
-        let (expected, recovery_point) = (batches(&log), log.recovery_point());
+        let expected = batches(&log);
+        let recovery_point = log.recovery_point();
         drop(log);
         disk.crash();
         let log = small_segments(&disk, recovery_point);
@@ -275,7 +276,8 @@ fn clean_shutdown_syncs_changed_files_alone() {
     let reopen = || {
         open_with(&disk, |options, config| {
             config.segment_bytes = 300;
-            (options.clean, options.recovery_point) = (true, 8);
+            options.clean = true;
+            options.recovery_point = 8;
         })
     };
     let mut log = reopen();
@@ -334,7 +336,8 @@ fn clean_shutdown_makes_deletions_durable() {
         let reopen = |log_start_offset| {
             open_with(&disk, |options, config| {
                 config.segment_bytes = 300;
-                (options.clean, options.recovery_point) = (true, 8);
+                options.clean = true;
+                options.recovery_point = 8;
                 options.log_start_offset = log_start_offset;
             })
         };

@@ -151,7 +151,8 @@ fn compaction_and_truncation_go_on_with_full_disk() {
 
 #[test]
 fn failed_sync_of_full_disk_is_made_up_for_before_the_log_resumes() {
-    let (mut resumed, mut lost) = (0, 0);
+    let mut resumed = 0;
+    let mut lost = 0;
     for seed in 0..40 {
         let disk = crate::fixture::disk(seed);
         let mut log = segments_of(&disk, 300, 10);

@@ -38,7 +38,8 @@ fn copied(names: &[&str]) -> MemoryDisk {
 fn open_golden(disk: &MemoryDisk, clean: bool) -> Log {
     open_with(disk, |options, config| {
         options.clean = clean;
-        (config.index_interval_bytes, config.segment_bytes) = (100, 1 << 30);
+        config.index_interval_bytes = 100;
+        config.segment_bytes = 1 << 30;
         config.producer_id_expiration_ms = i64::MAX;
     })
 }

@@ -101,7 +101,8 @@ fn non_contiguous_batches_are_not_duplicates() {
         drop(log);
         disk.kill();
         open_with(&disk, |options, _| {
-            (options.clean, options.recovery_point) = (true, end);
+            options.clean = true;
+            options.recovery_point = end;
             options.log_start_offset = log_start_offset;
         })
     };

@@ -143,7 +143,8 @@ fn batches_of_a_slice_are_found_by_their_headers() {
     // A partial batch is skipped.
     let length = slice.len();
     assert_eq!(slice.clone().truncated(length - 1).batches().count(), found.len() - 1);
-    let (third, last) = (found[2], found[found.len() - 1]);
+    let third = found[2];
+    let last = found[found.len() - 1];
     assert_eq!((third.start, last.end), (found[1].end, length));
     let rest = slice.truncated(third.end).after(third.start);
     assert_eq!(first_batch(&rest.read().unwrap()).base_offset, 8);

@@ -115,7 +115,8 @@ fn garbage_in_an_index_loses_no_records() {
                 overwrite(&disk, name, 0, garbage);
                 // Everything is flushed, so recovery scans only the last segment.
                 let log = open_with(&disk, |options, _| {
-                    (options.clean, options.recovery_point) = (clean, 60)
+                    options.clean = clean;
+                    options.recovery_point = 60
                 });
                 assert_eq!(ranges(&log, 0), expected, "{name} {garbage:?} {clean}");
                 for offset in 0..60 {

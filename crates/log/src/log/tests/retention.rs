@@ -26,7 +26,8 @@ fn segments_roll() {
         ("size", |config| config.segment_bytes = 100),
         ("time", |config| config.segment_ms = 999),
         ("offset index", |config| {
-            (config.segment_index_bytes, config.index_interval_bytes) = (8, 0)
+            config.segment_index_bytes = 8;
+            config.index_interval_bytes = 0
         }),
         ("nothing", |_| {}),
     ];

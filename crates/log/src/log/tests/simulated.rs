@@ -125,7 +125,8 @@ fn segment_closed_after_its_flush_is_synced_by_the_next() {
         log.roll(NOW).unwrap();
         append(&mut log, batch(&[NOW]));
         log.flush(NOW).unwrap();
-        let (recovery_point, expected) = (log.recovery_point(), ranges(&log, 0));
+        let recovery_point = log.recovery_point();
+        let expected = ranges(&log, 0);
         drop(log);
         disk.crash();
         let log = open_with(&disk, |options, _| options.recovery_point = recovery_point);

@@ -23,7 +23,8 @@ impl Log {
     /// Describes the part below the local log start offset, to initialize a future log. Returns
     /// `None` if all records are local.
     pub fn remote_part(&self) -> Result<Option<RemotePart>> {
-        let (log_start, local_start) = (self.log_start_offset(), self.log_start);
+        let log_start = self.log_start_offset();
+        let local_start = self.log_start;
         if log_start == local_start {
             return Ok(None);
         }

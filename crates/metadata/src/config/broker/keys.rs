@@ -45,12 +45,19 @@ pub(super) const fn key(
 
 /// Returns all broker settings.
 pub fn all() -> impl Iterator<Item = &'static BrokerKey> {
-    let groups = groups::KEYS.iter().chain(consumer_groups::KEYS).chain(transactions::KEYS);
-    let groups = groups.chain(share_groups::KEYS).chain(share_coordinators::KEYS);
-    let groups = groups.chain(streams_groups::KEYS);
+    let groups = groups::KEYS
+        .iter()
+        .chain(consumer_groups::KEYS)
+        .chain(transactions::KEYS)
+        .chain(share_groups::KEYS)
+        .chain(share_coordinators::KEYS)
+        .chain(streams_groups::KEYS);
     let cluster = replication::KEYS.iter().chain(server::KEYS).chain(client_metrics::KEYS);
-    let access = access::KEYS.iter().chain(authorizer::KEYS);
-    let access = access.chain(quotas::KEYS).chain(delegation_tokens::KEYS);
+    let access = access::KEYS
+        .iter()
+        .chain(authorizer::KEYS)
+        .chain(quotas::KEYS)
+        .chain(delegation_tokens::KEYS);
     let security = tls::KEYS.iter().chain(sasl::KEYS).chain(access);
     let logs = log::KEYS.iter().chain(remote_storage::KEYS).chain(storage_credentials::KEYS);
     network::KEYS.iter().chain(logs).chain(groups).chain(cluster).chain(security)
@@ -78,8 +85,10 @@ pub const QUOTAS: [&str; 3] = [
 /// Returns the sorted names of the settings that are dynamic in Kafka.
 #[must_use]
 pub fn dynamic() -> Vec<&'static str> {
-    let own = all().filter(|entry| entry.update != Update::ReadOnly);
-    let own = own.map(|entry| entry.key.name).filter(|name| !name.starts_with("ottla."));
+    let own = all()
+        .filter(|entry| entry.update != Update::ReadOnly)
+        .map(|entry| entry.key.name)
+        .filter(|name| !name.starts_with("ottla."));
     let others = [absent::DYNAMIC, &DYNAMIC_IN_KAFKA, &QUOTAS].concat();
     let mut names: Vec<_> = own.chain(others).collect();
     names.sort_unstable();

@@ -38,9 +38,10 @@ impl BootstrapRecords {
     /// A file cannot be read.
     pub fn read(disk: &dyn Disk, directory: &Path) -> Result<Self, StartError> {
         let first = read_records(disk, &directory.join(DIRECTORY).join(FIRST_SNAPSHOT))?;
-        let records = match first.is_empty() {
-            true => read_records(disk, &directory.join(FORMER_FILE_NAME))?,
-            false => first,
+        let records = if first.is_empty() {
+            read_records(disk, &directory.join(FORMER_FILE_NAME))?
+        } else {
+            first
         };
         let mut bootstrap = Self::default();
         for record in records {

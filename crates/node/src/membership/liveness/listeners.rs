@@ -91,10 +91,11 @@ mod tests {
     #[tokio::test]
     async fn processes_are_known_by_their_listeners() {
         let silent = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let (port, closed) = (silent.local_addr().expect("bound").port(), {
+        let port = silent.local_addr().expect("bound").port();
+        let closed = {
             let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
             listener.local_addr().expect("bound").port()
-        });
+        };
         assert!(gives(&broker(&[closed, port]), Sign::Connection).await);
         assert!(!gives(&broker(&[closed]), Sign::Connection).await);
         let answer = Sign::Answer(CONNECT_TIMEOUT);

@@ -156,7 +156,8 @@ impl BrokerProcess {
             self.has_reported_lost = self.lost.is_empty();
             return;
         }
-        let (before, after) = (self.image.as_ref().clone(), image.as_ref().clone());
+        let before = self.image.as_ref().clone();
+        let after = image.as_ref().clone();
         let delta = MetadataDelta::between(before, after);
         self.partitions.reconcile(delta.changes(), image, now_ms);
         if known < 0 {
@@ -236,7 +237,8 @@ impl BrokerProcess {
         self.fetches += 1;
         let number = self.fetches;
         self.fetching.insert(index, Fetching { number, leader_epoch, since: now });
-        let (follower, epoch) = (self.id, self.epoch?);
+        let follower = self.id;
+        let epoch = self.epoch?;
         Some((leader, Exchange { number, follower, epoch, partition: index, fetch }))
     }
 

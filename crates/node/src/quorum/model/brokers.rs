@@ -112,14 +112,16 @@ impl Brokers {
             self.check();
         }
         if (self.recovering.is_some() || self.is_replacing) && self.are_in_sync(hosts) {
-            (self.recovering, self.is_replacing) = (None, false);
+            self.recovering = None;
+            self.is_replacing = false;
         }
     }
 
     /// Injects a fault. No broker crashes while another is recovering lost records, because that
     /// could lose all copies.
     pub fn fail(&mut self, hosts: &Hosts, dice: &Dice) {
-        let (id, now) = (dice.pick(&BROKERS), hosts.now());
+        let id = dice.pick(&BROKERS);
+        let now = hosts.now();
         let may_end = self.recovering.is_none();
         // A stopped disk is about to crash its broker too.
         let has_stopped = self.machines.values().any(|machine| machine.broker.disk.is_stopped());
@@ -190,8 +192,9 @@ impl Brokers {
     pub fn describe(&self, hosts: &Hosts) -> String {
         let mut lines = vec![format!("{:?}", newest(hosts).map(|image| partitions(&image)))];
         for process in self.running() {
-            let logs = (0..PARTITIONS).filter_map(|index| process.partition(index));
-            let logs = logs.map(|partition| (partition.leader(), partition.log_offsets()));
+            let logs = (0..PARTITIONS)
+                .filter_map(|index| process.partition(index))
+                .map(|partition| (partition.leader(), partition.log_offsets()));
             lines.push(format!("{process:?}: {:?}", logs.collect::<Vec<_>>()));
         }
         lines.join("\n")
@@ -250,7 +253,8 @@ impl Brokers {
         if machine.is_to_unregister {
             if is_forgotten(id, hosts, dice) {
                 machine.is_to_unregister = false;
-                (self.recovering, self.is_replacing) = (None, true);
+                self.recovering = None;
+                self.is_replacing = true;
             }
             return;
         }
@@ -267,8 +271,8 @@ impl Brokers {
         if let Some(image) = metadata_of(id, hosts) {
             process.follow(&image, hosts.clock().now_ms());
         }
-        let (hears, is_heard) =
-            (!self.network.is_cut(CONTROLLERS, id), !self.network.is_cut(id, CONTROLLERS));
+        let hears = !self.network.is_cut(CONTROLLERS, id);
+        let is_heard = !self.network.is_cut(id, CONTROLLERS);
         for errand in process.errands(now, hears) {
             match active_controller(hosts, dice).filter(|_| is_heard) {
                 Some(controller) => {
@@ -345,9 +349,10 @@ impl Brokers {
         self.let_disks_work();
         self.end(id, now, dice);
         let machine = self.machine(id);
-        match dice.one_in(3) {
-            true => machine.broker.disk = MemoryDisk::new(dice.below(u64::MAX)),
-            false => machine.broker.disk.crash(),
+        if dice.one_in(3) {
+            machine.broker.disk = MemoryDisk::new(dice.below(u64::MAX));
+        } else {
+            machine.broker.disk.crash()
         }
         self.recovering = Some(id);
     }

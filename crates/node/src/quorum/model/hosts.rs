@@ -179,7 +179,8 @@ impl Hosts {
     /// Injects a random fault.
     pub fn fail(&mut self, dice: &Dice) {
         let ids: Vec<i32> = self.hosts.keys().copied().collect();
-        let (id, other) = (dice.pick(&ids), dice.pick(&ids));
+        let id = dice.pick(&ids);
+        let other = dice.pick(&ids);
         match dice.below(8) {
             0 | 1 => self.crash(id, dice.one_in(2), dice),
             2 => {
@@ -399,9 +400,10 @@ impl Hosts {
     fn crash(&mut self, id: i32, loses_power: bool, dice: &Dice) {
         let host = self.hosts.get_mut(&id).expect("a known host");
         let process = host.process.take();
-        match loses_power {
-            true => host.disk.crash(),
-            false => host.disk.kill(),
+        if loses_power {
+            host.disk.crash()
+        } else {
+            host.disk.kill()
         }
         for (to, _, answered) in process.into_iter().flat_map(|process| process.received) {
             self.schedule(

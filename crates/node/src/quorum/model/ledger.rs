@@ -66,7 +66,8 @@ impl Ledger {
         let epoch = appended.leader_epoch;
         let writer = *self.writers.entry((index, epoch)).or_insert(process);
         assert_eq!(writer, process, "two leaders of partition {index} in epoch {epoch}");
-        let (partition, value) = (Arc::clone(partition), value.into());
+        let partition = Arc::clone(partition);
+        let value = value.into();
         self.sent.push(Sent { process, partition, appended, value, sequence });
     }
 
@@ -87,7 +88,8 @@ impl Ledger {
     }
 
     fn acknowledge(&mut self, Sent { partition, appended, value, sequence, .. }: Sent) {
-        let (index, (_, epoch)) = (partition.index(), partition.leader());
+        let index = partition.index();
+        let (_, epoch) = partition.leader();
         let at = (index, appended.base_offset);
         match (self.acknowledged.get(&at), sequence) {
             (None, _) => drop(self.acknowledged.insert(at, Acknowledged { epoch, value })),

@@ -63,11 +63,13 @@ const FETCH_MS: i64 = 20;
 
 #[test]
 fn controllers_agree_and_keep_their_word_under_faults() {
-    let (mut topics, mut terms) = (0, 0);
+    let mut topics = 0;
+    let mut terms = 0;
     for seed in seeds(SEEDS) {
         let _printed = Seed(seed);
         let (created, epochs) = run(seed);
-        (topics, terms) = (topics + created, terms + epochs);
+        topics = topics + created;
+        terms = terms + epochs;
     }
     println!("{topics} topics were created in {terms} epochs");
     assert!(topics > 0 && terms > 0);
@@ -86,7 +88,8 @@ fn run(seed: u64) -> (usize, i32) {
         }
     }
     hosts.heal(&dice);
-    let (healed, known) = (hosts.now(), clients.created());
+    let healed = hosts.now();
+    let known = clients.created();
     while clients.created() == known || !hosts.agree() {
         assert!(
             hosts.now() < healed + RECOVERY_MS,
@@ -134,7 +137,8 @@ fn replicate(seed: u64) -> usize {
     }
     hosts.heal(&dice);
     brokers.heal(&hosts, &dice);
-    let (healed, known) = (hosts.now(), brokers.ledger.acknowledged());
+    let healed = hosts.now();
+    let known = brokers.ledger.acknowledged();
     while brokers.is_producing || !brokers.are_equal(&hosts) {
         assert!(
             hosts.now() < healed + RECOVERY_MS,

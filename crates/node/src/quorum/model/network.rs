@@ -76,7 +76,8 @@ impl Network {
 
     /// Injects a random network fault among the given nodes.
     pub fn fail(&mut self, places: &[i32], dice: &Dice) {
-        let (one, other) = (dice.pick(places), dice.pick(places));
+        let one = dice.pick(places);
+        let other = dice.pick(places);
         match dice.below(4) {
             0 => drop(self.cut.insert((one, other))),
             1 => self.cut.extend(places.iter().flat_map(|other| [(one, *other), (*other, one)])),

@@ -62,7 +62,8 @@ impl ControllerDuties {
             let grace = millis(config.whole("broker.session.timeout.ms")).min(GRACE_MAX);
             tasks.spawn(take_overs.run(images.subscribe(), grace));
         }
-        let (file, quorum) = (config.values().clone(), Arc::clone(quorum));
+        let file = config.values().clone();
+        let quorum = Arc::clone(quorum);
         let sweeper = Sweeper { node_id, file, store, quorum, topic_deleted: Arc::default() };
         let topic_deleted = Arc::clone(&sweeper.topic_deleted);
         tasks.spawn(sweeper.run(environment.jobs.clone()));
@@ -72,10 +73,12 @@ impl ControllerDuties {
     /// Wraps `publish` to notify the tasks of changes that may leave a diskless partition
     /// leaderless or snapshots orphaned.
     pub(crate) fn noticing(&self, mut publish: Publish) -> Publish {
-        let (images, mut has_diskless) = (self.images.clone(), false);
+        let images = self.images.clone();
+        let mut has_diskless = false;
         let topic_deleted = Arc::clone(&self.topic_deleted);
         Box::new(move |image: &Arc<MetadataImage>, delta: &MetadataDelta| {
-            let (changes, had_diskless) = (delta.changes(), has_diskless);
+            let changes = delta.changes();
+            let had_diskless = has_diskless;
             if !changes.configs.is_empty() {
                 has_diskless = image.diskless_topics().next().is_some();
             }

@@ -107,7 +107,8 @@ impl ClusterView for Cluster<'_> {
         let Self { file, image } = self;
         let name = &image.topics.by_id(topic_id)?.name;
         let set = |resource: ConfigResource| image.configs.get(&resource).map(Arc::as_ref);
-        let (own, cluster) = (set(ConfigResource::topic(name)), set(ConfigResource::all_brokers()));
+        let own = set(ConfigResource::topic(name));
+        let cluster = set(ConfigResource::all_brokers());
         let brokers = image.brokers.keys().map(|id| set(ConfigResource::broker(*id)));
         let mut layers = brokers.chain([None]).map(|broker| Layers { broker, cluster, file });
         Some(layers.any(|layers| tiering::gets_snapshots(name, own, layers)))

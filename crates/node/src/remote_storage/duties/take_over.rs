@@ -96,7 +96,8 @@ impl TakeOvers {
         quorum: Arc<QuorumHandle>,
         jobs: &JobMonitor,
     ) -> Self {
-        let (waiting, given) = (BTreeMap::new(), BTreeMap::new());
+        let waiting = BTreeMap::new();
+        let given = BTreeMap::new();
         Self {
             node_id,
             store,
@@ -162,7 +163,8 @@ impl TakeOvers {
                     || partition.leader_recovery == LeaderRecovery::Recovering
             })
         });
-        let (mut before, due) = (std::mem::take(&mut self.waiting), earliest.max(Instant::now()));
+        let mut before = std::mem::take(&mut self.waiting);
+        let due = earliest.max(Instant::now());
         for topic in image.diskless_topics() {
             for (index, partition) in topic.partitions.iter().filter(|(_, each)| !each.has_leader())
             {
@@ -201,14 +203,19 @@ impl TakeOvers {
     /// Attempts failover for the most overdue partitions.
     async fn step(&mut self) {
         let now = Instant::now();
-        let due = self.waiting.iter().map(|(key, waiting)| (waiting.due, *key));
-        let mut due: Vec<_> = due.filter(|(at, _)| *at <= now).collect();
+        let mut due: Vec<_> = self
+            .waiting
+            .iter()
+            .map(|(key, waiting)| (waiting.due, *key))
+            .filter(|(at, _)| *at <= now)
+            .collect();
         due.sort_unstable();
         let mut reads = JoinSet::new();
         for (_, key) in due.into_iter().take(PARTITIONS_PER_STEP_MAX) {
             let Some(waiting) = self.waiting.get_mut(&key) else { continue };
             waiting.due = now + RETRY_PAUSE;
-            let (store, id) = (Arc::clone(&self.store), waiting.id.clone());
+            let store = Arc::clone(&self.store);
+            let id = waiting.id.clone();
             reads.spawn(async move { (key, store.claimed_epoch(&id).await) });
         }
         let mut whole = Vec::new();
@@ -245,7 +252,8 @@ impl TakeOvers {
         for ((key, _), answer) in partitions.iter().zip(answers) {
             let Some(waiting) = self.waiting.get_mut(key) else { continue };
             if answer.error_code == ErrorCode::None.code() {
-                let (partition, broker) = (&waiting.id, answer.leader_id);
+                let partition = &waiting.id;
+                let broker = answer.leader_id;
                 tracing::info!(%partition, broker, "diskless partition without a leader is taken over");
                 self.given.insert(*key, answer.leader_epoch);
             } else if answer.error_code == ErrorCode::EligibleLeadersNotAvailable.code() {

@@ -34,8 +34,11 @@ impl Claimant {
         let store = self.store.as_ref();
         let snapshots = list_all(store, SNAPSHOTS).await?;
         let now = self.quorum.image();
-        let manifests = snapshots.iter().filter_map(|object| SnapshotObject::parse(&object.key));
-        let manifests: Vec<_> = manifests.filter(|object| object.manifest.is_some()).collect();
+        let manifests: Vec<_> = snapshots
+            .iter()
+            .filter_map(|object| SnapshotObject::parse(&object.key))
+            .filter(|object| object.manifest.is_some())
+            .collect();
         let is_known = |object: &SnapshotObject| {
             [&self.first, &now].iter().any(|image| image.topics.by_id(object.topic_id).is_some())
         };

@@ -76,7 +76,8 @@ mod tests {
 
     #[test]
     fn images_are_own_by_shared_ids_and_not_by_offsets() {
-        let (stored, empty) = (image(50, 1, Some(1)), image(50, 1, None));
+        let stored = image(50, 1, Some(1));
+        let empty = image(50, 1, None);
         let restored = image(50 + RESTORE_GAP, 2, Some(1));
         for (what, stored, own, expected) in [
             ("restarted", &stored, image(90, 2, Some(1)), Relation::Own),

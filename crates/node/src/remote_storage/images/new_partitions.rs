@@ -58,8 +58,9 @@ impl NewPartitions {
     pub(crate) async fn admit(&self, key: &str) -> Result<(), String> {
         let first = SnapshotObject::parse(key).filter(|object| object.manifest == Some(1));
         let Some(SnapshotObject { topic_id, index, .. }) = first else { return Ok(()) };
-        let image = tokio::time::timeout(PUBLISH_TIME_MAX, self.image_with(topic_id, index)).await;
-        let image = image.map_err(|_| "the metadata has no such partition")?;
+        let image = tokio::time::timeout(PUBLISH_TIME_MAX, self.image_with(topic_id, index))
+            .await
+            .map_err(|_| "the metadata has no such partition")?;
         let own = image.topics.by_id(topic_id).and_then(|topic| image.configs.topic(&topic.name));
         let values = BrokerValues::new(Arc::clone(&self.file), self.node_id, &image);
         if !own.is_some_and(|own| is_diskless(own)) || values.duration(SNAPSHOT_INTERVAL).is_none()

@@ -49,7 +49,8 @@ impl StoredImage {
         &self,
         store: &dyn ObjectStore,
     ) -> Result<Result<MetadataImage, String>, StoreError> {
-        let (key, id) = (self.key(), self.id);
+        let key = self.key();
+        let id = self.id;
         let bytes = in_time(store, &key, store.get(&key)).await?;
         let decode = move || {
             let snapshot = snapshot_file::parse(bytes, id).map_err(|error| error.to_string())?;

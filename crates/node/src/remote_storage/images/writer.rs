@@ -76,13 +76,15 @@ impl Writer {
         let mut older = StoredImage::list(store).await?;
         older.retain(|other| other.cluster_id == own.cluster_id && *other != own);
         if let Some(newest) = older.last().filter(|newest| **newest > own) {
-            let (url, folder) = (store.url(&newest.key()), store.url(IMAGES));
+            let url = store.url(&newest.key());
+            let folder = store.url(IMAGES);
             return Err(WriteError::Behind { url, folder });
         }
         let encoded = Arc::clone(&image);
-        let bytes = tokio::task::spawn_blocking(move || snapshot_file::to_bytes(&encoded)).await;
-        let bytes = bytes.map_err(|error| WriteError::Encoding(error.to_string()))?;
-        let bytes = bytes.map_err(|error| WriteError::Encoding(error.to_string()))?;
+        let bytes = tokio::task::spawn_blocking(move || snapshot_file::to_bytes(&encoded))
+            .await
+            .map_err(|error| WriteError::Encoding(error.to_string()))?
+            .map_err(|error| WriteError::Encoding(error.to_string()))?;
         let pause = Duration::from_secs(bytes.len() as u64 / BYTES_PER_SECOND).max(PAUSE_MIN);
         let key = own.key();
         in_time(store, &key, store.put(&key, bytes)).await?;

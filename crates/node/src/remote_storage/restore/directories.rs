@@ -144,7 +144,8 @@ impl Directories {
             };
             write().map_err(|error| explained(open.path(), &error))?;
         }
-        let (disk, path) = (self.metadata().open.disk(), self.metadata().open.path());
+        let disk = self.metadata().open.disk();
+        let path = self.metadata().open.path();
         let removed = disk.remove_file(&path.join(UNFINISHED));
         removed.and_then(|()| disk.sync_dir(path)).map_err(failed(path))
     }
@@ -178,9 +179,10 @@ fn require_empty(disk: &dyn Disk, path: &Path, own: &[PathBuf]) -> Result<(), St
 
 fn empty(disk: &dyn Disk, path: &Path, own: &[PathBuf]) -> io::Result<()> {
     for Entry { name, is_dir, .. } in contents(disk, path, own)? {
-        match is_dir {
-            true => disk.remove_dir_all(&path.join(name))?,
-            false => disk.remove_file(&path.join(name))?,
+        if is_dir {
+            disk.remove_dir_all(&path.join(name))?
+        } else {
+            disk.remove_file(&path.join(name))?
         }
     }
     disk.sync_dir(path)

@@ -79,7 +79,8 @@ impl Source<'_> {
                 Err(Fault::Other(error)) => return Err(error),
             }
             tokio::time::sleep(RETRY_PAUSE).await;
-            (log, attempts) = (downloaded.log, attempts + 1);
+            log = downloaded.log;
+            attempts = attempts + 1;
         }
     }
 
@@ -202,9 +203,11 @@ impl Source<'_> {
     }
 
     fn note_gaps(&self, partition: &PartitionId, into: &mut Downloaded) {
-        let segments = into.segments.whole.iter();
-        let segments =
-            segments.map(|found| found.segment.start_offset..found.segment.next_offset());
+        let segments = into
+            .segments
+            .whole
+            .iter()
+            .map(|found| found.segment.start_offset..found.segment.next_offset());
         let start = into.snapshot.as_ref().map_or(0, |snapshot| snapshot.log_start);
         let end = match &into.log {
             Some(log) => log.local_log_start_offset(),
@@ -212,7 +215,8 @@ impl Source<'_> {
         };
         let gaps = gaps(start..end, segments);
         let sentence = |gap: std::ops::Range<i64>| {
-            let (first, last) = (gap.start, gap.end - 1);
+            let first = gap.start;
+            let last = gap.end - 1;
             let folder = self.store.url(&partition.folder());
             format!("no complete segment in {folder} has the offsets {first} to {last}")
         };

@@ -14,7 +14,8 @@ pub(super) struct Gaps {
 
 /// Returns the parts of `remote` that no segment covers. `segments` must be sorted by start offset.
 pub(super) fn gaps(remote: Range<i64>, segments: impl Iterator<Item = Range<i64>>) -> Gaps {
-    let (mut gaps, mut covered) = (Gaps::default(), remote.start);
+    let mut gaps = Gaps::default();
+    let mut covered = remote.start;
     for segment in segments.chain(std::iter::once(remote.end..remote.end)) {
         let gap = covered..segment.start.min(remote.end);
         match gap.is_empty() {

@@ -68,7 +68,8 @@ impl<'a> Logs<'a> {
     /// # Errors
     /// Object storage or the disk fails, or an object is damaged.
     pub(super) async fn restore(mut self) -> Result<HashMap<(Uuid, i32), (Uuid, i32)>, StartError> {
-        let (source, directories) = (self.source, self.directories);
+        let source = self.source;
+        let directories = self.directories;
         let mut topics: Vec<&TopicImage> =
             source.lost.topics.iter().map(|topic| &**topic).collect();
         topics.retain(|topic| &*topic.name != METADATA_TOPIC);
@@ -176,7 +177,8 @@ impl<'a> Logs<'a> {
 
     /// Ensures that no committed offset is beyond the log end offset.
     fn meet_groups(&mut self, restored: &mut RestoredLog) -> Result<(), Failure> {
-        let (name, log) = (restored.log.partition().clone(), &mut restored.log);
+        let name = restored.log.partition().clone();
+        let log = &mut restored.log;
         let highest = self.offsets.highest(&name).unwrap_or(0);
         if log.log_end_offset() == 0 && highest > 0 {
             log.truncate_fully_and_start_at(highest, restored.now_ms)?;

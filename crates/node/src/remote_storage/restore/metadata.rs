@@ -156,11 +156,12 @@ pub(super) fn write_log(
     let mut quorum = QuorumRecords::default();
     if config.list("controller.quorum.voters").is_empty() {
         let voters = [own_voter(config, node_id, directory.id)];
-        let first = bootstrap::voters(bootstrap::KRAFT_VERSION, &voters, &listener_name(config), 0);
-        let first = first.map_err(|error| error.to_string())?;
+        let first = bootstrap::voters(bootstrap::KRAFT_VERSION, &voters, &listener_name(config), 0)
+            .map_err(|error| error.to_string())?;
         quorum = snapshot_file::parse(first, SnapshotId::of(Provenance::EMPTY))?.quorum;
     }
-    let (disk, directory) = (directory.open.disk().as_ref(), directory.open.path());
+    let disk = directory.open.disk().as_ref();
+    let directory = directory.open.path();
     let log = directory.join(DIRECTORY);
     disk.create_dir_all(&log)?;
     snapshot_file::write(disk, &log, image, &quorum)?;

@@ -51,9 +51,10 @@ impl GroupOffsets {
             let decoded = Record::decode(record.key.unwrap_or_default(), record.value)?;
             let Record::OffsetCommit { key, value } = decoded else { return Ok(()) };
             let committed = Committed { place: (coordinator, record.offset), value };
-            match header.is_transactional() {
-                true => pending.entry(header.producer_id).or_default().push((key, committed)),
-                false => self.note(key, committed),
+            if header.is_transactional() {
+                pending.entry(header.producer_id).or_default().push((key, committed))
+            } else {
+                self.note(key, committed)
             }
             Ok(())
         })
@@ -88,7 +89,8 @@ impl GroupOffsets {
             };
             let value = Some(OffsetCommitValue { offset: end, leader_epoch: -1, ..value.clone() });
             let (key, value) = Record::OffsetCommit { key, value }.encode()?;
-            let (coordinator, group) = (place.0, group.clone());
+            let coordinator = place.0;
+            let group = group.clone();
             corrections.push(Correction { coordinator, group, record: (Some(key), value) });
         }
         Ok(corrections)

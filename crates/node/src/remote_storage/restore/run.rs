@@ -70,12 +70,13 @@ impl<'a> Restore<'a> {
     /// still running, the bucket holds no cluster or has a damaged object, or object storage or the
     /// disk fails.
     pub async fn run(&self) -> Result<RestoreReport, StartError> {
-        let (config, node_id) = (self.config, node_id(self.config)?);
+        let config = self.config;
+        let node_id = node_id(self.config)?;
         if !self.is_dry_run {
             require_single_node(config, node_id)?;
         }
-        let store = segment_store(config)?;
-        let store = store.ok_or_else(|| StartError::config(STORE_URL, "is not set"))?;
+        let store =
+            segment_store(config)?.ok_or_else(|| StartError::config(STORE_URL, "is not set"))?;
         if !self.is_dry_run && !self.is_forced {
             require_stopped(store.as_ref(), self.clock.now_ms()).await?;
         }

@@ -97,10 +97,11 @@ impl Commits {
         // A journal or a remote segment may be newer than the snapshot.
         let open_ms = as_of_ms.max(open.last_timestamp);
         let mut commits = self.0.get(&open.producer_id).into_iter().flatten();
-        commits.any(|commit| match commit.is_bumped {
-            true => open.producer_epoch.checked_add(1) == Some(commit.producer_epoch),
-            // Transactions of older clients share their epoch, and only the time tells them apart.
-            false => {
+        commits.any(|commit| {
+            if commit.is_bumped {
+                open.producer_epoch.checked_add(1) == Some(commit.producer_epoch)
+            } else {
+                // Transactions of older clients share their epoch, and only the time tells them apart.
                 commit.producer_epoch == open.producer_epoch
                     && (commit.started_ms..=commit.updated_ms).contains(&open_ms)
             }

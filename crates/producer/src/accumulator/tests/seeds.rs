@@ -39,10 +39,12 @@ struct Log {
 impl Log {
     fn append(&mut self, bytes: &Bytes) -> ErrorCode {
         let batch = Batch::first(bytes).expect("a batch");
-        let (epoch, first, last) =
-            (batch.producer_epoch, batch.base_sequence, batch.last_sequence());
+        let epoch = batch.producer_epoch;
+        let first = batch.base_sequence;
+        let last = batch.last_sequence();
         if let Some(newest) = self.batches.last() {
-            let (known, expected) = (newest.epoch, newest.last + 1);
+            let known = newest.epoch;
+            let expected = newest.last + 1;
             let remembered = self.batches.iter().rev().take(5).filter(|old| old.epoch == known);
             if epoch == known
                 && remembered.into_iter().any(|old| (old.first, old.last) == (first, last))
@@ -117,12 +119,12 @@ impl Run {
 
     /// Makes the node handle its next request.
     fn serve(&mut self, node: i32) {
-        let (is_leader, is_moved) = (node == self.leader, self.chance(10));
+        let is_leader = node == self.leader;
+        let is_moved = self.chance(10);
         let unread = self.flights[node as usize].iter_mut().find(|flight| flight.answer.is_none());
         let Some(flight) = unread else { return };
-        flight.answer = Some(match is_leader {
-            false => ErrorCode::NotLeaderOrFollower,
-            true => match self.log.append(&flight.batch.bytes) {
+        flight.answer = Some(if is_leader {
+            match self.log.append(&flight.batch.bytes) {
                 // The batch is written, but leadership moves before it is replicated, or
                 // replication is slow.
                 ErrorCode::None if is_moved && self.now.is_multiple_of(2) => {
@@ -134,7 +136,9 @@ impl Run {
                     ErrorCode::None
                 }
                 refused => refused,
-            },
+            }
+        } else {
+            ErrorCode::NotLeaderOrFollower
         });
     }
 

@@ -189,9 +189,10 @@ impl TransactionManager {
         tracing::debug!(transactional_id = %self.transactional_id, %error, "trying again");
         let is_first = matches!(request, Request::AddPartitions { .. }) && !self.has_begun;
         let is_concurrent = error.code() == Some(ErrorCode::ConcurrentTransactions);
-        let pause = match is_first && is_concurrent {
-            true => self.retry_pause.min(FIRST_PARTITION_PAUSE),
-            false => self.retry_pause,
+        let pause = if is_first && is_concurrent {
+            self.retry_pause.min(FIRST_PARTITION_PAUSE)
+        } else {
+            self.retry_pause
         };
         self.last_failure = Some(error);
         self.enqueue(request, call, Some(pause));

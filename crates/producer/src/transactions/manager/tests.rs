@@ -136,10 +136,7 @@ fn empty_transactions_end_without_a_request() {
         let mut bench = Bench::ready(version);
         for committed in [true, false] {
             bench.manager.begin().expect("possible");
-            let end = match committed {
-                true => bench.manager.commit(),
-                false => bench.manager.abort(),
-            };
+            let end = if committed { bench.manager.commit() } else { bench.manager.abort() };
             assert!(bench.manager.next_request(false).is_none());
             assert!(end.expect("possible").result().expect("known").is_ok());
         }
@@ -170,7 +167,8 @@ fn error_codes_are_retried_abort_or_end_the_producer() {
     let add = Request::AddPartitions { partitions: vec![key(0)] };
     let add_offsets = Request::AddOffsets { commit: commit.clone() };
     let offsets = Request::CommitOffsets { commit };
-    let (end, abort) = (Request::End { committed: true }, Request::End { committed: false });
+    let end = Request::End { committed: true };
+    let abort = Request::End { committed: false };
     let every = [&identify, &add, &add_offsets, &offsets, &end, &abort];
     // requests, error codes, resulting state (`None` if the request is retried)
     let cases: [(&[&Request], &[ErrorCode], Option<State>); 13] = [

@@ -19,7 +19,8 @@ impl<'a> Comparison<'a> {
         update: Array<'a>,
         found: &mut Differences,
     ) {
-        let (old, new) = (original.1, update.1);
+        let old = original.1;
+        let new = update.1;
         self.optional((original.0, old.all), (update.0, new.all), "/items", found);
         for index in 0..old.first.len().max(new.first.len()) {
             match (old.first.get(index), new.first.get(index)) {

@@ -42,8 +42,8 @@ impl<'a> Comparison<'a> {
         for old in old {
             let below: Vec<_> =
                 new.iter().map(|new| self.compare(original.at(*old), update.at(*new))).collect();
-            let fitting = (0..new.len()).filter(|index| below[*index].are_compatible(self.policy));
-            let mut fitting: Vec<usize> = fitting.collect();
+            let mut fitting: Vec<usize> =
+                (0..new.len()).filter(|index| below[*index].are_compatible(self.policy)).collect();
             // Prefer an identical subschema.
             fitting.sort_by_key(|index| below[*index].iter().next().is_some());
             compatible.push(fitting);

@@ -19,7 +19,8 @@ impl<'a> Comparison<'a> {
         update: Object<'a>,
         found: &mut Differences,
     ) {
-        let (old, new) = (original.1, update.1);
+        let old = original.1;
+        let new = update.1;
         let names: BTreeSet<&String> = old.properties.keys().chain(new.properties.keys()).collect();
         for name in names {
             match (old.properties.get(name), new.properties.get(name)) {
@@ -165,7 +166,8 @@ impl<'a> Comparison<'a> {
     }
 
     fn dependencies(&mut self, original: Object<'a>, update: Object<'a>, found: &mut Differences) {
-        let (old, new) = (&original.1.dependencies, &update.1.dependencies);
+        let old = &original.1.dependencies;
+        let new = &update.1.dependencies;
         for name in keys(&old.members, &new.members) {
             let change = match (old.members.get(name), new.members.get(name)) {
                 (None, _) => changes::DEPENDENCY_ARRAY_ADDED,

@@ -43,7 +43,8 @@ impl<'s> Comparison<'s> {
         path: &str,
         found: &mut Differences,
     ) {
-        let (old, new) = (Members::of(old), Members::of(new));
+        let old = Members::of(old);
+        let new = Members::of(new);
         for (name, numbers) in &new.oneofs {
             gathered(numbers, &old, &format!("{path}/{name}"), found);
         }
@@ -68,8 +69,8 @@ impl<'s> Comparison<'s> {
                 }
                 (Some((field, None)), None) => {
                     let is_required = field.label == Some(Label::Required);
-                    let (required, other) =
-                        (changes::REQUIRED_FIELD_REMOVED, changes::FIELD_REMOVED);
+                    let required = changes::REQUIRED_FIELD_REMOVED;
+                    let other = changes::FIELD_REMOVED;
                     found.add(if is_required { required } else { other }, of(None));
                 }
                 (Some((_, Some(oneof))), None) => {
@@ -85,7 +86,8 @@ impl<'s> Comparison<'s> {
                 }
                 (None, Some((field, None))) => {
                     let is_required = field.label == Some(Label::Required);
-                    let (required, other) = (changes::REQUIRED_FIELD_ADDED, changes::FIELD_ADDED);
+                    let required = changes::REQUIRED_FIELD_ADDED;
+                    let other = changes::FIELD_ADDED;
                     found.add(if is_required { required } else { other }, of(None));
                 }
                 (None, None) => {}
@@ -161,7 +163,8 @@ impl<'s> Comparison<'s> {
         path: &str,
         found: &mut Differences,
     ) {
-        let (name, new_name) = (local(&old_name, old.package), local(&new_name, new.package));
+        let name = local(&old_name, old.package);
+        let new_name = local(&new_name, new.package);
         if name != new_name {
             found.add(changes::FIELD_NAMED_TYPE_CHANGED, path);
             return;
@@ -213,7 +216,8 @@ impl<'s> Comparison<'s> {
 
 /// Reports a oneof that contains fields that could previously be set together.
 fn gathered(numbers: &[i32], old: &Members<'_>, path: &str, found: &mut Differences) {
-    let (mut origins, mut from_top_level) = (BTreeSet::new(), 0);
+    let mut origins = BTreeSet::new();
+    let mut from_top_level = 0;
     for number in numbers {
         match old.fields.get(number) {
             Some((_, Some(oneof))) => {

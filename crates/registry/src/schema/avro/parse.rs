@@ -165,8 +165,8 @@ impl Parser {
         }
         let namespace = name.namespace.clone();
         let aliases = aliases(json, members)?;
-        let aliases = aliases.iter().map(|alias| Name::new(alias, namespace.as_deref()));
-        let aliases: Vec<Name> = aliases.collect();
+        let aliases: Vec<Name> =
+            aliases.iter().map(|alias| Name::new(alias, namespace.as_deref())).collect();
         aliases.iter().try_for_each(|alias| self.check_name(&alias.simple))?;
         let id = self.declare(&name.full())?;
         let named = Named { name, documentation: text("doc").map(str::to_owned), aliases };

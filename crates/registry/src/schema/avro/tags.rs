@@ -23,7 +23,9 @@ fn set_tags(attributes: &mut Members, tags: Vec<String>) {
 
 impl AvroSchema {
     pub(in crate::schema) fn tags(&self) -> Vec<EntityTags> {
-        let (mut found, mut seen, mut next) = (Vec::new(), BTreeSet::new(), vec![self.root]);
+        let mut found = Vec::new();
+        let mut seen = BTreeSet::new();
+        let mut next = vec![self.root];
         while let Some(id) = next.pop() {
             if !seen.insert(id) {
                 continue;

@@ -170,7 +170,8 @@ impl<'r> Loader<'r> {
             // Draft 7 does not define these keywords. They are honored only in a pure array schema.
             for part in &mut parts {
                 if let Kind::Array(rules) = part {
-                    (rules.min_contains, rules.max_contains) = (None, None);
+                    rules.min_contains = None;
+                    rules.max_contains = None;
                 }
             }
         }
@@ -216,7 +217,8 @@ impl<'r> Loader<'r> {
         value: &Value,
         schema: &'r Map<String, Value>,
     ) -> Result<(Vec<Kind>, Option<usize>), InvalidSchema> {
-        let (mut parts, mut constant) = (Vec::new(), None);
+        let mut parts = Vec::new();
+        let mut constant = None;
         if let Some(target) = self.reference(value)? {
             parts.push(Kind::Reference(target));
             if !self.latest() {

@@ -24,8 +24,11 @@ const NAMED: [(&str, &str); 3] =
 const DEPTH_MAX: usize = 100;
 
 fn tags_of(schema: &Json) -> Vec<String> {
-    let list = schema.as_object().and_then(|members| members.get(ATTRIBUTE));
-    let list = list.and_then(Json::as_array).unwrap_or_default();
+    let list = schema
+        .as_object()
+        .and_then(|members| members.get(ATTRIBUTE))
+        .and_then(Json::as_array)
+        .unwrap_or_default();
     list.iter().filter_map(|tag| tag.as_text().map(str::to_owned)).collect()
 }
 

@@ -145,8 +145,10 @@ impl Printer<'_> {
             fields.map(|field| self.field(field, message, &name, path, oneof.is_some())).collect()
         };
         groups.push(fields(None));
-        let oneofs = message.oneof_decl.iter().zip(0..);
-        let oneofs = oneofs
+        let oneofs = message
+            .oneof_decl
+            .iter()
+            .zip(0..)
             .map(|(oneof, index)| (oneof, fields(Some(index))))
             .filter(|(_, fields)| !fields.is_empty());
         groups.push(

@@ -194,11 +194,14 @@ impl Type {
         match self {
             Self::Message(message) => {
                 strip(&mut message.options);
-                let inside = message.oneofs.iter_mut().flat_map(|oneof| {
-                    strip(&mut oneof.options);
-                    &mut oneof.fields
-                });
-                let inside = inside.chain(&mut message.fields);
+                let inside = message
+                    .oneofs
+                    .iter_mut()
+                    .flat_map(|oneof| {
+                        strip(&mut oneof.options);
+                        &mut oneof.fields
+                    })
+                    .chain(&mut message.fields);
                 let groups = message.groups.iter_mut().flat_map(|group| &mut group.fields);
                 inside.chain(groups).for_each(|field| strip(&mut field.options));
                 message.extensions.iter_mut().for_each(|found| found.options.clear());
@@ -263,7 +266,8 @@ impl Message {
 
 /// Merges the `extend` blocks of each message, in order of first appearance.
 fn together(extends: impl Iterator<Item = Extend>) -> Vec<Extend> {
-    let (mut found, mut places) = (Vec::<Extend>::new(), HashMap::<String, usize>::new());
+    let mut found = Vec::<Extend>::new();
+    let mut places = HashMap::<String, usize>::new();
     for extend in extends {
         match places.get(&extend.name) {
             Some(place) => found[*place].fields.extend(extend.fields),

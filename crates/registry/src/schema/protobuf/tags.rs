@@ -28,14 +28,15 @@ fn is_meta(option: &Setting, name: &str) -> bool {
 
 fn tags_of(meta: &[(String, Value)]) -> Vec<String> {
     let tags = meta.iter().filter(|(name, _)| name == TAGS);
-    let texts = tags.flat_map(|(_, value)| match value {
-        Value::List(items) => items.iter().collect(),
-        one => vec![one],
-    });
-    let texts = texts.filter_map(|value| match value {
-        Value::Text(text) => Some(text.clone()),
-        _ => None,
-    });
+    let texts = tags
+        .flat_map(|(_, value)| match value {
+            Value::List(items) => items.iter().collect(),
+            one => vec![one],
+        })
+        .filter_map(|value| match value {
+            Value::Text(text) => Some(text.clone()),
+            _ => None,
+        });
     texts.collect()
 }
 
@@ -119,7 +120,8 @@ impl ProtobufSchema {
             }
             options.retain(|option| !is_meta(option, name));
             if !meta.is_empty() {
-                let (name, value) = (name.to_owned(), Value::Map(meta));
+                let name = name.to_owned();
+                let value = Value::Map(meta);
                 options.push(Setting { name, is_custom: true, value });
             }
         }

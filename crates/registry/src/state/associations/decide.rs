@@ -234,11 +234,11 @@ impl Registry {
                 }
             }
         }
-        let associations = ahead.registry.associations(&common.existing(None)).into_iter();
-        let associations = associations.map(|association| {
-            let registered = registered.remove(&association.association_type);
-            Associated { association: association.clone(), registered }
-        });
+        let associations =
+            ahead.registry.associations(&common.existing(None)).into_iter().map(|association| {
+                let registered = registered.remove(&association.association_type);
+                Associated { association: association.clone(), registered }
+            });
         let response = AssociationsResponse {
             associations: if dry_run { Vec::new() } else { associations.collect() },
             resource_name: common.resource_name,
@@ -272,8 +272,8 @@ impl Registry {
             }
             wanted.decide_lifecycle()?;
         }
-        let lifecycle = wanted.lifecycle.or(old.map(|old| old.lifecycle));
-        let lifecycle = lifecycle.unwrap_or(Lifecycle::Weak);
+        let lifecycle =
+            wanted.lifecycle.or(old.map(|old| old.lifecycle)).unwrap_or(Lifecycle::Weak);
         let name = match (&wanted.subject, old, lifecycle) {
             (Some(name), ..) => name.clone(),
             (None, Some(old), _) => old.subject.clone(),
@@ -483,7 +483,8 @@ fn register(
     if !found.is_empty() {
         return Err(refusals::incompatible(&found));
     }
-    let (subject, schema) = (subject.clone(), schema.clone());
+    let subject = subject.clone();
+    let schema = schema.clone();
     let request = Request::Register { subject: subject.clone(), schema, id: None, version: None };
     match ahead.carry_out(request)? {
         Response::Registered { version, .. } => Ok((subject, version)),

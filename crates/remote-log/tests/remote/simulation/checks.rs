@@ -58,10 +58,8 @@ impl Cluster<'_> {
     /// local records.
     pub fn check_producers(&self) {
         let batches = &self.history.by_epoch[&self.epoch];
-        let (from, known) = (
-            self.history.promised_from(batches),
-            self.node(self.leader).log(|log| log.active_producers()),
-        );
+        let from = self.history.promised_from(batches);
+        let known = self.node(self.leader).log(|log| log.active_producers());
         for batch in
             batches.iter().filter(|batch| batch.transaction.is_some_and(|first| first >= from))
         {
@@ -110,8 +108,8 @@ impl Cluster<'_> {
         let mut expected = batches.iter().skip_while(|batch| batch.header.next_offset() <= offset);
         let mut next = None;
         for found in BatchViews::new(&records) {
-            let (found, batch) =
-                (found.unwrap(), expected.next().expect("no more than was committed"));
+            let found = found.unwrap();
+            let batch = expected.next().expect("no more than was committed");
             assert_eq!(found.header(), &batch.header, "broker {index} at {offset}");
             assert!(found.bytes() == batch.bytes && batch.header.base_offset < bound);
             self.seen.remote_batches += u64::from(offset < local_start);
@@ -136,17 +134,19 @@ impl Cluster<'_> {
     }
 
     async fn check_times(&mut self, index: usize) {
-        let (node, partition) = (self.node(index), partition());
+        let node = self.node(index);
+        let partition = partition();
         let (log, log_start) = (node.handle(), node.log(|log| log.log_start_offset()));
         let batches = node.log(|log| self.history.of(log));
         let Some(any) = batches.get(self.dice.below(batches.len() as u64 + 1) as usize) else {
             return;
         };
         let timestamp = any.header.max_timestamp - self.dice.between(0, 2);
-        let records = batches
+        let records: Vec<(i64, i64)> = batches
             .iter()
-            .flat_map(|batch| (batch.header.base_offset..).zip(batch.timestamps.clone()));
-        let records: Vec<(i64, i64)> = records.filter(|(offset, _)| *offset >= log_start).collect();
+            .flat_map(|batch| (batch.header.base_offset..).zip(batch.timestamps.clone()))
+            .filter(|(offset, _)| *offset >= log_start)
+            .collect();
         let first = node.storage.offset_for_timestamp(&partition, &log, timestamp).await;
         let largest = node.storage.max_timestamp_offset(&partition, &log).await;
         if self.promised(index).is_none_or(|(_, from)| from > log_start) {
@@ -171,7 +171,8 @@ impl Cluster<'_> {
     /// disk has failed.
     fn promised(&mut self, index: usize) -> Option<(Vec<Rc<Batch>>, i64)> {
         self.check_log_starts();
-        let (node, history) = (self.node(index), &self.history);
+        let node = self.node(index);
+        let history = &self.history;
         let from = node.log(|log| {
             history.promised_from(history.before(log.latest_epoch(), log.high_watermark()))
         });
@@ -203,8 +204,8 @@ impl Cluster<'_> {
     async fn delete_topic(&mut self) {
         self.begin_round(self.leader).await;
         let node = self.node((self.leader + 1) % 3);
-        let (mut deleter, feed) =
-            (Deleter::of_deleted_topic(node.storage.clone(), partition()), node.feed.clone());
+        let mut deleter = Deleter::of_deleted_topic(node.storage.clone(), partition());
+        let feed = node.feed.clone();
         feed.read_to_end();
         let _ = deleter.delete_all().await;
         pass(HOUR / self.dice.pick(&[1, 1000, 10_000])).await;

@@ -44,7 +44,8 @@ pub struct Cluster<'a> {
 
 impl<'a> Cluster<'a> {
     pub fn new(seed: u64, seen: &'a mut Seen) -> Self {
-        let (dice, world) = (Dice::new(seed), World::new(seed));
+        let dice = Dice::new(seed);
+        let world = World::new(seed);
         let (retention_ms, retention_bytes) =
             dice.pick(&[(-1, -1), (-1, -1), (3_600_000, -1), (-1, 2000)]);
         let tiering = Tiering {
@@ -73,7 +74,8 @@ impl<'a> Cluster<'a> {
             late_max: Duration::from_secs(dice.pick(&[5, 900])),
         });
         *world.topic.failure_one_in.lock() = dice.pick(&[0, 1000, 12]);
-        let (history, allows_unclean) = (History::default(), dice.one_in(3));
+        let history = History::default();
+        let allows_unclean = dice.one_in(3);
         let mut cluster = Self {
             dice,
             world,
@@ -91,7 +93,8 @@ impl<'a> Cluster<'a> {
     }
 
     pub async fn step(&mut self) {
-        let (any, choice) = (self.dice.below(3) as usize, self.dice.below(100));
+        let any = self.dice.below(3) as usize;
+        let choice = self.dice.below(100);
         if self.is_told {
             self.tell(any, choice);
         }
@@ -122,11 +125,14 @@ impl<'a> Cluster<'a> {
     }
 
     fn tell(&self, any: usize, choice: u64) {
-        let (leader, epoch, floor) = (self.leader, self.epoch, self.history.floor);
+        let leader = self.leader;
+        let epoch = self.epoch;
+        let floor = self.history.floor;
         println!("step {choice} at {any}: broker {leader} leads in epoch {epoch}, floor {floor}");
         for broker in &self.brokers {
             broker.node.log(|log| {
-                let (local, highest) = (log.local_log_start_offset(), log.highest_remote_offset());
+                let local = log.local_log_start_offset();
+                let highest = log.highest_remote_offset();
                 let epochs = log.leader_epochs().iter();
                 let epochs = Vec::from_iter(epochs.map(|at| (at.leader_epoch, at.start_offset)));
                 println!("  {:?}, local {local}, remote {highest:?}, {epochs:?}", log.offsets());
@@ -230,8 +236,9 @@ impl<'a> Cluster<'a> {
         if broker.round.is_some() {
             return;
         }
-        let (leader, log, storage) =
-            (broker.leader.clone(), broker.node.handle(), Arc::clone(&broker.node.storage));
+        let leader = broker.leader.clone();
+        let log = broker.node.handle();
+        let storage = Arc::clone(&broker.node.storage);
         let disk = broker.node.disk.clone();
         let judge = move |outcome| match outcome {
             Ok(())
@@ -251,7 +258,8 @@ impl<'a> Cluster<'a> {
 
     /// Runs retention, a flush and a checkpoint. Errors can only come from a failed disk.
     pub fn maintain(&mut self, index: usize) {
-        let (node, now_ms) = (&mut self.brokers[index].node, self.world.now_ms());
+        let node = &mut self.brokers[index].node;
+        let now_ms = self.world.now_ms();
         node.feed.read_to_end();
         let _ = node.log(|log| {
             log.delete_old_segments(now_ms).and_then(|_| log.remove_deleted_files(now_ms))

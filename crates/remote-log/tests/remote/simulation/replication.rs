@@ -19,10 +19,8 @@ impl Cluster<'_> {
             if [index, self.leader].iter().any(|each| self.node(*each).disk.is_stopped()) {
                 return;
             }
-            let (leader, end) = (
-                self.node(self.leader).log(|log| log.offsets()),
-                self.node(index).log(|log| log.log_end_offset()),
-            );
+            let leader = self.node(self.leader).log(|log| log.offsets());
+            let end = self.node(index).log(|log| log.log_end_offset());
             let now_ms = self.world.now_ms();
             let start = self.node(index).log(|log| log.log_start_offset());
             if end <= leader.log_start && start < leader.log_start {
@@ -54,7 +52,8 @@ impl Cluster<'_> {
 
     async fn start_from_store(&mut self, index: usize) {
         self.check_log_starts();
-        let (leader, follower) = (self.node(self.leader), self.node(index));
+        let leader = self.node(self.leader);
+        let follower = self.node(index);
         let from_pending = self.dice.one_in(3);
         let start = leader.log(|log| {
             let pending = log

@@ -31,7 +31,8 @@ async fn nothing_is_acknowledged_or_read_before_the_store_has_it() {
 async fn journal_wakes_acks_1_while_the_high_watermark_waits_for_followers() {
     let host = Host::replicated(&DISKLESS, &[BROKER, 2]);
     host.served().await;
-    let (appended, waiter) = (host.append(), Waiter::for_commit());
+    let appended = host.append();
+    let waiter = Waiter::for_commit();
     let _joined = host.partition.waiters().join(&waiter, Until::Committed(1));
     timeout(OUTAGE, waiter.woken()).await.expect("the upload wakes it");
     let is_acknowledged = |acks| host.partition.is_acknowledged(&appended, acks);

@@ -46,7 +46,8 @@ impl Host {
 
     /// Creates a leader with all replicas in sync.
     fn replicated(configs: &[(&str, &str)], replicas: &[i32]) -> Self {
-        let (mut fixture, bucket) = (Fixture::new(), Bucket::default());
+        let mut fixture = Fixture::new();
+        let bucket = Bucket::default();
         bucket.attach_all(fixture.partitions(), 1, &[]);
         let id = fixture.create_replicated("t", 1, configs, replicas, replicas);
         let partition = fixture.partition("t", 0);

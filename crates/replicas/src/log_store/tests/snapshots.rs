@@ -77,7 +77,8 @@ async fn snapshots_catch_up_before_a_handover() {
 
 #[tokio::test(start_paused = true)]
 async fn orderly_stop_does_not_wait_for_a_store_that_is_away() {
-    let (host, begun) = (Host::new(&SNAPSHOTS), Instant::now());
+    let host = Host::new(&SNAPSHOTS);
+    let begun = Instant::now();
     host.bucket.store.go_away(OUTAGE);
     host.append();
     host.fixture.partitions().write_last_snapshots().await;

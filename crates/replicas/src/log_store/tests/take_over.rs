@@ -79,7 +79,8 @@ async fn empty_disk_serves_nothing_until_it_has_all_and_then_reports_its_recover
 async fn acknowledged_records_are_readable_again_with_too_few_replicas_in_sync() {
     let mut host = Host::replicated(&[DISKLESS[0], ("min.insync.replicas", "2")], &[BROKER, 2]);
     host.produce(3).await;
-    let (topic_id, isr) = (host.id, Some(vec![BROKER]));
+    let topic_id = host.id;
+    let isr = Some(vec![BROKER]);
     let alone = PartitionChangeRecord { topic_id, partition_id: 0, isr, ..Default::default() };
     host.fixture.apply([MetadataRecord::PartitionChange(alone)]);
     let next = host.successor(MemoryDisk::new(2), &[]);
@@ -180,7 +181,8 @@ async fn empty_leader_leaves_remote_segments_alone() {
 #[tokio::test(start_paused = true)]
 async fn acknowledged_records_outlast_leaders_on_a_store_that_fails() {
     let mut host = Host::new(&DISKLESS);
-    let (delay_max, late_max) = (OUTAGE / 10_000, OUTAGE / 100);
+    let delay_max = OUTAGE / 10_000;
+    let late_max = OUTAGE / 100;
     let faults =
         Faults { delay_max, lost_request: 9, lost_answer: 9, late: 9, repeated: 9, late_max };
     host.bucket.store.set_faults(faults);

@@ -40,8 +40,11 @@ impl ReplicaManager {
     /// Returns the IDs of the online directories in `log.dirs` order.
     #[must_use]
     pub fn online_directory_ids(&self) -> Vec<Uuid> {
-        let online = self.directories.iter().enumerate();
-        let online = online.filter(|(directory, _)| !self.states.is_offline(*directory));
+        let online = self
+            .directories
+            .iter()
+            .enumerate()
+            .filter(|(directory, _)| !self.states.is_offline(*directory));
         online.map(|(_, open)| open.id).collect()
     }
 
@@ -94,8 +97,7 @@ impl ReplicaManager {
 
     /// Returns every directory in `log.dirs` and whether it is offline.
     pub fn directory_conditions(&self) -> impl Iterator<Item = (&Path, bool)> {
-        let opened = self.directories.iter().enumerate();
-        let opened = opened.map(|(directory, open)| {
+        let opened = self.directories.iter().enumerate().map(|(directory, open)| {
             (open.log_directory.path(), self.states.is_offline(directory))
         });
         opened.chain(self.absent.iter().map(|path| (path.as_path(), true)))

@@ -183,7 +183,8 @@ mod tests {
 
     #[test]
     fn lost_replica_comes_back_when_all_are_lost_and_it_is_next() {
-        let (lost, here) = (directory::LOST, Uuid::from_halves(7, 7));
+        let lost = directory::LOST;
+        let here = Uuid::from_halves(7, 7);
         let cases = [
             ("another one may have the records", [lost, here], &[1][..], &[][..], true),
             ("the last one in sync", [lost, lost], &[1], &[], false),

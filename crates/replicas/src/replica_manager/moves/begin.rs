@@ -173,7 +173,9 @@ impl ReplicaManager {
     ) -> Result<(), ErrorCode> {
         let log_directory = &self.directories[destination].log_directory;
         let settings = partition.settings();
-        let (id, unique, config) = (partition.topic_id(), self.unique(), Arc::clone(&settings.log));
+        let id = partition.topic_id();
+        let unique = self.unique();
+        let config = Arc::clone(&settings.log);
         self.wait_for_checkpoints();
         let created = log_directory.create_future(name, id, &unique, config, now_ms);
         let log = created.map_err(|error| {

@@ -98,7 +98,8 @@ impl Shared {
         while let Some(partition) = self.partitions.moves.next() {
             let Some(turn) = self.begin(&partition) else { continue };
             if let Err(failure) = self.fill(&partition, &turn) {
-                let (topic, index) = (partition.topic(), partition.index());
+                let topic = partition.topic();
+                let index = partition.index();
                 let error = &failure as &dyn std::error::Error;
                 tracing::error!(%topic, partition = index, error, "cannot move a log: it stays in its directory");
                 if !turn.is_over() {

@@ -55,7 +55,8 @@ async fn placement_by_bytes_prefers_the_most_free_space() {
         let faults = Faults { capacity_bytes, ..Faults::default() };
         disk.set_faults_under(std::path::Path::new(path), faults);
     };
-    let (little, much) = (1 << 30, 2 << 30);
+    let little = 1 << 30;
+    let much = 2 << 30;
     for (path, capacity_bytes) in [("/a", little), ("/b", much), ("/c", little)] {
         room(path, capacity_bytes);
     }
@@ -137,7 +138,8 @@ async fn broker_without_a_directory_or_a_log_claims_no_clean_shutdown() {
     before.create_replicated("t", 2, &[], &[BROKER, 2], &[BROKER, 2]);
     assert_eq!(directories(&before, "t", 2), [0, 1]);
     before.partitions().shutdown(7, START_MS);
-    let (disk, image) = (before.disk.clone(), before.image.as_ref().clone());
+    let disk = before.disk.clone();
+    let image = before.image.as_ref().clone();
     drop(before);
     let epoch = |directories: &[&str], absent: &[&str]| {
         let clock = Arc::new(ManualClock::new(START_MS));
@@ -178,10 +180,16 @@ async fn replica_whose_directory_comes_back_is_reported_with_it() {
         let clock = Arc::new(ManualClock::new(START_MS));
         let fixture = Fixture::on(disk.clone(), clock, paths, image.clone());
         let reported = fixture.partitions().next_assignments().unwrap_or_default();
-        let of_lost = reported.into_iter().filter(|directory| {
-            directory.topics[0].partitions.iter().any(|partition| partition.partition_index == 1)
-        });
-        let of_lost: Vec<Uuid> = of_lost.map(|directory| directory.id).collect();
+        let of_lost: Vec<Uuid> = reported
+            .into_iter()
+            .filter(|directory| {
+                directory.topics[0]
+                    .partitions
+                    .iter()
+                    .any(|partition| partition.partition_index == 1)
+            })
+            .map(|directory| directory.id)
+            .collect();
         let end = fixture.partition("t", 1).log_offsets().expect("online").log_end;
         fixture.partitions().shutdown(1, START_MS);
         (of_lost, end)

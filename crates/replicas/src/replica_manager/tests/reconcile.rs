@@ -243,7 +243,8 @@ async fn new_logs_go_to_the_directory_with_the_fewest() {
     let mut fixture = Fixture::on(disk, clock, &["/one", "/two"], MetadataImage::empty());
     fixture.create("a", 3, &[]);
     fixture.create("b", 1, &[]);
-    let (one, two) = (fixture.folders("/one"), fixture.folders("/two"));
+    let one = fixture.folders("/one");
+    let two = fixture.folders("/two");
     assert_eq!((one.len(), two.len()), (2, 2), "{one:?} {two:?}");
 }
 

@@ -367,7 +367,8 @@ mod tests {
             replicas: 1,
         };
         let dependencies = vec![Dependency { name: "a".to_owned(), schema: "{}".to_owned() }];
-        let (id, kind) = (7, SchemaType::Avro);
+        let id = 7;
+        let kind = SchemaType::Avro;
         let refusals = Refusals { writes: Some("no key".to_owned()), reads: None };
         let text = "\"string\"".to_owned();
         let schema = RegisteredSchema { id, kind, text, dependencies, refusals };

@@ -226,8 +226,9 @@ impl Decoder<'_> {
             Kind::Enum(_, symbols) => Datum::text(self.reader.symbol(&symbols.symbols)?),
             Kind::Union(branches) => {
                 let index = usize::try_from(self.reader.number()?).ok();
-                let index = index.filter(|index| *index < branches.len());
-                let index = index.ok_or(InvalidData::Part("index"))?;
+                let index = index
+                    .filter(|index| *index < branches.len())
+                    .ok_or(InvalidData::Part("index"))?;
                 self.value(branches[index], part(index))?
             }
             Kind::Array(element) => {

@@ -38,7 +38,8 @@ struct MessageWriter<'w> {
 
 impl MessageWriter<'_> {
     fn message(&mut self, name: &str, columns: &[(String, SqlType)], indent: &str) -> String {
-        let (mut fields, mut nested) = (String::new(), String::new());
+        let mut fields = String::new();
+        let mut nested = String::new();
         for (number, (column, kind)) in columns.iter().enumerate() {
             let kind = self.field(kind, &mut nested, indent);
             let _ = writeln!(fields, "{indent}  {kind} {column} = {};", number + 1);

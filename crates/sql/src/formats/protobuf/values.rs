@@ -217,7 +217,8 @@ pub(super) fn decode(message: &DynamicMessage, structs: &StructNames) -> Datum {
             return Datum::Timestamp(whole_ms.saturating_add(part("nanos") / 1_000_000));
         }
         Some(Meaning::Date) => {
-            let (month, day) = (part("month").max(1), part("day").max(1));
+            let month = part("month").max(1);
+            let day = part("day").max(1);
             return Datum::Date(small(days(part("year"), month, day)));
         }
         Some(Meaning::Time(_)) => {

@@ -68,10 +68,11 @@ impl Cluster {
             tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime");
         let folder = TempDir::new().expect("a temporary folder");
         let data = ("log.dirs", folder.path().join("data").display().to_string());
-        let settings =
-            SETTINGS.map(|(key, value)| (key, value.to_owned())).into_iter().chain([data]);
-        let settings =
-            settings.map(|(key, value)| Property { line: 0, key: key.to_owned(), value });
+        let settings = SETTINGS
+            .map(|(key, value)| (key, value.to_owned()))
+            .into_iter()
+            .chain([data])
+            .map(|(key, value)| Property { line: 0, key: key.to_owned(), value });
         let (config, _) = ServerConfig::new(settings).expect("valid settings");
         let environment = Environment::real(Arc::new(NoLevels));
         let node = runtime.block_on(Node::start(config, environment)).expect("a node");
@@ -148,8 +149,10 @@ impl Cluster {
             .header(CONTENT_TYPE, "application/json")
             .body(Bytes::from(body))
             .expect("a request");
-        let response = self.runtime.block_on(exchange(address, request, TIMEOUT));
-        let response = response.unwrap_or_else(|error| panic!("{path}: {error}"));
+        let response = self
+            .runtime
+            .block_on(exchange(address, request, TIMEOUT))
+            .unwrap_or_else(|error| panic!("{path}: {error}"));
         let text = String::from_utf8_lossy(response.body()).into_owned();
         (response.status().as_u16(), text)
     }

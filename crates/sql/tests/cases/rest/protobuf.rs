@@ -8,18 +8,22 @@ use protox::prost_reflect::{DynamicMessage, Value};
 
 /// Replaces the bytes of each row in a response with readable text.
 pub fn readable(parts: &[Json]) -> Result<Vec<Json>, String> {
-    let schema = parts.first().and_then(|part| part.get("header")?.get("protoSchema"));
-    let schema = schema.and_then(Json::as_str).ok_or("the header has no schema")?;
+    let schema = parts
+        .first()
+        .and_then(|part| part.get("header")?.get("protoSchema"))
+        .and_then(Json::as_str)
+        .ok_or("the header has no schema")?;
     let parsed = ProtobufSchema::parse(schema, &[]).map_err(|error| error.to_string())?;
     let message = parsed.file().messages().next().ok_or("the schema has no message")?;
     let read = |part: &Json| {
         let Some(bytes) = part.get("row").and_then(|row| row.get("protobufBytes")) else {
             return Ok(part.clone());
         };
-        let bytes = STANDARD.decode(bytes.as_str().unwrap_or_default());
-        let bytes = bytes.map_err(|error| error.to_string())?;
-        let decoded = DynamicMessage::decode(message.clone(), &bytes[..]);
-        let decoded = decoded.map_err(|error| error.to_string())?;
+        let bytes = STANDARD
+            .decode(bytes.as_str().unwrap_or_default())
+            .map_err(|error| error.to_string())?;
+        let decoded = DynamicMessage::decode(message.clone(), &bytes[..])
+            .map_err(|error| error.to_string())?;
         let mut text = String::new();
         write(&decoded, "", &mut text);
         Ok(Json::Object(vec![("row".to_owned(), Json::String(text))]))

@@ -147,7 +147,8 @@ impl<'c> Run<'c> {
                 };
                 let mut references = Vec::new();
                 for reference in list(topic, &format!("{part}SchemaReferences")) {
-                    let (name, kind) = (word(reference, "name"), kind(word(reference, "format")));
+                    let name = word(reference, "name");
+                    let kind = kind(word(reference, "format"));
                     let schema = text(reference.get("schema").unwrap_or(&Json::Null), kind);
                     let body = format!(
                         r#"{{"schemaType":"{kind}","schema":{},"references":[{}]}}"#,
@@ -219,18 +220,20 @@ impl<'c> Run<'c> {
             list(&self.case.json, "responses").iter().filter_map(move |response| response.get(kind))
         };
         for expected in wanted("admin") {
-            match answers.is_empty() {
-                true => return Err(format!("no answer like {expected}")),
-                false => {
-                    let found = answers.remove(0);
-                    if !matches(&found, expected) {
-                        return Err(format!("{found} instead of {expected}"));
-                    }
+            if answers.is_empty() {
+                return Err(format!("no answer like {expected}"));
+            } else {
+                let found = answers.remove(0);
+                if !matches(&found, expected) {
+                    return Err(format!("{found} instead of {expected}"));
                 }
             }
         }
-        let waits = self.case.json.get("inputConditions");
-        let waits = waits.and_then(|conditions| conditions.get("waitForActivePushQuery"));
+        let waits = self
+            .case
+            .json
+            .get("inputConditions")
+            .and_then(|conditions| conditions.get("waitForActivePushQuery"));
         if waits == Some(&Json::Boolean(true)) {
             return self.push(queries, &mut wanted("query"));
         }
@@ -377,8 +380,8 @@ impl<'c> Run<'c> {
             let place = self
                 .cluster
                 .runtime
-                .block_on(async { self.cluster.producer.send(record).await?.await });
-            let place = place.map_err(|error| error.to_string())?;
+                .block_on(async { self.cluster.producer.send(record).await?.await })
+                .map_err(|error| error.to_string())?;
             written.insert(place.partition, place.offset + 1);
         }
         for id in engine.running.keys() {

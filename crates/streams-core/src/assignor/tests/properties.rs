@@ -155,12 +155,17 @@ impl Group {
             assert_eq!(standby, if task.is_stateful() { standbys } else { 0 }, "replicas of {id}");
         }
         for client in &clients {
-            let loads = client.members.iter().map(|member| {
-                let info = &assignment.members[&member.id].info;
-                info.active_tasks.iter().collect::<BTreeSet<_>>().len() + info.standby_tasks.len()
-            });
-            let loads: Vec<usize> = loads.collect();
-            let (least, most) = (loads.iter().min(), loads.iter().max());
+            let loads: Vec<usize> = client
+                .members
+                .iter()
+                .map(|member| {
+                    let info = &assignment.members[&member.id].info;
+                    info.active_tasks.iter().collect::<BTreeSet<_>>().len()
+                        + info.standby_tasks.len()
+                })
+                .collect();
+            let least = loads.iter().min();
+            let most = loads.iter().max();
             assert!(most.expect("a thread") - least.expect("a thread") <= 1, "threads: {loads:?}");
         }
     }

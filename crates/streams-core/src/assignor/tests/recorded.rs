@@ -165,8 +165,8 @@ fn members(line: &str) -> Vec<Member> {
     let client_tags: BTreeMap<String, String> = list(tags).map(pair).collect();
     let member = |thread: &&str| {
         let (name, sums) = thread.split_once(':').expect("member:offsets");
-        let sums = list(sums).map(pair);
-        let sums = sums.map(|(name, sum)| (task(&name), sum.parse().expect("an offset")));
+        let sums =
+            list(sums).map(pair).map(|(name, sum)| (task(&name), sum.parse().expect("an offset")));
         let subscription = SubscriptionInfo {
             task_offset_sums: sums.collect(),
             client_tags: client_tags.clone(),

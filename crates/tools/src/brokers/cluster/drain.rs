@@ -125,7 +125,8 @@ impl Order<'_> {
     /// Starts reassignments and reports their progress until the broker is empty. Returns the final
     /// placement.
     async fn follow(&self, drain: &mut Drain, mut placement: Placement) -> Result<Placement, Stop> {
-        let (mut printed, mut printed_at) = (String::new(), Instant::now());
+        let mut printed = String::new();
+        let mut printed_at = Instant::now();
         loop {
             match drain.look(&placement) {
                 Err(obstacle) => {
@@ -146,7 +147,8 @@ impl Order<'_> {
                 && (line != printed || printed_at.elapsed() >= SILENCE_MAX)
             {
                 output::line(&line)?;
-                (printed, printed_at) = (line, Instant::now());
+                printed = line;
+                printed_at = Instant::now();
             }
             placement = self.look_again().await?;
         }
@@ -174,7 +176,8 @@ impl Order<'_> {
     fn announce(&self, placement: &Placement, plan: &Plan, verb: &str) -> Result<(), Stop> {
         let id = self.id;
         if !plan.moves.is_empty() {
-            let (replicas, size) = (counted(plan.moves.len(), "replica"), bytes(plan.bytes()));
+            let replicas = counted(plan.moves.len(), "replica");
+            let size = bytes(plan.bytes());
             let pace = self.rate.map(|rate| format!(", at {}/s", bytes(rate))).unwrap_or_default();
             output::line(format_args!("{verb} {replicas} with {size} off broker {id}{pace}."))?;
         }
@@ -205,8 +208,10 @@ impl Order<'_> {
     /// Returns a progress line, or `None` once the broker has no replicas.
     fn progress(&self, drain: &Drain, placement: &Placement) -> Option<String> {
         let held: Vec<_> = placement.on_broker(self.id).map(|(_, partition)| partition).collect();
-        let (progress, left) = (drain.progress(placement), counted(held.len(), "replica"));
-        let (percent, total) = (progress.percent(), bytes(progress.total_bytes));
+        let progress = drain.progress(placement);
+        let left = counted(held.len(), "replica");
+        let percent = progress.percent();
+        let total = bytes(progress.total_bytes);
         let line = format!("{percent}% of {total}, {left} left");
         let absent = placement.absent_destinations(held.iter().copied());
         (!held.is_empty()).then(|| match absent.first() {

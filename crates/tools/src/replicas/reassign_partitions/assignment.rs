@@ -92,12 +92,14 @@ impl Stripes {
         for broker in brokers {
             by_rack.entry(&broker.rack).or_default().push(broker.id);
         }
-        let racks = by_rack.into_values().map(|mut brokers| {
-            brokers.sort_unstable();
-            let start = draw(brokers.len());
-            Rack { brokers, start, taken: 0, round: 0 }
-        });
-        let racks: Vec<Rack> = racks.collect();
+        let racks: Vec<Rack> = by_rack
+            .into_values()
+            .map(|mut brokers| {
+                brokers.sort_unstable();
+                let start = draw(brokers.len());
+                Rack { brokers, start, taken: 0, round: 0 }
+            })
+            .collect();
         let first = draw(racks.len());
         Self { racks, brokers: brokers.len(), round: 0, first }
     }

@@ -191,7 +191,8 @@ pub(super) fn as_json(assignments: &Assignments, directories: &[(Replica, String
 
 /// Reports a syntax error, formatting its location as the Apache tool's parser does.
 fn malformed(error: &serde_json::Error) -> Trouble {
-    let (line, column) = (error.line(), error.column());
+    let line = error.line();
+    let column = error.column();
     let message = error.to_string();
     let problem = message.split(" at line ").next().unwrap_or_default();
     Trouble::failed(format!(

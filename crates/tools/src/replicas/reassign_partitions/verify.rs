@@ -37,9 +37,10 @@ pub(super) async fn verify(
 pub(super) async fn list(admin: &Admin) -> Result<(), Trouble> {
     let under_way = admin.list_partition_reassignments(None).await?;
     let shown: Vec<String> = under_way.iter().map(|(key, one)| listed(key, one)).collect();
-    Ok(output::line(match shown.is_empty() {
-        true => "No partition reassignments found.".to_owned(),
-        false => format!("Current partition reassignments:\n{}", shown.join("\n")),
+    Ok(output::line(if shown.is_empty() {
+        "No partition reassignments found.".to_owned()
+    } else {
+        format!("Current partition reassignments:\n{}", shown.join("\n"))
     })?)
 }
 
@@ -49,7 +50,8 @@ fn listed(key: &TopicPartition, reassignment: &PartitionReassignment) -> String 
         _ => format!(" {name}: {}.", joined(brokers, ",")),
     };
     let PartitionReassignment { replicas, adding, removing } = reassignment;
-    let (adding, removing) = (part("adding", adding), part("removing", removing));
+    let adding = part("adding", adding);
+    let removing = part("removing", removing);
     format!("{key}: replicas: {}.{adding}{removing}", joined(replicas, ","))
 }
 

@@ -57,7 +57,8 @@ pub(super) fn compare(replicas: &[Replica], offset: i64) -> Result<Compared, (i3
                 return Ok(compared);
             }
             if crc != other_crc {
-                let (first, other) = ((first, crc), (other, other_crc));
+                let first = (first, crc);
+                let other = (other, other_crc);
                 compared.differences.push(Difference::Checksums { offset, first, other });
             }
         }

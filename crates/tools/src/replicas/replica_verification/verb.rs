@@ -205,7 +205,8 @@ impl Verification {
         for (broker, keys) in &self.by_broker {
             let partitions =
                 keys.iter().map(|key| (key.clone(), self.partitions[key].offset)).collect();
-            let (cluster, ids) = (admin.cluster().clone(), self.ids.clone());
+            let cluster = admin.cluster().clone();
+            let ids = self.ids.clone();
             let broker = *broker;
             asked.spawn(
                 async move { (broker, fetch(cluster, broker, partitions, ids, limits).await) },

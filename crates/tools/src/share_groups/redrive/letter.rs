@@ -50,6 +50,7 @@ pub(super) fn returned(
         None if is_copy => (letter.key, letter.value, Vec::new()),
         None => return None,
     };
-    let (topic, partition) = (partition.topic.to_string(), Some(partition.partition));
+    let topic = partition.topic.to_string();
+    let partition = Some(partition.partition);
     Some(ProducerRecord { topic, partition, timestamp: None, key, value, headers })
 }

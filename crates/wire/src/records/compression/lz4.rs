@@ -56,7 +56,8 @@ pub(super) fn compress_blocks(
         let mut mark = 0;
         if length >= block.len() {
             // Store an incompressible block uncompressed, and flag it.
-            (length, mark) = (block.len(), UNCOMPRESSED);
+            length = block.len();
+            mark = UNCOMPRESSED;
             out[block_at..block_at + length].copy_from_slice(block);
         }
         out.truncate(block_at + length);

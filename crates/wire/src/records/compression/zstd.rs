@@ -79,7 +79,8 @@ impl<I: Buf> Read for Decoder<I> {
             // A hint of zero means that the frame is fully decoded and flushed.
             let hint = context.decompress_stream(&mut output, &mut input).map_err(failed)?;
             self.is_in_frame = hint != 0;
-            let (consumed, produced) = (input.pos(), output.pos());
+            let consumed = input.pos();
+            let produced = output.pos();
             self.rest.advance(consumed);
             if produced > 0 {
                 return Ok(produced);

@@ -20,7 +20,8 @@ pub struct Producer {
 pub fn batch(count: i64, options: BatchOptions) -> Bytes {
     let mut builder = BatchBuilder::new(options);
     for index in 0..count {
-        let (key, value) = (format!("k{index}"), format!("v{index}"));
+        let key = format!("k{index}");
+        let value = format!("v{index}");
         builder
             .append(TIME + index, Some(key.as_bytes()), Some(value.as_bytes()), &[])
             .expect("small records in order");

@@ -99,7 +99,8 @@ fn order_of_errors() -> Case {
         ("no fault", |_| {}),
         ("too large", |push| push.metrics = vec![0; 1_001].into()),
         ("and an unknown codec", |push| {
-            (push.metrics, push.compression_type) = (vec![0; 1_001].into(), 5)
+            push.metrics = vec![0; 1_001].into();
+            push.compression_type = 5
         }),
         ("a negative codec", |push| push.compression_type = -1),
         ("and another subscription", |push| (push.compression_type, push.subscription_id) = (5, 7)),
@@ -151,10 +152,12 @@ fn payloads() -> Case {
         });
         for (name, bytes) in compressed.chain([("empty", Vec::new()), ("plain", GAUGE.to_vec())]) {
             number += 1;
-            let (name, bytes) = (format!("{name}, {codec}"), Bytes::from(bytes));
+            let name = format!("{name}, {codec}");
+            let bytes = Bytes::from(bytes);
             subscribe(&mut case, &name, number);
             push(&mut case, &name, number, move |push| {
-                (push.compression_type, push.metrics) = (codec.id().cast_signed(), bytes.clone());
+                push.compression_type = codec.id().cast_signed();
+                push.metrics = bytes.clone();
             });
         }
     }
@@ -204,7 +207,8 @@ fn watch(case: &mut Case) {
 
 /// Changes a subscription and waits until the broker has applied the change.
 fn change(case: &mut Case, name: &'static str, changes: &[Change]) {
-    let (step, changes) = (format!("{changes:?} of {name}"), changes.to_vec());
+    let step = format!("{changes:?} of {name}");
+    let changes = changes.to_vec();
     case.ask(1, &step, move |_| alter(CLIENT_METRICS, name, &changes, false));
     ask(case, &step, WATCHER).on("watcher").until("errorCode", "0");
 }

@@ -59,7 +59,8 @@ fn ask_empty<R: Request>(case: &mut Case) {
 
 /// Sends the versions just outside the supported range, and the extreme `i16` values.
 fn ask_wrong_versions<R: Request>(case: &mut Case) {
-    let (first, last) = (*R::VERSIONS.start(), *R::VERSIONS.end());
+    let first = *R::VERSIONS.start();
+    let last = *R::VERSIONS.end();
     for version in [first - 1, last + 1, i16::MAX, i16::MIN] {
         case.raw(R::API_KEY, version, R::API_KEY.name(), vec![0; 8]);
     }

@@ -78,12 +78,14 @@ fn read_one(
         return Err(ErrorCode::InconsistentTopicId);
     }
     if let Some(selection) = selection {
-        let (offset, epoch) = (request.fetch_offset, request.current_leader_epoch);
+        let offset = request.fetch_offset;
+        let epoch = request.current_leader_epoch;
         let (offsets, followers) = partition.readable_followers(offset, epoch)?;
         if let Some(replica) = selection.choose(broker.node_id, &followers) {
             let fetched =
                 Fetched { slice: None, offsets, aborted_transactions: None, diverging: None };
-            let (tier, preferred_replica) = (Tier::Local, Some(replica));
+            let tier = Tier::Local;
+            let preferred_replica = Some(replica);
             return Ok(FoundRecords { partition, fetched, tier, preferred_replica });
         }
     }

@@ -32,9 +32,10 @@ impl Unreadable {
             return Self::Topics(topics);
         }
         if is_follower {
-            return match context.is_allowed_on_cluster(broker, Operation::ClusterAction) {
-                true => Self::Topics(topics),
-                false => Self::All,
+            return if context.is_allowed_on_cluster(broker, Operation::ClusterAction) {
+                Self::Topics(topics)
+            } else {
+                Self::All
             };
         }
         for same in asked.chunk_by(|one, next| one.topic == next.topic) {

@@ -154,11 +154,11 @@ mod tests {
                     types,
                 })
                 .collect();
-            let given = read(&batches, may_renew).map_err(|code| code.name())?;
-            let given = given.into_iter();
+            let given = read(&batches, may_renew).map_err(|code| code.name())?.into_iter();
             Ok(given.map(|one| (one.first_offset, one.last_offset, one.kind)).collect::<Vec<_>>())
         };
-        let (accept, release) = (AcknowledgeType::Accept, AcknowledgeType::Release);
+        let accept = AcknowledgeType::Accept;
+        let release = AcknowledgeType::Release;
         assert_eq!(
             read(&[(0, 9, &[1]), (10, 10, &[2])], false),
             Ok(vec![(0, 9, accept), (10, 10, release)])

@@ -212,7 +212,8 @@ async fn a_pause_outlasts_the_last_member_of_its_group() {
 
 #[tokio::test(start_paused = true)]
 async fn remote_records_are_delivered_and_become_dead_letters_after_an_outage() {
-    let (mut queue, bucket) = (Queue::with(&[TO_TOPIC, COPIED]).await, Bucket::default());
+    let mut queue = Queue::with(&[TO_TOPIC, COPIED]).await;
+    let bucket = Bucket::default();
     let replicas = std::sync::Arc::clone(queue.fixture.partitions());
     bucket.attach(&replicas, &[]);
     queue.fixture.create("dlq.a", 1, &[ENABLED]);

@@ -27,7 +27,8 @@ pub(crate) async fn share_acknowledge(
         error_code: code.code(),
         ..ShareAcknowledgeResponse::default()
     };
-    let (group_id, member_id) = (request.group_id.as_deref(), request.member_id.as_deref());
+    let group_id = request.group_id.as_deref();
+    let member_id = request.member_id.as_deref();
     let member = match member(broker, context, group_id, member_id) {
         Ok(member) => member,
         Err(code) => return refused(code),

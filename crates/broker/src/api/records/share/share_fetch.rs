@@ -44,7 +44,8 @@ pub(crate) async fn share_fetch(
     context: &RequestContext,
     request: ShareFetchRequest,
 ) -> ShareFetchAnswer {
-    let (group_id, member_id) = (request.group_id.as_deref(), request.member_id.as_deref());
+    let group_id = request.group_id.as_deref();
+    let member_id = request.member_id.as_deref();
     let member = match member(broker, context, group_id, member_id) {
         Ok(member) => member,
         Err(code) => return ShareFetchAnswer::refused(code),
@@ -73,9 +74,10 @@ pub(crate) async fn share_fetch(
         let mut topics = Topics::new(broker, context, &image);
         acknowledge(broker, &mut topics, &member, given(&request), request.is_renew_ack)
     };
-    let readings = match request.is_renew_ack {
-        true => Vec::new(),
-        false => read(broker, context, &member, &opened, &wanted).await,
+    let readings = if request.is_renew_ack {
+        Vec::new()
+    } else {
+        read(broker, context, &member, &opened, &wanted).await
     };
     if request.share_session_epoch == FINAL_EPOCH {
         broker.share_groups.close(&member);
@@ -168,7 +170,8 @@ fn assemble(
             parts.len() - 1
         });
         let data = &mut parts[at].1;
-        (data.acknowledge_error_code, data.acknowledge_error_message) = (code.code(), message);
+        data.acknowledge_error_code = code.code();
+        data.acknowledge_error_message = message;
     }
     let mut responses: Vec<ShareFetchableTopicResponse> = Vec::new();
     for (id, mut data) in parts {

@@ -123,7 +123,9 @@ async fn records_go_to_one_member_until_it_releases_them() {
     let (fixture, topic) = fixture().await;
     put(&fixture, &["x", "y"]);
     put(&fixture, &["z"]);
-    let (broker, first, second) = (&fixture.broker, on_connection(1), on_connection(2));
+    let broker = &fixture.broker;
+    let first = on_connection(1);
+    let second = on_connection(2);
     let answer = share_fetch(broker, &first, request("m", 0, topic, &[])).await;
     assert_eq!(acquired(&answer), [(0, 2, 1)]);
     assert_eq!(answer.response.acquisition_lock_timeout_ms, 30_000);
@@ -178,7 +180,8 @@ async fn fetches_wait_for_records_and_for_a_change_of_leadership() {
 async fn acknowledgements_are_stored_before_they_are_answered() {
     let (fixture, topic_id) = fixture().await;
     put(&fixture, &["x", "y", "z"]);
-    let (broker, member) = (&fixture.broker, &on_connection(1));
+    let broker = &fixture.broker;
+    let member = &on_connection(1);
     share_fetch(broker, member, request("m", 0, topic_id, &[])).await;
     let acknowledge = |epoch, first_offset, last_offset, kind| {
         let batch = AcknowledgedBatch {

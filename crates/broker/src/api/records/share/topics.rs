@@ -27,12 +27,15 @@ impl<'a> Topics<'a> {
 
     /// Returns the partition if the member may read it.
     pub fn find(&mut self, (topic_id, index): PartitionId) -> Result<Arc<Partition>, ErrorCode> {
-        let (broker, context, image) = (self.broker, self.context, self.image);
+        let broker = self.broker;
+        let context = self.context;
+        let image = self.image;
         let name = self.known.entry(topic_id).or_insert_with(|| {
             let topic = image.topics.by_id(topic_id).ok_or(ErrorCode::UnknownTopicId)?;
-            match context.is_allowed_on_topic(broker, Operation::Read, &topic.name, 1) {
-                true => Ok(Arc::clone(&topic.name)),
-                false => Err(ErrorCode::TopicAuthorizationFailed),
+            if context.is_allowed_on_topic(broker, Operation::Read, &topic.name, 1) {
+                Ok(Arc::clone(&topic.name))
+            } else {
+                Err(ErrorCode::TopicAuthorizationFailed)
             }
         });
         let name = name.as_ref().map_err(|code| *code)?;

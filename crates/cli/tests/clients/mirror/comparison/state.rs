@@ -74,9 +74,10 @@ impl State {
             let resource = ConfigResource { kind: ConfigResourceKind::Topic, name };
             let options = DescribeConfigsOptions::default();
             for (resource, entries) in admin.describe_configs(&[resource], &options).await? {
-                let own =
-                    entries?.into_iter().filter(|entry| entry.source == ConfigSource::DynamicTopic);
-                let own = own.map(|entry| (entry.name, entry.value.unwrap_or_default()));
+                let own = entries?
+                    .into_iter()
+                    .filter(|entry| entry.source == ConfigSource::DynamicTopic)
+                    .map(|entry| (entry.name, entry.value.unwrap_or_default()));
                 state.configs.insert(resource.name, own.collect());
             }
         }

@@ -24,8 +24,10 @@ const DEFINITION: &str = "SELECT CONCAT(
 fn definition(event: &Json) -> Option<String> {
     let payload = at(event, "value.payload");
     at(payload, "ddl").as_str().filter(|ddl| ddl.starts_with("ALTER"))?;
-    let table = at(payload, "tableChanges").elements().first();
-    let table = table.map_or(&Json::Null, |change| at(change, "table"));
+    let table = at(payload, "tableChanges")
+        .elements()
+        .first()
+        .map_or(&Json::Null, |change| at(change, "table"));
     let column = |column: &Json| {
         let mark = if *at(column, "optional") == Json::Boolean(true) { "?" } else { "" };
         format!("{}{mark}", at(column, "name").as_str().unwrap_or_default())
@@ -49,7 +51,8 @@ impl Random {
 
     /// Returns a random `ALTER TABLE` clause for a table with these columns.
     fn clause(&mut self, columns: &[&str]) -> String {
-        let (old, other) = (self.pick(columns), self.pick(columns));
+        let old = self.pick(columns);
+        let other = self.pick(columns);
         let new = self.pick(&["a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l"]);
         let after = format!("AFTER {other}");
         let rest = format!(
@@ -72,7 +75,8 @@ impl Random {
 
 async fn follow(database: Database) {
     let mut random = Random(SEED);
-    let (node, folder) = (Node::start(), TempDir::new().expect("a temporary directory"));
+    let node = Node::start();
+    let folder = TempDir::new().expect("a temporary directory");
     let worker = Worker::start(&node, folder.path(), &[], &[]);
     // MyISAM alters a table without waiting for the disk.
     database.sql("CREATE TABLE t (a INT, b INT, c INT, d INT, PRIMARY KEY (b, a)) ENGINE = MyISAM");

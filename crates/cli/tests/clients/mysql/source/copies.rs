@@ -26,7 +26,8 @@ fn story(events: &Events) -> String {
 }
 
 async fn follow(mut database: Database) {
-    let (node, folder) = (Node::start(), TempDir::new().expect("a temporary directory"));
+    let node = Node::start();
+    let folder = TempDir::new().expect("a temporary directory");
     let worker = Worker::start(&node, folder.path(), &[], &[]);
     database.sql(
         "CREATE TABLE a (id INT PRIMARY KEY); INSERT INTO a VALUES (1), (2), (3), (4);

@@ -69,7 +69,8 @@ fn flatten(path: &str, json: &Json, values: &mut BTreeMap<String, String>) {
 }
 
 fn differences(ours: &Json, theirs: &Json, is_mariadb: bool) -> Vec<String> {
-    let (mut own, mut other) = (BTreeMap::new(), BTreeMap::new());
+    let mut own = BTreeMap::new();
+    let mut other = BTreeMap::new();
     for part in ["key", "value"] {
         let has_schema = at(theirs, part).get("schema").is_some();
         let part = if has_schema { part.to_owned() } else { format!("{part}.payload") };
@@ -78,7 +79,8 @@ fn differences(ours: &Json, theirs: &Json, is_mariadb: bool) -> Vec<String> {
     }
     let paths = own.keys().chain(other.keys().filter(|path| !own.contains_key(*path)));
     let difference = |path: &String| {
-        let (own, other) = (own.get(path), other.get(path));
+        let own = own.get(path);
+        let other = other.get(path);
         let is_known = |(end, value): &(&str, &str)| {
             path.ends_with(end) && other.is_some_and(|other| other == value)
         };
@@ -140,7 +142,8 @@ async fn compare(database: &Database, node: &Node, worker: &Worker, golden: &[Js
 async fn events_of_mysql_are_those_of_debezium() {
     let options = ["--gtid-mode=ON", "--enforce-gtid-consistency=ON"];
     let Some(database) = Database::mysql(&options) else { return };
-    let (node, folder) = (Node::start(), TempDir::new().expect("a temporary directory"));
+    let node = Node::start();
+    let folder = TempDir::new().expect("a temporary directory");
     let worker = Worker::start(&node, folder.path(), &[], &[]);
     compare(&database, &node, &worker, &lines("mysql.jsonl")).await;
     // After a restart, the connector requests the log by GTID.
@@ -173,7 +176,8 @@ async fn events_of_mysql_are_those_of_debezium() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn events_of_mariadb_are_those_of_debezium_whose_offsets_and_history_are_taken_over() {
     let Some(database) = Database::mariadb(&[]) else { return };
-    let (node, folder) = (Node::start(), TempDir::new().expect("a temporary directory"));
+    let node = Node::start();
+    let folder = TempDir::new().expect("a temporary directory");
     let worker = Worker::start(&node, folder.path(), &[], &[]);
     let golden = lines("mariadb.jsonl");
     compare(&database, &node, &worker, &golden).await;

@@ -42,7 +42,8 @@ fn rows(events: &Events) -> String {
 }
 
 async fn follow(mut database: Database) {
-    let (node, folder) = (Node::start(), TempDir::new().expect("a temporary directory"));
+    let node = Node::start();
+    let folder = TempDir::new().expect("a temporary directory");
     database.sql(
         "CREATE TABLE customers (id INTEGER NOT NULL AUTO_INCREMENT PRIMARY KEY, first_name VARCHAR(255) NOT NULL,
            email VARCHAR(255) NOT NULL UNIQUE KEY) AUTO_INCREMENT=1001;
@@ -152,7 +153,8 @@ fn changes_come_once_while_workers_are_killed_within_transactions() {
     };
     events(1);
     for round in 0..2 {
-        let (first, last) = (round * ROWS + 1, (round + 1) * ROWS);
+        let first = round * ROWS + 1;
+        let last = (round + 1) * ROWS;
         database.sql(&format!(
             "BEGIN; INSERT INTO a (id, n) SELECT seq, 0 FROM seq_{first}_to_{last};
              UPDATE a SET n = 1 WHERE id >= {first}; COMMIT; ALTER TABLE a ADD more{round} INT"

@@ -25,7 +25,8 @@ fn catches_up(worker: &Worker, name: &str, database: &Database) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failures_name_the_setting_that_ends_them() {
     let Some(database) = Database::mariadb(&[]) else { return };
-    let (node, folder) = (Node::start(), TempDir::new().expect("a temporary directory"));
+    let node = Node::start();
+    let folder = TempDir::new().expect("a temporary directory");
     let worker = Worker::start(&node, folder.path(), &[], &[]);
     let set = |more: &[(&str, &str)]| put(&worker, "srv", &config(&database, &node, "srv", more));
     let mut events = Events::of(&node, "srv");
@@ -95,7 +96,8 @@ async fn unusual_tables_and_users_are_read() {
     else {
         return;
     };
-    let (node, folder) = (Node::start(), TempDir::new().expect("a temporary directory"));
+    let node = Node::start();
+    let folder = TempDir::new().expect("a temporary directory");
     let worker = Worker::start(&node, folder.path(), &[], &[]);
     let own = "'123e4567-e89b-12d3-a456-426614174000', '2001:db8::', '10.0.0.0', 'long', 16777217";
     database.sql(&format!(

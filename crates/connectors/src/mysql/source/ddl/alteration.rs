@@ -27,7 +27,8 @@ pub fn altered(
     let old = table.columns.iter().map(|column| (Some(column.name.clone()), column.clone()));
     let mut columns = Columns(old.collect());
     let mut keys = table.keys.clone();
-    let (mut charset, mut converts) = (table.charset.clone(), false);
+    let mut charset = table.charset.clone();
+    let mut converts = false;
     for (index, clause) in clauses.iter().enumerate() {
         match clause {
             _ if is_repeated(clauses, index) => {}
@@ -188,7 +189,8 @@ fn key_of(declared: &Declared) -> Option<DeclaredKey> {
 
 fn add_key(table: &mut Definition, key: DeclaredKey) {
     let is_taken = |name: &String| table.keys.iter().any(|key| is_same(&key.name, name));
-    let (mut columns, mut is_hashed) = (Vec::new(), key.is_hashed);
+    let mut columns = Vec::new();
+    let mut is_hashed = key.is_hashed;
     // A key part that is not a column refers to a period.
     for (column, is_whole) in
         key.parts.iter().filter_map(|(name, is_whole)| Some((table.column(name)?, is_whole)))

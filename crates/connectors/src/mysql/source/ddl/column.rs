@@ -29,8 +29,8 @@ pub enum Place {
 pub fn declared(mut cursor: Cursor<'_>) -> Result<Declared, String> {
     let name = cursor.name().ok_or("a column has no name")?;
     let is_serial = cursor.is_at(&["SERIAL"]);
-    let column = typed(name, &mut cursor);
-    let column = column.ok_or_else(|| format!("the type of column {name} is not known"))?;
+    let column = typed(name, &mut cursor)
+        .ok_or_else(|| format!("the type of column {name} is not known"))?;
     let mut declared = Declared { column, is_primary: false, is_unique: false, place: None };
     if is_serial {
         declared.make_serial();
@@ -47,7 +47,8 @@ fn typed(name: &str, cursor: &mut Cursor<'_>) -> Option<Column> {
     cursor.eat(base);
     let parts: Vec<Cursor<'_>> = cursor.group().into_iter().flat_map(Cursor::parts).collect();
     let number = |index: usize| parts.get(index).copied()?.name()?.parse::<u32>().ok();
-    let (mut is_unsigned, mut is_filled) = (base == "SERIAL", false);
+    let mut is_unsigned = base == "SERIAL";
+    let mut is_filled = false;
     while cursor.is_at(&["SIGNED", "UNSIGNED", "ZEROFILL"]) {
         cursor.eat("SIGNED");
         is_unsigned |= cursor.eat("UNSIGNED");
@@ -64,7 +65,8 @@ fn typed(name: &str, cursor: &mut Cursor<'_>) -> Option<Column> {
         column.labels = parts.into_iter().map(label).collect::<Option<_>>()?;
         let count = column.labels.len() as u32;
         let length = if column.data_type == DataType::Set { (count * 2).max(1) - 1 } else { 1 };
-        (column.length, column.scale) = (Some(length), None);
+        column.length = Some(length);
+        column.scale = None;
     }
     Some(column)
 }
@@ -77,7 +79,8 @@ fn label(cursor: Cursor<'_>) -> Option<String> {
 
 impl Declared {
     fn make_serial(&mut self) {
-        (self.column.is_optional, self.column.is_auto_increment) = (false, true);
+        self.column.is_optional = false;
+        self.column.is_auto_increment = true;
         self.is_unique = true;
     }
 
@@ -97,7 +100,8 @@ impl Declared {
         } else if cursor.eat("NOT NULL") {
             column.is_optional = false;
         } else if cursor.eat("AUTO_INCREMENT") {
-            (column.is_optional, column.is_auto_increment) = (false, true);
+            column.is_optional = false;
+            column.is_auto_increment = true;
         } else if cursor.eat("SERIAL DEFAULT VALUE") {
             self.make_serial();
         } else if cursor.eat("DEFAULT") {

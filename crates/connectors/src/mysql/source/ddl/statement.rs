@@ -172,7 +172,8 @@ impl Parser<'_> {
                 keeps,
             });
         }
-        let (index, is_unique) = (*cursor, cursor.eat("UNIQUE"));
+        let index = *cursor;
+        let is_unique = cursor.eat("UNIQUE");
         if cursor.eat_any(&["INDEX", "FULLTEXT INDEX", "SPATIAL INDEX"]) {
             let name = self.indexed()?;
             if !is_unique {
@@ -187,11 +188,10 @@ impl Parser<'_> {
         }
         let keeps = cursor.eat("IF NOT EXISTS");
         let name = self.table()?;
-        let body = match is_sequence {
-            true => {
-                Body::Clauses(table::parts(Cursor(&tokens(SEQUENCE, Dialect::default())), false))
-            }
-            false => self.body()?,
+        let body = if is_sequence {
+            Body::Clauses(table::parts(Cursor(&tokens(SEQUENCE, Dialect::default())), false))
+        } else {
+            self.body()?
         };
         Some(Statement::CreateTable { name, keeps, body })
     }
@@ -229,7 +229,8 @@ impl Parser<'_> {
             let clauses = Ok(vec![Clause::UnloggedRows { other_table: self.other_table() }]);
             return Some(Statement::AlterTable { name, to: None, clauses });
         }
-        let (mut to, mut clauses) = (None, Vec::new());
+        let mut to = None;
+        let mut clauses = Vec::new();
         for mut part in self.parts() {
             if !part.cursor.is_at(&["RENAME COLUMN", "RENAME INDEX", "RENAME KEY"])
                 && part.cursor.eat_any(&["RENAME TO", "RENAME AS", "RENAME"])
@@ -282,9 +283,10 @@ impl Parser<'_> {
     fn table(&mut self) -> Option<TableName> {
         let cursor = &mut self.cursor;
         let first = cursor.name()?;
-        let name = match cursor.symbol('.') {
-            true => TableName::new(first, cursor.name()?),
-            false => TableName::new(self.database, first),
+        let name = if cursor.symbol('.') {
+            TableName::new(first, cursor.name()?)
+        } else {
+            TableName::new(self.database, first)
         };
         if !cursor.eat("NOWAIT") && cursor.eat("WAIT") {
             cursor.take();

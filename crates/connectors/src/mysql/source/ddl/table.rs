@@ -102,7 +102,8 @@ fn part(mut cursor: Cursor<'_>, is_lenient: bool) -> Result<Option<Clause>, Stri
 pub fn key(mut cursor: Cursor<'_>, fallback: Option<&str>) -> DeclaredKey {
     cursor.eat("IF NOT EXISTS");
     let name = if cursor.is_at(&["USING"]) { None } else { cursor.name() };
-    let (mut group, mut is_hashed) = (None, false);
+    let mut group = None;
+    let mut is_hashed = false;
     while !cursor.0.is_empty() {
         if cursor.eat("USING HASH") {
             is_hashed = true;

@@ -33,7 +33,9 @@ type Letters<'a> = Peekable<Chars<'a>>;
 /// Tokenizes a statement, including the contents of executable comments such as `/*!50100 … */`.
 pub fn tokens(sql: &str, dialect: Dialect) -> Vec<Token> {
     let mut letters = sql.chars().peekable();
-    let (mut tokens, mut outer, mut too_deep) = (Vec::new(), Vec::<Vec<Token>>::new(), 0_usize);
+    let mut tokens = Vec::new();
+    let mut outer = Vec::<Vec<Token>>::new();
+    let mut too_deep = 0_usize;
     let mut is_in_code_comment = false;
     while let Some(letter) = letters.next() {
         match letter {

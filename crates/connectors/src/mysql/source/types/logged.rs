@@ -55,8 +55,9 @@ impl Kind {
                 string(labels.get(usize::from(index) - 1)?.clone())
             }
             (Form::Set(labels), Cell::Set(bits)) => {
-                let set = (0..u64::BITS as usize).filter(|index| (bits >> index) & 1 == 1);
-                let set = set.map(|index| labels.get(index).map(String::as_str));
+                let set = (0..u64::BITS as usize)
+                    .filter(|index| (bits >> index) & 1 == 1)
+                    .map(|index| labels.get(index).map(String::as_str));
                 string(set.collect::<Option<Vec<_>>>()?.join(","))
             }
             (Form::Json, Cell::Json(binary)) => string(json_text(binary).ok()?),
@@ -81,8 +82,11 @@ impl Kind {
             }
             Form::Binary(mode, _) => return Some(mode.value(bytes)),
             Form::Vector => {
-                let numbers = bytes.as_chunks::<4>().0.iter();
-                let numbers = numbers.map(|number| Value::Float32(f32::from_le_bytes(*number)));
+                let numbers = bytes
+                    .as_chunks::<4>()
+                    .0
+                    .iter()
+                    .map(|number| Value::Float32(f32::from_le_bytes(*number)));
                 return Some(Value::Array(numbers.collect()));
             }
             Form::Uuid => {
@@ -119,9 +123,10 @@ impl Kind {
         // The server stores geometries in little-endian order.
         let number =
             |at: usize| Some(Value::Float64(f64::from_le_bytes(*wkb.get(at..)?.first_chunk()?)));
-        let values = match is_point {
-            true => vec![number(5)?, number(13)?, binary, system],
-            false => vec![binary, system, Value::Null],
+        let values = if is_point {
+            vec![number(5)?, number(13)?, binary, system]
+        } else {
+            vec![binary, system, Value::Null]
         };
         Some(Value::Struct(Struct { schema: Arc::clone(&self.schema), values }))
     }

@@ -81,7 +81,8 @@ fn number<T: FromStr>(text: &[u8]) -> Option<T> {
 /// Removes the spaces that MySQL prints between JSON tokens, to match the values decoded from the
 /// binlog.
 fn compact(json: &str) -> String {
-    let (mut is_text, mut is_escaped) = (false, false);
+    let mut is_text = false;
+    let mut is_escaped = false;
     let is_kept = |letter: &char| {
         is_text ^= *letter == '"' && !is_escaped;
         is_escaped = *letter == '\\' && !is_escaped;
@@ -127,7 +128,8 @@ fn time_us(text: &str) -> Option<i64> {
     let (sign, text) = text.strip_prefix('-').map_or((1, text), |rest| (-1, rest));
     let (clock, fraction) = text.split_once('.').unwrap_or((text, ""));
     let mut parts = clock.split(':').map(|part| part.parse::<u16>().ok().map(i64::from));
-    let (hours, minutes) = (parts.next()??, parts.next()??);
+    let hours = parts.next()??;
+    let minutes = parts.next()??;
     let seconds = hours * 3600 + minutes * 60 + parts.next().unwrap_or(Some(0))?;
     let mut digits = fraction.chars().chain(std::iter::repeat('0')).take(6);
     let us = digits.try_fold(seconds, |sum, digit| Some(sum * 10 + i64::from(digit.to_digit(10)?)));

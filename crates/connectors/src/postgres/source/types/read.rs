@@ -74,11 +74,12 @@ impl Kind {
                 Value::Map(entries.map(|(key, text)| (Value::String(key), value(text))).collect())
             }
             Form::Array(element) => {
-                let items = arrays::parse(text, shapes::separator(&element.name))?.into_iter();
-                let items = items.map(|item| match item {
-                    Some(item) => element.parse(&item),
-                    None => Some(Value::Null),
-                });
+                let items = arrays::parse(text, shapes::separator(&element.name))?.into_iter().map(
+                    |item| match item {
+                        Some(item) => element.parse(&item),
+                        None => Some(Value::Null),
+                    },
+                );
                 Value::Array(items.collect::<Option<_>>()?)
             }
         })

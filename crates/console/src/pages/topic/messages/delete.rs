@@ -86,13 +86,17 @@ pub(super) async fn change(visit: &Visit, topic: &Topic) -> Answer {
 }
 
 async fn preview(visit: &Visit, topic: &Topic) -> Result<Markup, Refusal> {
-    let (source, before) = (source(visit, topic)?, visit.number::<i64>("before", "Before offset")?);
+    let source = source(visit, topic)?;
+    let before = visit.number::<i64>("before", "Before offset")?;
     let ranges = source.ranges().await;
     let silent = source.partitions().count() - ranges.len();
-    let (mut offsets, mut going, mut staying) = (Cursor::default(), 0, 0);
+    let mut offsets = Cursor::default();
+    let mut going = 0;
+    let mut staying = 0;
     for (partition, range) in ranges {
         let offset = before.unwrap_or(range.end).clamp(range.start, range.end);
-        (going, staying) = (going + offset - range.start, staying + range.end - offset);
+        going = going + offset - range.start;
+        staying = staying + range.end - offset;
         offsets.0.extend((offset > range.start).then_some((partition, offset)));
     }
     let fields = html! {

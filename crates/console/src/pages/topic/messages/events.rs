@@ -25,10 +25,12 @@ const LIVE_ROWS_MAX: usize = 200;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) async fn show(visit: &Visit, topic: &Topic) -> Answer {
-    let (query, rows) = (Query::of(visit, topic)?, Rows::new(visit, topic));
-    match is_live(visit) {
-        true => visit.events(|outlet| follow(query, rows, outlet).boxed()),
-        false => visit.events(|outlet| search(query, rows, outlet).boxed()),
+    let query = Query::of(visit, topic)?;
+    let rows = Rows::new(visit, topic);
+    if is_live(visit) {
+        visit.events(|outlet| follow(query, rows, outlet).boxed())
+    } else {
+        visit.events(|outlet| search(query, rows, outlet).boxed())
     }
 }
 
@@ -68,10 +70,11 @@ async fn search(query: Query, rows: Rows, outlet: Outlet) -> Result<(), Refusal>
 async fn follow(query: Query, rows: Rows, outlet: Outlet) -> Result<(), Refusal> {
     let Query { source, cursor, mut selector, .. } = query;
     let mut live = Live::open(&source, cursor).await?;
-    let (mut told, mut told_at) =
-        (live_progress(Tally::default(), 0).into_string(), None::<Instant>);
+    let mut told = live_progress(Tally::default(), 0).into_string();
+    let mut told_at = None::<Instant>;
     loop {
-        let (due, mut sample) = (Instant::now() + LIVE_INTERVAL, Sample::new(LIVE_ROWS_MAX));
+        let due = Instant::now() + LIVE_INTERVAL;
+        let mut sample = Sample::new(LIVE_ROWS_MAX);
         while Instant::now() < due {
             for consumed in live.poll(due - Instant::now()).await? {
                 if let Some(record) = selector.select(&consumed).await {
@@ -84,7 +87,8 @@ async fn follow(query: Query, rows: Rows, outlet: Outlet) -> Result<(), Refusal>
         );
         let progress = html! { (live_progress(selector.tally, live.lag())) (rows::warnings(live.gaps(), &selector)) };
         if progress.0 != told && told_at.is_none_or(|at| at.elapsed() >= PROGRESS_INTERVAL) {
-            (told, told_at) = (progress.0.clone(), Some(Instant::now()));
+            told = progress.0.clone();
+            told_at = Some(Instant::now());
             edits.push(Edit::Fill(PROGRESS, progress));
         }
         if !edits.is_empty() {

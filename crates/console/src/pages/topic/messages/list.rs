@@ -28,18 +28,15 @@ pub(super) const FORMATS: [(&str, &str); 4] =
     [("", "Automatic"), ("text", "Text"), ("json", "JSON"), ("hex", "Hex")];
 
 pub(super) async fn show(visit: &Visit, topic: &Topic) -> Answer {
-    let content = match topic.rights.offers(AclOperation::Read) {
-        true => {
-            let (bars, found) =
-                join(visit.in_time(timeline::bars(visit, topic)), found(visit, topic)).await;
-            html! {
-                (later(visit, "timeline", "the records over time", bars))
-                @match found { Ok(found) => (found), Err(refusal) => (refusal) }
-            }
+    let content = if topic.rights.offers(AclOperation::Read) {
+        let (bars, found) =
+            join(visit.in_time(timeline::bars(visit, topic)), found(visit, topic)).await;
+        html! {
+            (later(visit, "timeline", "the records over time", bars))
+            @match found { Ok(found) => (found), Err(refusal) => (refusal) }
         }
-        false => {
-            html! { p.empty { "You may not read this topic's records: that requires the Read permission." } }
-        }
+    } else {
+        html! { p.empty { "You may not read this topic's records: that requires the Read permission." } }
     };
     let is_producing =
         visit.given(produce::PRODUCE).is_some() || visit.action() == produce::PRODUCE;
@@ -105,9 +102,11 @@ pub(super) fn partitions(topic: &Topic, none: &str) -> Vec<(String, String)> {
 
 async fn found(visit: &Visit, topic: &Topic) -> Result<Markup, Refusal> {
     let query = Query::of(visit, topic)?;
-    let (source, start) = (query.source.clone(), query.start);
+    let source = query.source.clone();
+    let start = query.start;
     let (mut search, mut selector) = query.open().await?;
-    let (rows, mut shown) = (Rows::new(visit, topic), Vec::new());
+    let rows = Rows::new(visit, topic);
+    let mut shown = Vec::new();
     let due = Instant::now() + if selector.filters() { SEARCH_PATIENCE } else { LIST_PATIENCE };
     let wanted =
         |selector: &Selector| (ROWS_MAX as u64).saturating_sub(selector.tally.matched) as usize;

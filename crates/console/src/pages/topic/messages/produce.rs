@@ -88,7 +88,8 @@ pub(super) async fn send(visit: &Visit, topic: &Topic) -> Answer {
         }
     };
     let encoder = encoder(visit, topic, Field::Value, format).await?;
-    let (values, headers) = (values(visit, &encoder)?, headers(visit.text("headers"))?);
+    let values = values(visit, &encoder)?;
+    let headers = headers(visit.text("headers"))?;
     let shared = visit.text("key").len() + visit.text("headers").len() + size_of_val(&headers[..]);
     if values.len() > RECORDS_MAX || shared.saturating_mul(values.len()) > BYTES_MAX {
         return Err(Refusal::mistake(
@@ -212,7 +213,8 @@ async fn encoder(
 
 /// Encodes the submitted values. All values are validated before any is written.
 fn values(visit: &Visit, encoder: &Encoder) -> Result<Vec<Option<Bytes>>, Refusal> {
-    let (value, lines) = (visit.text("value").replace("\r\n", "\n"), visit.text("lines"));
+    let value = visit.text("value").replace("\r\n", "\n");
+    let lines = visit.text("lines");
     let encode = |label: &str, text: &str| {
         encoder.encode(text).map(Some).map_err(|reason| unfit(label, &reason))
     };
@@ -263,7 +265,9 @@ async fn write(visit: &Visit, records: Vec<ProducerRecord>) -> Result<String, Re
         ..ProducerConfig::new("")
     };
     let producer = Producer::over(Cluster::new(client)?, config);
-    let (total, mut deliveries, mut failure) = (records.len(), Vec::new(), None);
+    let total = records.len();
+    let mut deliveries = Vec::new();
+    let mut failure = None;
     for record in records {
         match producer.send(record).await {
             Ok(delivery) => deliveries.push(delivery),

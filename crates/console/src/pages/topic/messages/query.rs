@@ -30,8 +30,8 @@ impl Query {
                  for the literal text, put it in double quotes.",
             )
         })?;
-        let start = Start::parse(visit.text("from"), visit.now_ms());
-        let start = start.map_err(|reason| Refusal::mistake(format!("From: {reason}.")))?;
+        let start = Start::parse(visit.text("from"), visit.now_ms())
+            .map_err(|reason| Refusal::mistake(format!("From: {reason}.")))?;
         let mut query = Self {
             source: source(visit, topic)?,
             start,

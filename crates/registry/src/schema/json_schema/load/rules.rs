@@ -94,8 +94,8 @@ impl<'r> Loader<'r> {
         schema: &'r Map<String, Value>,
     ) -> Result<ArrayRules, InvalidSchema> {
         let contains = self.optional(schema, "contains")?;
-        let (mut min_contains, mut max_contains) =
-            (self.count(schema, "minContains")?, self.count(schema, "maxContains")?);
+        let mut min_contains = self.count(schema, "minContains")?;
+        let mut max_contains = self.count(schema, "maxContains")?;
         if self.latest() {
             // These limits apply only together with `contains`, which requires one match by
             // default.
@@ -135,7 +135,8 @@ impl<'r> Loader<'r> {
         }
         rules.rest = self.rest(schema, "items")?;
         if let (true, Rest::Schema(all)) = (rules.first.is_empty(), rules.rest) {
-            (rules.all, rules.rest) = (Some(all), Rest::Allowed);
+            rules.all = Some(all);
+            rules.rest = Rest::Allowed;
         }
         Ok(rules)
     }

@@ -66,8 +66,10 @@ fn pool() -> Option<&'static DescriptorPool> {
 pub(in crate::schema::protobuf) fn source(bytes: &[u8]) -> Option<Source> {
     let descriptor = pool()?.get_message_by_name("google.protobuf.FileDescriptorProto")?;
     let file = Part(DynamicMessage::decode(descriptor, bytes).ok()?);
-    let (public, weak) = (file.numbers("public_dependency"), file.numbers("weak_dependency"));
-    let (mut imports, mut public_imports) = (Vec::new(), Vec::new());
+    let public = file.numbers("public_dependency");
+    let weak = file.numbers("weak_dependency");
+    let mut imports = Vec::new();
+    let mut public_imports = Vec::new();
     for (index, name) in (0..).zip(file.texts("dependency")) {
         if public.contains(&index) {
             public_imports.push(name);
@@ -183,7 +185,8 @@ impl Part {
 
     /// Converts a range from `start` to `end`. `end` is exclusive, except in enums.
     fn range(&self, is_end_inside: bool) -> Reserved {
-        let (first, end) = (self.number("start"), self.number("end"));
+        let first = self.number("start");
+        let end = self.number("end");
         let last = if is_end_inside { end } else { end.saturating_sub(1) };
         if first == last { Reserved::Number(first) } else { Reserved::Range(first, last) }
     }
@@ -302,9 +305,9 @@ fn value(kind: &Kind, data: &Data) -> Value {
             Value::Word(name.map_or_else(|| number.to_string(), |name| name.name().to_owned()))
         }
         Data::Message(message) => {
-            let members = message.fields();
-            let members =
-                members.map(|(field, data)| (field.name().to_owned(), value(&field.kind(), data)));
+            let members = message
+                .fields()
+                .map(|(field, data)| (field.name().to_owned(), value(&field.kind(), data)));
             Value::Map(members.collect())
         }
         Data::List(items) => Value::List(items.iter().map(|item| value(kind, item)).collect()),

@@ -57,8 +57,10 @@ struct Place<'n> {
 impl Place<'_> {
     /// Rejects the schema with `problem`, prefixed with the line and column if the offset is known.
     fn refuse<T>(&self, place: Option<usize>, problem: &str) -> Outcome<T> {
-        let place = place.map(|place| position(self.text, place));
-        let place = place.map(|(line, column)| format!("{line}:{column}: ")).unwrap_or_default();
+        let place = place
+            .map(|place| position(self.text, place))
+            .map(|(line, column)| format!("{line}:{column}: "))
+            .unwrap_or_default();
         Err(InvalidSchema::new(format!("{place}{problem}")))
     }
 
@@ -139,7 +141,8 @@ impl Place<'_> {
     }
 
     fn field(&self, field: &Field) -> Outcome<Field> {
-        let (mut kind, mut label) = (field.kind.clone(), field.label);
+        let mut kind = field.kind.clone();
+        let mut label = field.label;
         if !is_scalar(&kind) && map_of(&kind).is_none() {
             kind = self.full(&kind, field.place)?;
             let target = self.names.resolve(&self.scope, &kind);
@@ -157,7 +160,8 @@ impl Place<'_> {
                 Some((full, _)) => format!(".{full}"),
                 None => value.to_owned(),
             };
-            (kind, label) = (format!("map<{key}, {value}>"), None);
+            kind = format!("map<{key}, {value}>");
+            label = None;
         }
         let mut options = field.options.clone();
         options.extend(field.special_options(&kind));
@@ -245,11 +249,15 @@ impl Place<'_> {
     /// previous value.
     fn one_of(&self, field: &Field, same: &[Setting]) -> Setting {
         let (first, others) = same.split_first().expect("options of the same name");
-        let (mut value, mut members) = (first.value.clone(), Vec::new());
+        let mut value = first.value.clone();
+        let mut members = Vec::new();
         for other in others {
             match whole(&other.value) {
                 Value::Map(more) if matches!(value, Value::Map(_)) => members.extend(more),
-                other => (value, members) = (other, Vec::new()),
+                other => {
+                    value = other;
+                    members = Vec::new();
+                }
             }
         }
         if let Value::Map(before) = value {
@@ -397,9 +405,10 @@ fn number(text: &str) -> String {
     let decimals = digits.split(['e', 'E']).next().and_then(|digits| digits.split_once('.'));
     let is_short = decimals.is_none_or(|(_, decimals)| decimals.len() <= 7);
     let is_number = digits.starts_with(|first: char| first.is_ascii_digit() || first == '.');
-    let parsed = match is_short {
-        true => digits.parse::<f32>().map(f64::from).or_else(|_| digits.parse()),
-        false => digits.parse::<f64>(),
+    let parsed = if is_short {
+        digits.parse::<f32>().map(f64::from).or_else(|_| digits.parse())
+    } else {
+        digits.parse::<f64>()
     };
     match parsed {
         Ok(number) if is_number && number.is_finite() => {

@@ -359,12 +359,15 @@ impl Reader<'_> {
         let mut options = self.settings()?;
         self.require(';')?;
         let mut take = |name: &str| {
-            let found = options.iter().rfind(|setting| setting.name == name);
-            let found = found.map(|setting| setting.value.written());
+            let found = options
+                .iter()
+                .rfind(|setting| setting.name == name)
+                .map(|setting| setting.value.written());
             options.retain(|setting| setting.name != name);
             found
         };
-        let (default, json_name) = (take("default"), take("json_name"));
+        let default = take("default");
+        let json_name = take("json_name");
         Ok(Field { label, kind, name, number, default, json_name, options, place: Some(place) })
     }
 
@@ -424,7 +427,8 @@ impl Reader<'_> {
                 "reserved" => enumeration.reserved.push(reader.reserved()?),
                 name => {
                     reader.require('=')?;
-                    let (number, options) = (reader.number()?, reader.settings()?);
+                    let number = reader.number()?;
+                    let options = reader.settings()?;
                     reader.require(';')?;
                     enumeration.constants.push(Constant { name: name.to_owned(), number, options });
                 }
@@ -616,8 +620,8 @@ impl Reader<'_> {
     }
 
     fn map(&mut self) -> Outcome<Value> {
-        let (mut members, mut places) =
-            (Vec::<(String, Value)>::new(), HashMap::<String, usize>::new());
+        let mut members = Vec::<(String, Value)>::new();
+        let mut places = HashMap::<String, usize>::new();
         self.block(|reader| {
             let Setting { name, value, .. } = reader.setting(':')?;
             let place = *places.entry(name.clone()).or_insert(members.len());

@@ -190,10 +190,7 @@ fn declared(option: &Setting) -> String {
 }
 
 fn setting(setting: &Setting) -> String {
-    let name = match setting.is_custom {
-        true => format!("({})", setting.name),
-        false => setting.name.clone(),
-    };
+    let name = if setting.is_custom { format!("({})", setting.name) } else { setting.name.clone() };
     match &setting.value {
         Value::Part(part) => format!("{name}.{}", self::setting(part)),
         Value::List(items) => format!("{name} = {}", list(items, true)),

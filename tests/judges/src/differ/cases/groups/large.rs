@@ -191,7 +191,8 @@ fn members() -> Case {
             let asked = group.clone();
             case.ask(3, &format!("{assigned} bytes are assigned"), move |known| {
                 let mut request = sync(&asked, known.text("large"), 1);
-                (request.protocol_type, request.protocol_name) = (None, None);
+                request.protocol_type = None;
+                request.protocol_name = None;
                 request.assignments[0].assignment = Bytes::from(vec![0; assigned]);
                 request
             });

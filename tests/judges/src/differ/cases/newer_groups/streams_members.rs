@@ -44,7 +44,8 @@ fn life() -> Case {
     const GROUP: &str = "streaming";
     let mut case = Case::new("members of streams groups");
     case.topic(TOPIC, 2, &[]);
-    let (a, b) = (|| later(GROUP, "a", 0), || later(GROUP, "b", 0));
+    let a = || later(GROUP, "a", 0);
+    let b = || later(GROUP, "b", 0);
     joins(&mut case, "a joins", first(GROUP, "a"));
     goes_on(&mut case, "a runs both tasks", owning(a(), &[0, 1]));
     described(&mut case, "with one member", GROUP);
