@@ -1,17 +1,18 @@
-# Three nodes on one machine. Build the image first, in the folder that `cargo xtask package` writes:
+# A three-node cluster on one machine. Build the image first, in the output directory of `cargo xtask package`:
 #
 #   docker build --file Containerfile --tag ottla .
 #   docker compose up --detach
 #
-# Clients on the host connect to localhost:9092, other containers of this file to node-1:9094. The console is at
-# http://localhost:9021/. Nothing asks for a login, so ports are published on the host's loopback address alone.
+# Clients on the host connect to localhost:9092, and containers in this file connect to node-1:9094.
+# The console is at http://localhost:9021/.
+# Authentication is disabled, so ports are published only on the host's loopback address.
 name: ottla
 
 x-node: &node
   image: ottla
   pull_policy: never
   restart: unless-stopped
-  # An orderly stop flushes every log.
+  # Allow time for a clean shutdown, which flushes every log.
   stop_grace_period: 5m
   entrypoint:
     - sh
@@ -20,7 +21,7 @@ x-node: &node
       cat > server.properties <<END
       process.roles=broker,controller
       node.id=$$NODE_ID
-      # The console, schemas and SQL are clients of the first listener, whose addresses containers reach.
+      # The console, schema registry, and SQL server use the first listener, so it must be reachable from containers.
       listeners=CONTAINERS://$$NODE_HOST:9094,HOST://0.0.0.0:$$HOST_PORT,NODES://$$NODE_HOST:9095,CONTROLLERS://$$NODE_HOST:9093
       advertised.listeners=CONTAINERS://$$NODE_HOST:9094,HOST://localhost:$$HOST_PORT,NODES://$$NODE_HOST:9095
       listener.security.protocol.map=CONTAINERS:PLAINTEXT,HOST:PLAINTEXT,NODES:PLAINTEXT,CONTROLLERS:PLAINTEXT
